@@ -1,0 +1,1 @@
+"""Instance types: the machines that an autoscaler or a capacity plan can add."""
