@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.meta import KubeObject, NodeSelectorRequirement, ResourceList
+from kschedctl.objects.meta import NodeSelectorRequirement, ResourceList
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse
 
@@ -18,7 +18,7 @@ ON_DEMAND: Final = "on-demand"
 SPOT: Final = "spot"
 
 
-class Offering(KubeObject, frozen=True):
+class Offering(Struct, frozen=True, rename="camel"):
     """One way to launch an instance type.
 
     Attributes:
@@ -34,7 +34,7 @@ class Offering(KubeObject, frozen=True):
     available: bool = True
 
 
-class InstanceType(KubeObject, frozen=True):
+class InstanceType(Struct, frozen=True, rename="camel"):
     """A kind of machine.
 
     Attributes:
