@@ -20,6 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.shown_gates import shown_gates
+from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
 from kschedctl.cluster.mutation.mutator import PodMutator
 from kschedctl.cluster.mutation.platform_admission import detect_platform, platform_named
 from kschedctl.cluster.pods import PodRecord
@@ -96,6 +97,7 @@ class Cluster(Struct, frozen=True, dict=True):
         pod_templates: Pod template locations in custom resources, or None for the built-in ones.
         mutator: Predicts webhooks and platform admission from the cluster as it was first loaded.
         change_caveats: The caveats of simulating `changes`.
+        autoscaling: Whether and how node autoscalers act; see `with_autoscaling`.
     """
 
     objects: Sequence[TopLevel]
@@ -115,6 +117,7 @@ class Cluster(Struct, frozen=True, dict=True):
     pod_templates: PodTemplates | None = None
     mutator: PodMutator | None = None
     change_caveats: tuple[Caveat, ...] = ()
+    autoscaling: Autoscaling | None = None
 
     @classmethod
     def load(
@@ -177,6 +180,7 @@ class Cluster(Struct, frozen=True, dict=True):
             written=written,
             left_out=loaded.left_out,
             mutator=PodMutator(loaded.objects, platform, learn=settings.learn_mutations),
+            autoscaling=Autoscaling(LoadedCluster(loaded.objects)),
         )
 
     @cached_property
@@ -191,6 +195,7 @@ class Cluster(Struct, frozen=True, dict=True):
             looked_at=looked_at,
             transport=self.transport,
             mutator=self.mutator,
+            autoscaling=self.autoscaling,
         )
 
     @property
@@ -219,6 +224,14 @@ class Cluster(Struct, frozen=True, dict=True):
     def with_objects(self, objects: Sequence[TopLevel]) -> Cluster:
         """Return a copy with different objects."""
         return self if objects is self.objects else replace(self, objects=objects)
+
+    def with_autoscaling(
+        self, enabled: bool = True, *, instance_types: object = None, node_groups: object = None
+    ) -> Cluster:
+        """Return a copy in which Karpenter or Cluster Autoscaler adds nodes for unschedulable pods."""
+        return replace(
+            self, autoscaling=Autoscaling(LoadedCluster(self.objects), enabled, instance_types, node_groups)
+        )
 
     def with_gates(self, changed: Mapping[str, bool]) -> Cluster | None:
         """Return a cached copy with changed feature gates, or None if `written` is None.

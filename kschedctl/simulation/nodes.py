@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.resource import ResourceSlice
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.tolerations import tolerates
-from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
+from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.node_edits import with_taint
 from kschedctl.simulation.replacement import successor
+from kschedctl.simulation.store import Store
 from kschedctl.simulation.task import PodOrigin
 from kschedctl.simulation.world import Shutdown, World
 from kschedctl.workloads import expand, generated_names, key_of
@@ -50,9 +53,37 @@ def add_nodes(world: World, shape: Node, count: int, like: Node | None = None) -
     for node in nodes:
         world.put(node)
         if like is not None:
-            _copy_local_objects(world, like, node)
+            _copy_local_objects(world, world, like, node)
     _start_daemons(world, nodes, like)
     return nodes
+
+
+def launch_nodes(world: World, requests: Sequence[NewNode]) -> list[NewNode]:
+    """Add the nodes that an autoscaler asks for, and return them with their final names."""
+    counts = Counter(new.node.name for new in requests)
+    names = {base: iter(_names(world, base, count, keep=False)) for base, count in counts.items()}
+    launched = [
+        replace(new, node=_copy(new.node, next(names[new.node.name]), fresh=False)) for new in requests
+    ]
+    by_model: dict[str, list[Node]] = {}
+    for new in launched:
+        world.put(new.node)
+        by_model.setdefault(new.like, []).append(new.node)
+        if like := world.original.find(Node, new.like):
+            _copy_local_objects(world, world.original, like, new.node)
+        for obj in new.objects:
+            world.put(replace(obj, metadata=replace(obj.metadata, name=new.node.name)))
+    for name, nodes in by_model.items():
+        _start_daemons(world, nodes, world.original.find(Node, name), world.original)
+    return launched
+
+
+def fail_domain(world: World, key: str, value: str, nodes: Sequence[Node], mode: FailMode) -> None:
+    """Fail the nodes of a zone or another domain, and keep autoscalers from replacing them there."""
+    is_zone = key.endswith(("/zone", "/zone-id"))
+    zones = {node.metadata.first_label((ZONE, BETA_ZONE)) for node in nodes} if is_zone else set()
+    world.fail_domains([(key, value), *((ZONE, zone) for zone in zones if zone)])
+    remove_nodes(world, nodes, mode)
 
 
 def put_node(world: World, node: Node) -> None:
@@ -103,14 +134,14 @@ def _gets_hostname(shape: Node, name: str, *, fresh: bool) -> bool:
     return stated if fresh else not stated or name != shape.name
 
 
-def _copy_local_objects(world: World, like: Node, node: Node) -> None:
-    csi_node = world.find(CsiNode, like.name)
+def _copy_local_objects(world: World, source: Store, like: Node, node: Node) -> None:
+    csi_node = source.find(CsiNode, like.name)
     if csi_node is not None:
         world.put(replace(csi_node, metadata=replace(csi_node.metadata, name=node.name)))
-    for device_slice in world.all(ResourceSlice):
+    for device_slice in source.all(ResourceSlice):
         if device_slice.spec.node_name == like.name:
             world.put(_slice_of(device_slice, like.name, node.name))
-    for pod in world.pods_on([like.name]):
+    for pod in source.pods_on([like.name]):
         if is_static(pod):
             name = (
                 pod.name.replace(like.name, node.name) if like.name in pod.name else f"{pod.name}-{node.name}"
@@ -129,15 +160,19 @@ def _slice_of(device_slice: ResourceSlice, old: str, new: str) -> ResourceSlice:
     )
 
 
-def _start_daemons(world: World, nodes: Sequence[Node], like: Node | None) -> None:
+def _start_daemons(
+    world: World, nodes: Sequence[Node], like: Node | None, source: Store | None = None
+) -> None:
     """Create the DaemonSet pods of new nodes. If a DaemonSet is not in the input, copy its pod from `like`."""
     known = world.all(DaemonSet)
     for daemon_set in known:
         start_daemon_pods(world, daemon_set, nodes)
     if like is None:
         return
-    named = {(daemon_set.namespace, daemon_set.name) for daemon_set in known}
-    for pod in world.pods_on([like.name]):
+    named = {
+        (daemon_set.namespace, daemon_set.name) for daemon_set in (source or world).all(DaemonSet) + known
+    }
+    for pod in (source or world).pods_on([like.name]):
         owner = pod.metadata.controller
         if is_daemon(pod) and owner is not None and (pod.namespace, owner.name) not in named:
             names = generated_names(f"{owner.name}-", world.names_in(pod.namespace))

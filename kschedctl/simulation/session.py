@@ -15,6 +15,7 @@ from kschedctl.admission.chain import Admission
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.gates import AdmissionGates, GroupGates
 from kschedctl.admission.invalid import Invalid
+from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
 from kschedctl.cluster.build import build_cluster
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.mutation.mutator import PodMutator
@@ -54,6 +55,7 @@ class Session:
         looked_at: The snapshot time in Unix nanoseconds, if known.
         transport: Sends requests to extenders. If None, no extender is called.
         mutator: Predicts webhooks and platform admission. If None, new pods get only built-in admission.
+        autoscaling: Whether and how node autoscalers act. By default, they do not.
 
     Attributes:
         objects: The objects as loaded.
@@ -77,8 +79,10 @@ class Session:
         looked_at: int | None = None,
         transport: Transport | None = None,
         mutator: PodMutator | None = None,
+        autoscaling: Autoscaling | None = None,
     ) -> None:
         self.objects, self.mutator = objects, mutator
+        self.autoscaling = autoscaling or Autoscaling(LoadedCluster(objects))
         gates = configuration.gates
         context = admission_context(objects, gates, missing_classes_refuse=missing_classes_refuse)
         self.admission: Admission
@@ -128,6 +132,7 @@ class Session:
             looked_at=self.cluster.looked_at,
             transport=self.scheduler.transport,
             mutator=self.mutator,
+            autoscaling=self.autoscaling,
         )
 
     def scheduler_asking(self, *, every_failure: bool) -> Scheduler:

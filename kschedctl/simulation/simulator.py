@@ -18,6 +18,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.controllers.node_autoscalers import NodeAutoscalers
 from kschedctl.simulation.controllers.registry import CONTROLLERS
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.informer import Informer
@@ -47,11 +48,15 @@ class Simulator:
 
     def __init__(self, world: World, session: Session, controllers: list[Controller] | None = None) -> None:
         self.world, self.session = world, session
+        if world.session is None:  # a fork keeps the settings of its parent
+            failed, world.autoscaling = world.autoscaling.failed_domains, session.autoscaling
+            world.fail_domains(failed)
         world.session = session
         self.controllers = controllers or [make() for make in CONTROLLERS]
         self.make_loop: Callable[[Informer, Reporting], SchedulerLoop] = InFlightLoop
         self.reporting = Reporting()
         self.informer = Informer(world, session)
+        self._node_autoscalers = NodeAutoscalers()
         self._kept = False
 
     @classmethod
@@ -76,6 +81,7 @@ class Simulator:
         )
         session.quotas = QuotaLedger(session.cluster, loaded.loaded_pods)
         simulator = cls(world, session, controllers)
+        session.autoscaling = world.autoscaling
         for write in world.watch.pods if world.all(ResourceQuota) else ():
             simulator.informer.creation.on_write(*write)
         world.watch.objects, world.watch.pods = {}, []
@@ -138,7 +144,10 @@ class Simulator:
             for controller in controllers:
                 controller.reconcile(self.world)
             self.loop.run_until_idle()
-            if not self.informer.creation.on_idle() and not sum(c.on_idle(self.world) for c in controllers):
+            # Other controllers treat a pod that is pending now as stuck, so new nodes come first.
+            if self.informer.creation.on_idle() or self._node_autoscalers.on_idle(self.world):
+                continue
+            if not sum(controller.on_idle(self.world) for controller in controllers):
                 return
         raise EndlessError(f"the controllers are still changing the cluster after {limit} rounds")
 

@@ -10,6 +10,8 @@ from typing import Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
@@ -85,6 +87,8 @@ class World(Store):
     Attributes:
         loaded: The objects before any change.
         session: The scheduler and its cache. None until the simulation starts.
+        autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
+        scale_up: The nodes that autoscalers added, and why other pods got none.
         watch: The writes that the scheduler has not seen yet.
         tasks: The pods to schedule, as an ordered set.
         task_of: The task of each stored pod that has one.
@@ -112,6 +116,7 @@ class World(Store):
     ) -> None:
         super().__init__(objects, more_pods)
         self.session: Session | None = None
+        self.autoscaling = Autoscaling(LoadedCluster(()))
         self.requested: dict[Key, bool] = {}
         self.max_equivalent: int | None = None
         self.loaded = self.snapshot()
@@ -119,6 +124,7 @@ class World(Store):
 
     def _reset(self) -> None:
         self.watch = Watch()
+        self.scale_up = ScaleUp()
         self.tasks: dict[Task, None] = {}
         self.task_of: dict[Key, Task] = {}
         self.retiring: set[Key] = set()
@@ -147,6 +153,18 @@ class World(Store):
         fork._reset()
         fork.journal, fork.requested = self.session.cluster.journal, dict(self.requested)
         return fork
+
+    @property
+    def original(self) -> Store:
+        """The cluster as it was first loaded. Unlike `loaded`, it also predates the changes of earlier simulations."""
+        loaded = self.autoscaling.loaded
+        return loaded.cached(Store, lambda: Store(loaded.objects))
+
+    def fail_domains(self, labels: Iterable[tuple[str, str]]) -> None:
+        """Keep autoscalers from adding nodes with any of these labels."""
+        self.autoscaling = replace(
+            self.autoscaling, failed_domains=self.autoscaling.failed_domains.union(labels)
+        )
 
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Like `Store.pods_on`, but omit pods that name a node whose kubelet has not admitted them."""

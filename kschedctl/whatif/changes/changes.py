@@ -24,7 +24,7 @@ from kschedctl.simulation.apply import delete_workload, release
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
-from kschedctl.simulation.nodes import add_nodes, evict_intolerant, remove_nodes
+from kschedctl.simulation.nodes import add_nodes, evict_intolerant, fail_domain, remove_nodes
 from kschedctl.simulation.replicas import scale
 from kschedctl.simulation.world import Shutdown, World
 from kschedctl.sources.auxiliary import auxiliary_problems
@@ -117,7 +117,7 @@ class FailDomain(Change):
 
     def apply(self, world: World) -> None:
         """See `Change.apply`."""
-        remove_nodes(world, find_nodes(world, f"{self.key}={self.value}"), self.mode)
+        fail_domain(world, self.key, self.value, find_nodes(world, f"{self.key}={self.value}"), self.mode)
 
 
 @dataclass(frozen=True, slots=True)

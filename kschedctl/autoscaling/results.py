@@ -1,0 +1,110 @@
+"""What a node autoscaler decides in one pass."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct, field
+
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+
+
+class AutoscalerName(StrEnum):
+    """A node autoscaler."""
+
+    KARPENTER = "Karpenter"
+    CLUSTER_AUTOSCALER = "Cluster Autoscaler"
+
+
+class NewNode(Struct, frozen=True, kw_only=True):
+    """A node that an autoscaler adds.
+
+    Attributes:
+        autoscaler: The autoscaler.
+        pool: The NodePool or node group.
+        node: The ready node. The simulation appends `-new-N` to its name and sets its hostname label.
+        pods: The namespaces and names of the pending pods that it is meant for.
+        instance_type: Its instance type, if known.
+        zone: Its zone, if known.
+        capacity_type: `on-demand` or `spot`, if known.
+        price: Its hourly price, if known.
+        like: A node of the loaded cluster whose static pods, CSI drivers and devices it also has.
+        objects: Objects to create under the node's name, such as its CSINode.
+    """
+
+    autoscaler: AutoscalerName
+    pool: str
+    node: Node
+    pods: tuple[tuple[str, str], ...]
+    instance_type: str = ""
+    zone: str = ""
+    capacity_type: str = ""
+    price: float | None = None
+    like: str = ""
+    objects: tuple[TopLevel, ...] = ()
+
+
+class NoNodeCode(StrEnum):
+    """Why a pool adds no node for a pod."""
+
+    LIMIT = "limit"
+    """The pool or the cluster has reached a limit."""
+    INCOMPATIBLE = "incompatible"
+    """The pod could not run on a new node, because of its size, taints, labels, topology or volumes."""
+    UNAVAILABLE = "unavailable"
+    """The pool is not ready, is in backoff, or is in a failed zone."""
+    IGNORED = "ignored"
+    """The autoscaler does not act on this pod."""
+    UNKNOWN = "unknown"
+    """The input does not show whether a node would be added."""
+
+
+class PoolLimit(Struct, frozen=True):
+    """A limit that prevents a new node.
+
+    Attributes:
+        resource: A resource name, or `nodes`.
+        maximum: The limit, as a quantity.
+        used: The amount in use, including new nodes.
+        cluster_wide: Whether it limits the cluster rather than the pool.
+    """
+
+    resource: str
+    maximum: str
+    used: str
+    cluster_wide: bool = False
+
+
+class NoNodeReason(Struct, frozen=True):
+    """Why one pool adds no node for a pod.
+
+    Attributes:
+        autoscaler: The autoscaler.
+        pool: The NodePool or node group. Empty if the reason applies to all.
+        code: The kind of reason.
+        message: A short lowercase phrase that names neither the pod nor the pool.
+        limits: The limits that were reached.
+    """
+
+    autoscaler: AutoscalerName
+    pool: str
+    code: NoNodeCode
+    message: str
+    limits: tuple[PoolLimit, ...] = ()
+
+
+class ScaleUp(Struct):
+    """The result of one pass, or of all passes of a simulation.
+
+    Attributes:
+        nodes: The nodes to add.
+        reasons: For each pod that gets no node, by namespace and name, a reason per pool.
+        unmodeled: Features in use, or assumptions, that can change whether pods get a node.
+        notes: Remarks that cannot change that, such as a choice that the real autoscaler makes at random.
+    """
+
+    nodes: list[NewNode] = field(default_factory=list)
+    reasons: dict[tuple[str, str], tuple[NoNodeReason, ...]] = field(default_factory=dict)
+    unmodeled: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)

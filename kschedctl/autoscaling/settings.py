@@ -1,0 +1,58 @@
+"""The inputs of node autoscalers, other than API objects."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from typing import Any, TypeVar
+
+from msgspec import Struct
+
+from kschedctl.objects.meta import TopLevel
+
+T = TypeVar("T")
+
+
+class LoadedCluster:
+    """The cluster before any change, and values derived from it. All simulations of a cluster share one.
+
+    A pool can still launch a type of node after the last such node has failed, so templates come from here.
+    """
+
+    def __init__(self, objects: Sequence[TopLevel]) -> None:
+        self.objects = objects
+        self._derived: dict[Hashable, Any] = {}
+
+    def __reduce__(self) -> tuple[type[LoadedCluster], tuple[Sequence[TopLevel]]]:
+        """Pickle without the derived values."""
+        return LoadedCluster, (self.objects,)
+
+    def cached(self, key: Hashable, build: Callable[[], T]) -> T:
+        """Build a value once. It may depend on `objects`, the instance types and the node groups."""
+        if key not in self._derived:
+            self._derived[key] = build()
+        value: T = self._derived[key]
+        return value
+
+
+class Autoscaling(Struct, frozen=True):
+    """Whether and how node autoscalers act. It passes from a `Cluster` to its sessions, worlds and forks.
+
+    Attributes:
+        loaded: The cluster before any change.
+        enabled: Whether autoscalers add nodes.
+        instance_types: The content of `--instance-types`.
+        node_groups: The content of `--node-groups`.
+        max_sizes: Overrides the maximum size of node groups, to verify a suggested fix.
+        failed_domains: The labels of failed zones and other failure domains.
+    """
+
+    loaded: LoadedCluster
+    enabled: bool = False
+    instance_types: Any = None
+    node_groups: Any = None
+    max_sizes: Mapping[str, int] = {}
+    failed_domains: frozenset[tuple[str, str]] = frozenset()
+
+    def has_failed(self, labels: Mapping[str, str]) -> bool:
+        """Return whether a node with these labels would be in a failed domain, where none can be added."""
+        return any(labels.get(key) == value for key, value in self.failed_domains)
