@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from kschedctl.objects import apps, autoscaling, core, groups, platforms, resource, storage
+from kschedctl.objects import apps, autoscaling, core, groups, karpenter, platforms, resource, storage
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -149,6 +149,29 @@ KINDS: tuple[Kind, ...] = (
         "schedulerconfigurations",
         False,
         ("v1alpha1",),
+        auxiliary=True,
+    ),
+    Kind(karpenter.NodePool, "karpenter.sh", "NodePool", "nodepools", False, auxiliary=True),
+    Kind(karpenter.NodeClaim, "karpenter.sh", "NodeClaim", "nodeclaims", False, auxiliary=True),
+    Kind(
+        karpenter.NodeOverlay,
+        "karpenter.sh",
+        "NodeOverlay",
+        "nodeoverlays",
+        False,
+        ("v1alpha1",),
+        auxiliary=True,
+    ),
+    Kind(
+        karpenter.Ec2NodeClass, "karpenter.k8s.aws", "EC2NodeClass", "ec2nodeclasses", False, auxiliary=True
+    ),
+    Kind(
+        karpenter.CapacityBuffer,
+        "autoscaling.x-k8s.io",
+        "CapacityBuffer",
+        "capacitybuffers",
+        True,
+        ("v1beta1", "v1alpha1"),
         auxiliary=True,
     ),
 )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec import field
+
 from kschedctl.objects.meta import Condition, Int64, KubeObject, ResourceList, TopLevel
 
 
@@ -36,6 +38,7 @@ class NodeSpec(KubeObject, frozen=True):
     unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
     pod_preemption_policy: PodPreemptionPolicy | None = None
+    provider_id: str = field(default="", name="providerID")
 
     @property
     def forbids_resize_preemption(self) -> bool:

@@ -11,6 +11,7 @@ from kschedctl.objects import (
     containers,
     core,
     groups,
+    karpenter,
     meta,
     node,
     platforms,
@@ -24,7 +25,7 @@ from kschedctl.objects.meta import KubeObject
 _NAMES: Final[Mapping[type[KubeObject], str]] = {
     meta.ObjectMeta: "clusterName deletionGracePeriodSeconds finalizers generation managedFields selfLink",
     meta.OwnerReference: "blockOwnerDeletion",
-    node.NodeSpec: "configSource externalID podCIDR podCIDRs providerID",
+    node.NodeSpec: "configSource externalID podCIDR podCIDRs",
     node.Taint: "timeAdded",
     pod.PodSpec: (
         "automountServiceAccountToken dnsConfig dnsPolicy enableServiceLinks ephemeralContainers "
@@ -109,6 +110,24 @@ _NAMES: Final[Mapping[type[KubeObject], str]] = {
     ),
     autoscaling.VpaStartupBoost: "cpu",
     platforms.OpenShiftSchedulerSpec: "mastersSchedulable policy profileCustomizations",
+    karpenter.NodeClaimSpec: "resources",
+    karpenter.NodeOverlay: "spec",
+    karpenter.CapacityBuffer: "spec",
+    karpenter.Ec2NodeClassSpec: (
+        "associatePublicIPAddress connectionTracking context cpuOptions detailedMonitoring enclaveOptions "
+        "instanceProfile ipPrefixCount metadataOptions role securityGroupSelectorTerms subnetSelectorTerms "
+        "tags userData"
+    ),
+    karpenter.Ec2Kubelet: (
+        "clusterDNS cpuCFSQuota evictionMaxPodGracePeriod evictionSoft evictionSoftGracePeriod "
+        "imageGCHighThresholdPercent imageGCLowThresholdPercent"
+    ),
+    karpenter.Ec2AmiSelectorTerm: "id name owner ssmParameter tags",
+    karpenter.Ec2BlockDevice: (
+        "deleteOnTermination encrypted iops kmsKeyID snapshotID throughput volumeInitializationRate volumeType"
+    ),
+    karpenter.Ec2Selector: "id instanceMatchCriteria name ownerID tags",
+    karpenter.Ec2NetworkInterface: "deviceIndex interfaceType networkCardIndex",
 }
 
 UNREAD: Final = {type_: frozenset(names.split()) for type_, names in _NAMES.items()}

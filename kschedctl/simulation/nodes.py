@@ -120,7 +120,7 @@ def _copy(shape: Node, name: str, *, fresh: bool) -> Node:
     if not fresh:
         return replace(shape, metadata=metadata)
     taints = tuple(t for t in shape.spec.taints if not t.key.startswith(_TRANSIENT_TAINTS))
-    spec = replace(shape.spec, unschedulable=False, taints=taints)
+    spec = replace(shape.spec, unschedulable=False, taints=taints, provider_id="")
     return replace(shape, metadata=metadata, spec=spec, status=replace(shape.status, images=()))
 
 

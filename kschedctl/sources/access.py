@@ -49,6 +49,11 @@ _WITHOUT: dict[str, str] = {
     "HorizontalPodAutoscaler": "their replica bounds are not applied",
     "ScaledObject": "their replica bounds are not applied",
     "VerticalPodAutoscaler": "requests are learned from running pods instead",
+    "NodePool": "the nodes that Karpenter would launch are unknown",
+    "NodeClaim": "the nodes that Karpenter is already launching are unknown",
+    "NodeOverlay": "assuming that none changes Karpenter's instance types",
+    "EC2NodeClass": "assuming default kubelet settings and the zones of existing nodes",
+    "CapacityBuffer": "assuming that autoscalers keep no spare capacity",
     "Scheduler": "assuming the default scheduler configuration",
     "SchedulerConfiguration": "assuming the default scheduler configuration",
 }

@@ -15,12 +15,14 @@ from kschedctl.objects.autoscaling import (
     VerticalPodAutoscaler,
     VpaContainerPolicy,
 )
+from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import documents_of
+from kschedctl.sources.karpenter import karpenter_problems
 from kschedctl.sources.lines import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.shape import Mismatch, ShapeError, decode
@@ -76,6 +78,8 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[Mismatch]:
             yield from _one_of(vpa.update_policy.update_mode, _UPDATE_MODES, "updatePolicy", "updateMode")
             for index, policy in enumerate(vpa.resource_policy.container_policies):
                 yield from _policy_problems(policy, "resourcePolicy", "containerPolicies", index)
+        case NodePool() | NodeClaim() | Ec2NodeClass():
+            yield from karpenter_problems(obj)
         case OpenShiftScheduler():
             yield from _one_of(obj.spec.profile, _OPENSHIFT_PROFILES, "profile")
         case AksScheduler() if obj.spec.raw_config and not embedded_configuration(obj.spec.raw_config):

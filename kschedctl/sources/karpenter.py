@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaimSpec, NodePool, NodePoolDisruption
+from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodeClaimSpec, NodePool, NodePoolDisruption
 from kschedctl.objects.karpenter_labels import NODE_POOL, is_restricted, requirement_problem
 from kschedctl.objects.names import label_key_problems, label_value_problems
 from kschedctl.sources.lines import FieldPath
@@ -20,10 +20,16 @@ _THRESHOLD: Final = (r"[0-9]{1,18}(\.[0-9]{1,9})?(%|[KMGTPE]i|[mkMGTPE]|[eE][0-9
 _TEMPLATE: Final = ("spec", "template")
 
 
-def node_pool_problems(pool: NodePool) -> Iterator[Mismatch]:
-    """Yield the invalid values of a NodePool."""
+def karpenter_problems(obj: NodePool | NodeClaim | Ec2NodeClass) -> Iterator[Mismatch]:
+    """Yield the invalid values of an object."""
+    if isinstance(obj, NodeClaim):
+        return _node_claim_problems(obj.spec, ("spec",))
+    return _node_pool_problems(obj) if isinstance(obj, NodePool) else _node_class_problems(obj)
+
+
+def _node_pool_problems(pool: NodePool) -> Iterator[Mismatch]:
     template = pool.spec.template
-    yield from node_claim_problems(template.spec, (*_TEMPLATE, "spec"))
+    yield from _node_claim_problems(template.spec, (*_TEMPLATE, "spec"))
     yield from _disruption_problems(pool.spec.disruption, ("spec", "disruption"))
     yield from _between(pool.spec.weight, 1, 100, ("spec", "weight"))
     for field in ("group", "kind", "name"):
@@ -43,8 +49,7 @@ def node_pool_problems(pool: NodePool) -> Iterator[Mismatch]:
                 yield Mismatch(place, "restricted label; use a well-known label or one in your own domain")
 
 
-def node_claim_problems(spec: NodeClaimSpec, path: FieldPath) -> Iterator[Mismatch]:
-    """Yield the invalid values in the spec of a NodeClaim or template."""
+def _node_claim_problems(spec: NodeClaimSpec, path: FieldPath) -> Iterator[Mismatch]:
     for index, requirement in enumerate(spec.requirements):
         place = (*path, "requirements", index)
         if problem := requirement_problem(requirement.key, requirement.operator, requirement.values):
@@ -55,13 +60,14 @@ def node_claim_problems(spec: NodeClaimSpec, path: FieldPath) -> Iterator[Mismat
         for index, taint in enumerate(taints):
             for message in label_key_problems(taint.key)[:1]:
                 yield Mismatch((*path, field, index, "key"), message)
-            yield from _enum(taint.effect, "NoSchedule|PreferNoSchedule|NoExecute", *path, field, index, "effect")
+            yield from _enum(
+                taint.effect, "NoSchedule|PreferNoSchedule|NoExecute", *path, field, index, "effect"
+            )
     yield from _matches(spec.expire_after, _DURATION_OR_NEVER, *path, "expireAfter")
     yield from _matches(spec.termination_grace_period, _DURATION, *path, "terminationGracePeriod")
 
 
-def node_class_problems(node_class: Ec2NodeClass) -> Iterator[Mismatch]:
-    """Yield the invalid values of an EC2NodeClass."""
+def _node_class_problems(node_class: Ec2NodeClass) -> Iterator[Mismatch]:
     spec = node_class.spec
     yield from _enum(spec.instance_store_policy or "RAID0", "RAID0", "spec", "instanceStorePolicy")
     for field, count in (("maxPods", spec.kubelet.max_pods), ("podsPerCore", spec.kubelet.pods_per_core)):

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.objects import apps, groups
+from kschedctl.objects import apps, groups, karpenter
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import Condition, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
@@ -72,7 +72,11 @@ def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
             )
         case apps.Deployment() | apps.ReplicaSet() | apps.ReplicationController() | apps.DaemonSet():
             return replace(obj, spec=replace(obj.spec, template=_template(obj.spec.template, keep)))
-        case groups.PodGroup():
+        case karpenter.NodePool():
+            template = replace(obj.spec.template, metadata=_metadata(obj.spec.template.metadata, keep))
+            pool_status = replace(obj.status, conditions=_without_messages(obj.status.conditions))
+            return replace(obj, spec=replace(obj.spec, template=template), status=pool_status)
+        case groups.PodGroup() | karpenter.NodeClaim() | karpenter.Ec2NodeClass():
             conditions = _without_messages(obj.status.conditions)
             return replace(obj, status=replace(obj.status, conditions=conditions))
         case groups.Workload():

@@ -82,6 +82,8 @@ def test_the_models_are_found():
         "VpaContainerPolicy",
         "OpenShiftSchedulerSpec",
         "ScaledObjectSpec",
+        *("NodeClaimSpec", "NodeOverlay", "CapacityBuffer", "Ec2NodeClassSpec", "Ec2Kubelet"),
+        *("Ec2AmiSelectorTerm", "Ec2BlockDevice", "Ec2Selector", "Ec2NetworkInterface"),
     }
 
 

@@ -123,6 +123,8 @@ OPAQUE = {
     name: frozenset(fields)
     for name, fields in {
         "ObjectMeta": ("generate_name", "resource_version"),
+        "NodeSpec": ("provider_id",),
+        "NodeClaimStatus": ("provider_id",),
         "ContainerPort": ("name",),
         "PodTemplateSpec": ("kschedctl_digest",),
         "Container": ("name",),

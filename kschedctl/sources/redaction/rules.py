@@ -17,6 +17,8 @@ from kschedctl.objects import (
     containers,
     core,
     groups,
+    karpenter,
+    karpenter_labels,
     platforms,
     pod_volumes,
     resource,
@@ -27,6 +29,7 @@ from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
 from kschedctl.objects.injectors import INJECTION_LABELS
 from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.auxiliary import embedded_configuration
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.names import Sort
@@ -52,6 +55,9 @@ _KEPT_LABELS: Final = frozenset(
         "kubernetes.io/arch",
         "kubernetes.io/os",
         platforms.EKS_COMPUTE_TYPE,
+        karpenter_labels.CAPACITY_TYPE,
+        karpenter_labels.INITIALIZED,
+        karpenter_labels.REGISTERED,
         *INJECTION_LABELS,
     }
 )
@@ -89,6 +95,8 @@ def object_name(kind: str, name: str, scope: Scope) -> str:
     """The replacement of the name of an object, or of a reference to it."""
     if kind in KEPT_KINDS or not name:
         return name
+    if kind in ("NodePool", "EC2NodeClass"):  # nodes refer to them by label
+        return scope.names.value("", name)
     if kind == "Namespace":
         return scope.names.namespace(name)
     sort = _SORTS.get(kind) or (None if scope.namespace else Sort.OTHER)
@@ -169,6 +177,16 @@ def _node_selector_term(term: m.NodeSelectorTerm, scope: Scope) -> m.NodeSelecto
         replace(f, values=tuple(_node(value, scope) for value in f.values)) for f in term.match_fields
     )
     return replace(term, match_expressions=expressions, match_fields=fields)
+
+
+def _node_claim_requirement(
+    requirement: karpenter.NodeClaimRequirement, scope: Scope
+) -> karpenter.NodeClaimRequirement:
+    if requirement.operator in karpenter_labels.BOUNDS:
+        scope.names.compared(requirement.key)
+    return replace(
+        requirement, values=tuple(label_value(requirement.key, v, scope) for v in requirement.values)
+    )
 
 
 def _toleration(toleration: constraints.Toleration, scope: Scope) -> constraints.Toleration:
@@ -478,5 +496,16 @@ RULES: Final[dict[type, Rule]] = {
         ),
     ),
     platforms.AksSchedulerSpec: _aks_scheduler,
+    karpenter.NodeClaimTemplate: _template,
+    karpenter.NodeClaimRequirement: _node_claim_requirement,
+    karpenter.NodeClaimStatus: _optional_node,
+    karpenter.NodeClassReference: lambda reference, scope: replace(
+        reference, name=scope.names.value("", reference.name)
+    ),
+    karpenter.Ec2Subnet: lambda subnet, scope: replace(
+        subnet,
+        zone=label_value(ZONE, subnet.zone, scope),
+        zone_id=label_value(karpenter_labels.ZONE_ID, subnet.zone_id, scope),
+    ),
 }
 """Type -> rule."""
