@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
 from kschedctl.errors import ClusterError, UsageError
 from kschedctl.extenders.call import Transport
 from kschedctl.framework.configuration import SchedulerConfiguration
@@ -98,8 +99,9 @@ def load_clusters(
     for one in written:
         one.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure), timings=timings)
+    with_autoscaling = _autoscaling(scheduler)
     loaded, source = _load(cluster, namespace, observer, read)
-    found = [Cluster.of(loaded, source, one, options) for one in written]
+    found = [with_autoscaling(Cluster.of(loaded, source, one, options)) for one in written]
     if cluster.pod_templates is not None:
         from kschedctl.sources.custom_workloads import load_pod_templates
 
@@ -112,7 +114,7 @@ def cluster_maker(
     cluster: ClusterOptions, scheduler: SchedulerOptions, observer: Observer
 ) -> Callable[[tuple[str, ...], WrittenScheduler], Cluster]:
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
-    options = scheduling_options(scheduler)
+    options, with_autoscaling = scheduling_options(scheduler), _autoscaling(scheduler)
     read: dict[tuple[str, ...], tuple[Loaded, Sequence[str]]] = {}
     transports: dict[bool, Transport | None] = {False: None}
 
@@ -121,13 +123,22 @@ def cluster_maker(
         if paths not in read:
             given = ClusterOptions([Path(path) for path in paths]) if paths else cluster
             read[paths] = _load(given, None, observer, written)
-        found = Cluster.of(*read[paths], written, options)
+        found = with_autoscaling(Cluster.of(*read[paths], written, options))
         asked = bool(found.scheduler.extenders)
         if asked not in transports:
             transports[asked] = transport_of(scheduler, found.scheduler)
         return replace(found, transport=transports[asked])
 
     return cluster_of
+
+
+def _autoscaling(options: SchedulerOptions) -> Callable[[Cluster], Cluster]:
+    """Read the autoscaler's files before the slow cluster read, and return a function that applies them."""
+    instance_types = read_instance_types(options.instance_types, sys.stdin.buffer)
+    node_groups = read_node_groups(options.node_groups, sys.stdin.buffer)
+    return lambda cluster: cluster.with_autoscaling(
+        options.autoscale, instance_types=instance_types, node_groups=node_groups
+    )
 
 
 def _load(
@@ -169,7 +180,13 @@ def check_stdin(
     cluster: ClusterOptions, scheduler: SchedulerOptions, beside: Iterable[Path | str | None]
 ) -> None:
     """Raise UsageError if more than one path is `-`."""
-    paths = [*beside, *(cluster.cluster or ()), scheduler.scheduler_config]
+    paths = [
+        *beside,
+        *(cluster.cluster or ()),
+        scheduler.scheduler_config,
+        scheduler.instance_types,
+        scheduler.node_groups,
+    ]
     if sum(str(path) == "-" for path in paths) > 1:
         raise UsageError("stdin (-) can be used for only one input")
 

@@ -65,10 +65,10 @@ def _parameters_of(group: Any, hint: Any) -> list[inspect.Parameter]:
 
 
 def _under(heading: str, hint: Any) -> Any:
-    """Return a copy of a field's option that is listed under `heading`."""
+    """Return a copy of a field's option that is listed under `heading`, unless it has its own."""
     kind, option, *rest = get_args(hint)
     option = copy(option)
-    option.rich_help_panel = heading
+    option.rich_help_panel = option.rich_help_panel or heading
     return Annotated[kind, option, *rest]
 
 

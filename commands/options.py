@@ -231,6 +231,9 @@ class CandidateOptions(Struct, frozen=True):
         return paths
 
 
+_AUTOSCALER_HEADING = "Node autoscaler options"
+
+
 class SchedulerOptions(Struct, frozen=True):
     """Scheduler options."""
 
@@ -288,6 +291,34 @@ class SchedulerOptions(Struct, frozen=True):
             readable=False,
             metavar="FILE",
             help="Replay extender responses from this file. With --allow-extenders, record them instead.",
+        ),
+    ] = None
+    autoscale: Annotated[
+        bool,
+        typer.Option(
+            "--autoscale",
+            rich_help_panel=_AUTOSCALER_HEADING,
+            help="Count the nodes that Karpenter or Cluster Autoscaler would add.",
+        ),
+    ] = False
+    instance_types: Annotated[
+        Path | None,
+        typer.Option(
+            "--instance-types",
+            readable=False,
+            metavar="FILE",
+            rich_help_panel=_AUTOSCALER_HEADING,
+            help="Catalogue, or JSON from aws ec2 describe-instance-types. Defaults to the types of existing nodes.",
+        ),
+    ] = None
+    node_groups: Annotated[
+        Path | None,
+        typer.Option(
+            "--node-groups",
+            readable=False,
+            metavar="FILE",
+            rich_help_panel=_AUTOSCALER_HEADING,
+            help="File that supplies or overrides Cluster Autoscaler's node groups.",
         ),
     ] = None
 

@@ -95,7 +95,9 @@ class Prover:
 
     def view(self, *, preempting: bool) -> Session:
         """Return the session with a scheduler that skips the work only reports need."""
-        return self.session.with_scheduler(self._scheduler if preempting else self._without_preemption)
+        # An autoscaler would make any change look like a fix.
+        scheduler = self._scheduler if preempting else self._without_preemption
+        return self.session.with_scheduler(scheduler).with_autoscaling(None)
 
     def _like(self, options: SchedulingOptions) -> Scheduler:
         known = self.session.scheduler

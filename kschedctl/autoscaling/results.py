@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 
 from msgspec import Struct, field
@@ -15,6 +16,12 @@ class AutoscalerName(StrEnum):
 
     KARPENTER = "Karpenter"
     CLUSTER_AUTOSCALER = "Cluster Autoscaler"
+
+
+def pool_title(autoscaler: str, pool: str) -> str:
+    """Return `NodePool NAME` or `node group NAME`, or the autoscaler's name if there is no pool."""
+    kind = "NodePool" if autoscaler == AutoscalerName.KARPENTER else "node group"
+    return f"{kind} {pool}" if pool else str(autoscaler)
 
 
 class NewNode(Struct, frozen=True, kw_only=True):
@@ -93,6 +100,9 @@ class NoNodeReason(Struct, frozen=True):
     message: str
     limits: tuple[PoolLimit, ...] = ()
 
+    def __str__(self) -> str:
+        return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"
+
 
 class ScaleUp(Struct):
     """The result of one pass, or of all passes of a simulation.
@@ -108,3 +118,8 @@ class ScaleUp(Struct):
     reasons: dict[tuple[str, str], tuple[NoNodeReason, ...]] = field(default_factory=dict)
     unmodeled: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+
+    def assume(self, unmodeled: Iterable[str], notes: Iterable[str] = ()) -> None:
+        """Add assumptions and notes without duplicates. This works in place, because forks share `unmodeled`."""
+        self.unmodeled[:] = dict.fromkeys([*self.unmodeled, *unmodeled])
+        self.notes[:] = dict.fromkeys([*self.notes, *notes])

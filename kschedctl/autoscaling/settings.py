@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from typing import Any, TypeVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
 from msgspec import Struct
 
 from kschedctl.objects.meta import TopLevel
+
+if TYPE_CHECKING:
+    from kschedctl.autoscaling.cluster_autoscaler.files import NodeGroupFile
+    from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
+else:  # help() evaluates field annotations, and the readers are slow to import
+    InstanceTypeFile = NodeGroupFile = object
 
 T = TypeVar("T")
 
@@ -43,16 +50,40 @@ class Autoscaling(Struct, frozen=True):
         instance_types: The content of `--instance-types`.
         node_groups: The content of `--node-groups`.
         max_sizes: Overrides the maximum size of node groups, to verify a suggested fix.
+        pool_limits: Overrides the limits of NodePools, for the same purpose.
         failed_domains: The labels of failed zones and other failure domains.
     """
 
     loaded: LoadedCluster
     enabled: bool = False
-    instance_types: Any = None
-    node_groups: Any = None
+    instance_types: InstanceTypeFile | None = None
+    node_groups: NodeGroupFile | None = None
     max_sizes: Mapping[str, int] = {}
+    pool_limits: Mapping[str, Mapping[str, str]] = {}
     failed_domains: frozenset[tuple[str, str]] = frozenset()
 
     def has_failed(self, labels: Mapping[str, str]) -> bool:
         """Return whether a node with these labels would be in a failed domain, where none can be added."""
         return any(labels.get(key) == value for key, value in self.failed_domains)
+
+
+def read_instance_types(
+    source: str | Path | InstanceTypeFile | None, stdin: BinaryIO | None = None
+) -> InstanceTypeFile | None:
+    """Read an instance type file if `source` is a path, and otherwise return `source`."""
+    if not isinstance(source, str | Path):
+        return source
+    from kschedctl.autoscaling.instance_types.files import load_instance_types
+
+    return load_instance_types(str(source), stdin)
+
+
+def read_node_groups(
+    source: str | Path | NodeGroupFile | None, stdin: BinaryIO | None = None
+) -> NodeGroupFile | None:
+    """Read a node group file if `source` is a path, and otherwise return `source`."""
+    if not isinstance(source, str | Path):
+        return source
+    from kschedctl.autoscaling.cluster_autoscaler.files import load_node_groups
+
+    return load_node_groups(str(source), stdin)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import BinaryIO
+from contextlib import nullcontext
+from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec import Struct
 
@@ -42,6 +43,9 @@ from kschedctl.whatif.evaluation.explain import judging
 from kschedctl.whatif.evaluation.references import find_candidate
 from kschedctl.whatif.manifests import Release
 from kschedctl.workloads import key_of
+
+if TYPE_CHECKING:
+    from kschedctl.questions.scale_up import PodScaleUp
 
 
 class PodQuestion(Struct, frozen=True):
@@ -117,9 +121,23 @@ class PodQuestion(Struct, frozen=True):
         others = [r.name for r in self.equals if _written(r) not in (None, written)]
         return compare_with_written(written, decision.event, others)
 
+    def scale_up(self) -> PodScaleUp | None:
+        """Run the node autoscalers for the pod. Return None if there are none and none were requested."""
+        session = self.cluster.session
+        if not session.autoscaling.enabled and not session.has_autoscaler:
+            return None
+        from kschedctl.questions.scale_up import PodScaleUp
+
+        _ = self.cluster.summary  # cache it before any node is added
+        return PodScaleUp(session, self.pod, self.others)
+
     def brief(self) -> Brief:
         """Evaluate the pod and return only its outcome and main reason."""
-        with judging(self.cluster.session, self.pod, self.others) as found:
+        scale_up = self.scale_up() if self.cluster.autoscales else None
+        with (
+            scale_up.applied() if scale_up else nullcontext(),
+            judging(self.cluster.session, self.pod, self.others) as found,
+        ):
             name, pods = self.pod.full_name, 1 + len(self.equals)
             return refusal_brief(name, pods) if isinstance(found, Invalid) else brief_of(found, name, pods)
 

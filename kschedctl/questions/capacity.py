@@ -33,6 +33,7 @@ from kschedctl.reports.caveats.groups import groups_named_by
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.scale_up.build import with_counted_nodes
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.controllers.horizontal_autoscaler import autoscaled, scale_target
@@ -45,6 +46,7 @@ from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.replicas import WantedPods
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.manifests import Release
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.workloads import WORKLOADS, Workload, key_of, replicas_of
 from kschedctl.workloads.helm_hooks import ignored_hooks
 from kschedctl.workloads.replica_bounds import Autoscaler, target_of
@@ -114,6 +116,7 @@ def capacity(
         place_pending=question.place_pending,
         changes=changes,
         companions=[obj for obj in lasting.objects if id(obj) not in multiplied],
+        target=target,
     )
     head = head_of(cluster, release)
     options = replace(cluster.options, every_failure=False, score_single=False)
@@ -152,6 +155,10 @@ def capacity(
         head = replace(
             head, cluster=with_caveats(head.cluster, *autoscaler_caveats(found.world, changes, cluster.gaps))
         )
+        if cluster.autoscales:
+            enough = found.filling.sets >= (1 if target is None else target)
+            outcome = ScaleUpOutcome(found.world.scale_up, unscheduled=found.no_node, succeeds=enough)
+            head = replace(head, cluster=with_counted_nodes(head.cluster, outcome, found.session))
     result = capacity_report(
         filling, found, head, changes=texts, target=report, group=None if group is None else "/".join(group)
     )

@@ -6,12 +6,14 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.objects.phrases import plural
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.heads import adds_nodes, caveats_of_pods, texts_of
 from kschedctl.questions.inspectors import newly_closed
 from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
 from kschedctl.reports.caveats.drains import bypassed_budget_caveats
 from kschedctl.reports.caveats.kinds_read import Effects
+from kschedctl.reports.scale_up.build import unmodeled_caveats
 from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Change, Prioritize
 from kschedctl.whatif.changes.targets import is_there
@@ -58,11 +60,20 @@ def changed(
         ),
         *bypassed_budget_caveats(simulator.world),
         *autoscaler_caveats(simulator.world, changes, cluster.gaps),
+        *unmodeled_caveats(simulator.world.scale_up),
     )
+    if added := simulator.world.scale_up.nodes:
+        texts += (f"{added[0].autoscaler} adds {plural(len(added), 'node')}",)
     made: Cluster = replace(
-        cluster, objects=objects, changes=texts, priorities=priorities, change_caveats=caveats
+        cluster,
+        objects=objects,
+        changes=texts,
+        priorities=priorities,
+        change_caveats=caveats,
+        autoscaling=simulator.world.autoscaling,
     )
     after = cluster.session.with_objects(made.objects, cluster.options)
+    after.autoscaling = simulator.world.autoscaling
     made = replace(made, closed=newly_closed(cluster.session.cluster, after.cluster))
     made.__dict__["session"] = after
     return made

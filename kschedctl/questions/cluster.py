@@ -20,7 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.shown_gates import shown_gates
-from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
+from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster, read_instance_types, read_node_groups
 from kschedctl.cluster.mutation.mutator import PodMutator
 from kschedctl.cluster.mutation.platform_admission import detect_platform, platform_named
 from kschedctl.cluster.pods import PodRecord
@@ -65,6 +65,10 @@ from kschedctl.sources.load import Loaded, load
 from kschedctl.sources.snapshot import Header, Note
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
+    from kschedctl.autoscaling.cluster_autoscaler.files import NodeGroupFile
+    from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.whatif.changes.changes import Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
@@ -226,12 +230,38 @@ class Cluster(Struct, frozen=True, dict=True):
         return self if objects is self.objects else replace(self, objects=objects)
 
     def with_autoscaling(
-        self, enabled: bool = True, *, instance_types: object = None, node_groups: object = None
+        self,
+        enabled: bool = True,
+        *,
+        instance_types: str | Path | InstanceTypeFile | None = None,
+        node_groups: str | Path | NodeGroupFile | None = None,
     ) -> Cluster:
-        """Return a copy in which Karpenter or Cluster Autoscaler adds nodes for unschedulable pods."""
-        return replace(
-            self, autoscaling=Autoscaling(LoadedCluster(self.objects), enabled, instance_types, node_groups)
+        """Return a copy in which Karpenter or Cluster Autoscaler adds nodes for unschedulable pods.
+
+        Args:
+            enabled: Whether new nodes count, as with `--autoscale`. If not, reports only preview them.
+            instance_types: The file for `--instance-types`. None keeps the current one.
+            node_groups: The file for `--node-groups`. None keeps the current one.
+
+        Raises:
+            InputError: A file is invalid.
+        """
+        old = self.autoscaling or Autoscaling(LoadedCluster(self.objects))
+        if enabled == old.enabled and instance_types is None and node_groups is None:
+            return self
+        settings = replace(
+            old,
+            loaded=LoadedCluster(old.loaded.objects),
+            enabled=enabled,
+            instance_types=read_instance_types(instance_types) or old.instance_types,
+            node_groups=read_node_groups(node_groups) or old.node_groups,
         )
+        return replace(self, autoscaling=settings)
+
+    @property
+    def autoscales(self) -> bool:
+        """Whether the nodes that autoscalers add count for verdicts."""
+        return self.autoscaling is not None and self.autoscaling.enabled
 
     def with_gates(self, changed: Mapping[str, bool]) -> Cluster | None:
         """Return a cached copy with changed feature gates, or None if `written` is None.

@@ -146,6 +146,23 @@ def explain_question(
     """
     if nodes is None and isinstance(question.pod, PodRecord) and is_not_started(question.pod.pod):
         return _explain_bound(question.cluster, [question.pod])[0]
+    if (scale_up := question.scale_up()) is None:
+        return _explain(question, suggest, costs, nodes, rooms=rooms)
+    with scale_up.applied():
+        report = _explain(question, suggest, costs, nodes, rooms=rooms, has_new_nodes=scale_up.adds_nodes)
+    fixes = report.suggestions if suggest is None else scale_up.fixes(report.suggestions)
+    return msgspec.structs.replace(report, cluster=scale_up.summarize(report.cluster), suggestions=fixes)
+
+
+def _explain(
+    question: PodQuestion,
+    suggest: Limits | None,
+    costs: Mapping[str, float],
+    nodes: NodesAskedAbout | None,
+    *,
+    rooms: bool,
+    has_new_nodes: bool = False,
+) -> Explanation:
     cluster, summary = question.cluster, question.summary_with_others  # before the pod is added
     node = running_on(cluster.session, question.pod)
     with judging(cluster.session, question.pod, question.others) as found:
@@ -166,7 +183,10 @@ def explain_question(
         report = explanation_of(
             found, head, question.pod_summary(priority=found.pod.priority, running_on=node)
         )
-        notes = [*deciding_policies(question, found), *deciding_gates(question, found)]
+        # These notes compare with copies of the cluster, which lack the new nodes.
+        notes = (
+            [] if has_new_nodes else [*deciding_policies(question, found), *deciding_gates(question, found)]
+        )
         if profile is not None and report.scored:
             percentage = _percentage(cluster.scheduler, profile)
             notes += filter(None, [unsampled_note(found.cluster.nodes.count, percentage)])

@@ -35,6 +35,7 @@ from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.scale_up.build import with_counted_nodes
 from kschedctl.reports.simulate.inspection import Inspection
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Outcome
@@ -43,6 +44,7 @@ from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.change_text import text_of
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.manifests import Release
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import key_of
 from kschedctl.workloads.replicated import with_changed_template
@@ -124,6 +126,8 @@ def with_caveats_of_run(
     summary = replace(
         head.cluster, already_pending=[t.name for t in run.tasks if t.was_pending and not t.placed]
     )
+    if run.world.autoscaling.enabled:
+        summary = with_counted_nodes(summary, ScaleUpOutcome.of(run), run.session)
     return replace(
         head,
         cluster=with_caveats(

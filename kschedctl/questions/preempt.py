@@ -91,6 +91,14 @@ def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = No
 
 def preempt_question(question: PodQuestion, *, rooms: bool = True) -> Preemption:
     """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
+    if not question.cluster.autoscales or (scale_up := question.scale_up()) is None:
+        return _preempt(question, rooms=rooms)
+    with scale_up.applied():
+        report = _preempt(question, rooms=rooms)
+    return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True))
+
+
+def _preempt(question: PodQuestion, *, rooms: bool) -> Preemption:
     cluster, summary = question.cluster, question.summary_with_others  # before the pod is added
     node = running_on(cluster.session, question.pod)
     with judging(cluster.session, question.pod, question.others) as found:

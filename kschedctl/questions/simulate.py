@@ -142,6 +142,12 @@ def run_question(
     if not all(group.satisfied for group in report.groups):
         groups = with_suggestions(report.groups, found.tasks, found.session, cluster)
         report = replace(report, groups=groups)
+    if found.pending and found.session.has_autoscaler:
+        from kschedctl.questions.scale_up import with_autoscaler_advice
+
+        report = with_autoscaler_advice(
+            report, found, cluster.session, lambda loaded: run_plan(loaded, options, plan)
+        )
     advice = rollout_notes(cluster, options, plan, found) if found.rollouts else []
     return SimulationRun(found, replace(report, notes=[*report.notes, *advice]) if advice else report)
 

@@ -47,6 +47,67 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     may_change_answer: Annotated[bool, doc("Whether it could change the verdict.")]
 
 
+AutoscalerTitle = Literal["Karpenter", "Cluster Autoscaler"]
+ScaleUpVerdict = Literal["fits-now", "fits-with-new-nodes", "does-not-fit", "unknown"]
+
+
+class NewNodeGroup(ReportObject, frozen=True, kw_only=True):
+    """Equivalent nodes that an autoscaler adds."""
+
+    autoscaler: Annotated[AutoscalerTitle, doc("The autoscaler.")]
+    pool: Annotated[str, doc("The NodePool or node group.")]
+    instance_type: Annotated[str | None, doc("The instance type, if known.")]
+    zone: Annotated[str | None, doc("The zone, if known.")]
+    capacity_type: Annotated[str | None, doc("The capacity type, such as on-demand or spot, if known.")]
+    price_per_hour: Annotated[float | None, doc("The price of one node, if known.")]
+    nodes: Annotated[list[str], doc("The names of the nodes in this simulation.")]
+
+
+class PoolLimitReport(ReportObject, frozen=True, kw_only=True):
+    """A limit that prevents a new node."""
+
+    resource: Annotated[str, doc("A resource name, or `nodes`.")]
+    maximum: Annotated[str, doc("The limit, as a quantity.")]
+    used: Annotated[str, doc("The amount in use, including new nodes.")]
+    cluster_wide: Annotated[bool, doc("Whether it limits the cluster rather than the pool.")]
+
+
+class PoolReason(ReportObject, frozen=True, kw_only=True):
+    """Why a NodePool or node group adds no node."""
+
+    autoscaler: Annotated[AutoscalerTitle, doc("The autoscaler.")]
+    pool: Annotated[str | None, doc("The NodePool or node group. Null if the reason applies to all.")]
+    code: Annotated[
+        Literal["limit", "incompatible", "unavailable", "ignored", "unknown"], doc("The kind of reason.")
+    ]
+    message: Annotated[str, doc("The reason as text.")]
+    limits: Annotated[list[PoolLimitReport], doc("The limits that were reached.")]
+
+
+class NoNodeGroup(ReportObject, frozen=True, kw_only=True):
+    """Pods that get no new node for the same reasons."""
+
+    workloads: Annotated[list[str], doc("Kind/name of their workloads.")]
+    pods: Annotated[list[str], doc("Namespace and name of each pod.")]
+    reasons: Annotated[list[PoolReason], doc("The reason for each pool, most relevant first.")]
+
+
+class ScaleUpReport(ReportObject, frozen=True, kw_only=True):
+    """What the node autoscalers do."""
+
+    verdict: Annotated[ScaleUpVerdict, doc("The result with autoscaling.")]
+    counted: Annotated[bool, doc("Whether the rest of the report and the exit code include the new nodes.")]
+    new_nodes: Annotated[list[NewNodeGroup], doc("The nodes that are added.")]
+    cost_per_hour: Annotated[float | None, doc("Their total price. Null unless all of them have one.")]
+    no_node: Annotated[list[NoNodeGroup], doc("The pods that get no new node.")]
+    notes: Annotated[list[str], doc("Remarks on the choice of nodes.")]
+
+    @property
+    def count(self) -> int:
+        """The number of new nodes."""
+        return sum(len(group.nodes) for group in self.new_nodes)
+
+
 class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     """The cluster that was analyzed."""
 
@@ -61,6 +122,9 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
         list[str],
         doc("Pods that were pending before any change and still are. Empty in reports on a single pod."),
     ] = []
+    scale_up: Annotated[
+        ScaleUpReport | None, doc("What the node autoscalers do. Null if they were not simulated.")
+    ] = None
 
 
 class SourcePlace(ReportObject, frozen=True, kw_only=True):

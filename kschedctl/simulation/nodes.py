@@ -65,6 +65,12 @@ def launch_nodes(world: World, requests: Sequence[NewNode]) -> list[NewNode]:
     launched = [
         replace(new, node=_copy(new.node, next(names[new.node.name]), fresh=False)) for new in requests
     ]
+    start_nodes(world, launched)
+    return launched
+
+
+def start_nodes(world: World, launched: Sequence[NewNode]) -> None:
+    """Create an autoscaler's nodes under the names that they have, with their DaemonSet pods."""
     by_model: dict[str, list[Node]] = {}
     for new in launched:
         world.put(new.node)
@@ -75,7 +81,6 @@ def launch_nodes(world: World, requests: Sequence[NewNode]) -> list[NewNode]:
             world.put(replace(obj, metadata=replace(obj.metadata, name=new.node.name)))
     for name, nodes in by_model.items():
         _start_daemons(world, nodes, world.original.find(Node, name), world.original)
-    return launched
 
 
 def fail_domain(world: World, key: str, value: str, nodes: Sequence[Node], mode: FailMode) -> None:

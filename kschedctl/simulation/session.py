@@ -27,6 +27,7 @@ from kschedctl.extenders.call import Transport
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.versions import FeatureGates
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
@@ -151,6 +152,17 @@ class Session:
         view = copy(self)
         view.scheduler, view._other_scheduler = scheduler, None
         return view
+
+    def with_autoscaling(self, settings: Autoscaling | None) -> Session:
+        """Return a view of the same cache with other autoscaler settings. None turns autoscaling off."""
+        view = copy(self)
+        view.autoscaling = settings or replace(self.autoscaling, enabled=False)
+        return view
+
+    @property
+    def has_autoscaler(self) -> bool:
+        """Whether the input shows a node autoscaler."""
+        return self.autoscaling.node_groups is not None or bool(self.cluster.objects.all(NodePool))
 
     def set_objects(self, objects: ObjectStore) -> None:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""

@@ -8,6 +8,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
+from kschedctl.autoscaling.results import NoNodeReason
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Decision, Outcome
@@ -52,6 +53,7 @@ class Task(Struct, eq=False):
         post_filter: The end of `message` that PostFilter plugins added.
         withdrawn: Whether its controller deleted it without a replacement.
         invalid_field: The path of the first field that the API server rejects.
+        no_node: Why each NodePool or node group adds no node for it.
     """
 
     pod: Pod
@@ -72,6 +74,7 @@ class Task(Struct, eq=False):
     withdrawn: bool = False
     invalid_field: str = ""
     blocked_by_quota: bool = False
+    no_node: tuple[NoNodeReason, ...] = ()
 
     @property
     def name(self) -> str:
@@ -100,8 +103,9 @@ class Task(Struct, eq=False):
 
     @property
     def cause(self) -> str:
-        """`why` without the preemption result."""
-        return self.why.removesuffix(self.post_filter).rstrip(". ")
+        """`why` without the preemption result, and with the first few reasons why no node is added."""
+        cause = self.why.removesuffix(self.post_filter).rstrip(". ")
+        return f"{cause}. No scale-up: {'; '.join(map(str, self.no_node[:3]))}" if self.no_node else cause
 
     def fail(self, decision: Decision) -> None:
         """Record a failed scheduling attempt."""

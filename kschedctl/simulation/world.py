@@ -151,6 +151,7 @@ class World(Store):
         assert self.session is not None
         fork = copy(self)
         fork._reset()
+        fork.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
         fork.journal, fork.requested = self.session.cluster.journal, dict(self.requested)
         return fork
 

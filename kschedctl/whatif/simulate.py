@@ -129,6 +129,11 @@ class SimulationResult:
         return [task for task in self.unscheduled if task.waits_for]
 
     @property
+    def possible(self) -> bool:
+        """Whether every pod is scheduled and every rollout completes."""
+        return not self.unscheduled and not self.stuck
+
+    @property
     def stuck(self) -> list[RollingUpdate]:
         """The rollouts that cannot continue."""
         return [update for update in self.rollouts if update.stuck]
@@ -174,14 +179,15 @@ def start(loaded: Session, options: SchedulingOptions, plan: Plan, *, pending: b
         )
     with paused_gc():
         world = changed_world(loaded.objects, plan)
-        if (
-            plan.counts and plan.replay is None and (world.deployed or world.resized)
-        ):  # a replay may add nodes
+        may_add_nodes = plan.replay is not None or loaded.autoscaling.enabled
+        if plan.counts and not may_add_nodes and (world.deployed or world.resized):
             limit = most_to_make(world.nodes, loaded.scheduler.configuration)
             world.max_equivalent = None if limit is None else max(limit, plan.at_least)
         simulator = Simulator.start(world, loaded, options, pending=pending)
     if plan.replay is not None:
         simulator.make_loop = partial(ReplayLoop, plan.replay)
+        if loaded.autoscaling.enabled:
+            world.scale_up.assume(["In a queue replay, autoscalers act only after the last arrival"])
     elif plan.model is EffectsModel.IMMEDIATE:
         simulator.make_loop = SinglePassLoop if plan.single_pass else ImmediateLoop
     return simulator

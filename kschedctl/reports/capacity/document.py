@@ -25,6 +25,7 @@ from kschedctl.reports.medium import FULL, UNLIMITED, Medium
 from kschedctl.reports.rooms.eligible import eligible_nodes
 from kschedctl.reports.rooms.grid import room_grid
 from kschedctl.reports.rooms.strips import room_strips
+from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.load import load_blocks
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
@@ -48,7 +49,7 @@ def names(reports: Iterable[Capacity]) -> Iterator[str]:
 def document(report: Capacity, context: Context) -> ReportDocument:
     """Lay out one report."""
     enough = report.sets > 0 and not (report.target and report.target.missing)
-    return ReportDocument(
+    layout = ReportDocument(
         Headline(
             Tone.YES if enough else Tone.NO, qualified(sentences.verdict(report), report.cluster.caveats)
         ),
@@ -62,6 +63,7 @@ def document(report: Capacity, context: Context) -> ReportDocument:
         key_figures=capacity_key_figures(report),
         blocks=list(_blocks(report)),
     )
+    return with_autoscaler(layout, report.cluster, name_pods=False)
 
 
 def _blocks(report: Capacity) -> Iterator[Block]:

@@ -58,7 +58,9 @@ def side_by_side(
             caveats.setdefault(caveat.message, caveat)
     pending = dict.fromkeys(pod for side in (first, second) for pod in side.head.cluster.already_pending)
     return SideBySide(
-        cluster=replace(first.head.cluster, already_pending=list(pending), caveats=list(caveats.values())),
+        cluster=replace(
+            first.head.cluster, already_pending=list(pending), caveats=list(caveats.values()), scale_up=None
+        ),
         changes=list(changes),
         anew=anew,
         sides=[_side(side, label) for side, label in zip((first, second), labels, strict=True)],
@@ -133,6 +135,7 @@ def _side(side: ComparedSide, label: str) -> Side:
         wanted=pod_count(found.tasks),
         placed=sum(task.placed for task in found.tasks),
         evicted=len(found.evictions),
+        scale_up=side.head.cluster.scale_up,
         nodes=cluster.nodes.count,
         nodes_used=len(busy),
         balance=_balance(found.after),

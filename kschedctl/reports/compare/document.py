@@ -174,6 +174,8 @@ def _sums(report: SideBySide) -> Table:
             ["nodes in use", f"{first.nodes_used} of {first.nodes}", f"{second.nodes_used} of {second.nodes}"]
         ),
     ]
+    if first.scale_up and second.scale_up:
+        rows.append(Row(["new nodes", str(first.scale_up.count), str(second.scale_up.count)]))
     for pair in pairs(report.sides):
         told = [_balance_rows(one) for one in pair]
         titles = dict.fromkeys(title for one in told for title in one)

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    ClusterSummary,
+    ReportObject,
+    ScaleUpReport,
+    SchedulerSummary,
+    doc,
+)
 
 
 class Balance(ReportObject, frozen=True):
@@ -30,6 +37,9 @@ class Side(ReportObject, frozen=True, kw_only=True):
     wanted: Annotated[int, doc("Number of pods to schedule.")]
     placed: Annotated[int, doc("Number of scheduled pods.")]
     evicted: Annotated[int, doc("How many pods were preempted.")]
+    scale_up: Annotated[
+        ScaleUpReport | None, doc("What the node autoscalers do. Null without --autoscale.")
+    ] = None
     nodes: Annotated[int, doc("Number of nodes.")]
     nodes_used: Annotated[int, doc("Number of nodes that run more than DaemonSet pods.")]
     balance: Annotated[list[Balance], doc("Balance of each requested resource.")]

@@ -43,6 +43,7 @@ from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import explain_key_figures
 from kschedctl.reports.medium import BRIEF, FULL, UNLIMITED, Medium
 from kschedctl.reports.rooms.histogram import room_blocks
+from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import tally
 from kschedctl.reports.suggest.sentences import in_full
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
@@ -112,7 +113,7 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
         else:
             told.append(group)
     registry = context.registry or IN_TREE
-    return ReportDocument(
+    layout = ReportDocument(
         Headline(
             _TONES.get(practical_outcome(report), Tone.NO),
             qualified(sentences.verdict(report), report.cluster.caveats),
@@ -125,6 +126,7 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
+    return with_autoscaler(layout, report.cluster, name_pods=False)
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:

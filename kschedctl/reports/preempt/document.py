@@ -31,6 +31,7 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.figures import figures
 from kschedctl.reports.preempt.model import CandidateNode, EvictedPod, Preemption
+from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.table import Cell, CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 
@@ -57,7 +58,7 @@ def document(report: Preemption, context: Context, told: list[GroupReport] | Non
     again = told is not None and report.group in told
     if told is not None and report.group is not None and not again:
         told.append(report.group)
-    return ReportDocument(
+    layout = ReportDocument(
         Headline(
             _TONES.get(practical_outcome(report), Tone.NO),
             qualified(sentences.verdict(report), report.cluster.caveats),
@@ -70,6 +71,7 @@ def document(report: Preemption, context: Context, told: list[GroupReport] | Non
         width=_WIDE,
         nodes=report.rooms or [NamedNode(name) for name in _node_names(report)],
     )
+    return with_autoscaler(layout, report.cluster, name_pods=False)
 
 
 def _node_names(report: Preemption) -> set[str]:

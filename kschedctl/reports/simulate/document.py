@@ -22,6 +22,7 @@ from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import simulate_key_figures
 from kschedctl.reports.medium import FULL, Medium
 from kschedctl.reports.placeholders import placeholder
+from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate import queue, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
 from kschedctl.reports.simulate.causes import blockers, fixes, pending_fixes, pending_reasons
@@ -61,7 +62,7 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
 
 def document(report: Simulation, context: Context) -> ReportDocument:
     """Lay out one report."""
-    return ReportDocument(
+    layout = ReportDocument(
         Headline(
             Tone.YES if report.fits else Tone.NO, qualified(sentences.verdict(report), report.cluster.caveats)
         ),
@@ -72,6 +73,7 @@ def document(report: Simulation, context: Context) -> ReportDocument:
         key_figures=simulate_key_figures(report),
         blocks=list(_blocks(report)),
     )
+    return with_autoscaler(layout, report.cluster)
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:

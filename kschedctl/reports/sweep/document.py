@@ -146,11 +146,13 @@ def _why(trial: SweepTrial) -> str:
 
 
 def _table(report: SweepReport) -> Table:
+    autoscaled = any(trial.new_nodes is not None for trial in report.trials)
     columns = [
         *(Column(axis.name, CellKind.NAME_CUT, optional=len(axis.values) == 1) for axis in report.axes),
         Column("pods", CellKind.NUMBER),
         Column("pending", CellKind.NUMBER, alarming=True),
         Column("preempted", CellKind.NUMBER, optional=True),
+        *([Column("new nodes", CellKind.NUMBER)] if autoscaled else []),
         Column("cpu", CellKind.NUMBER),
         Column("memory", CellKind.NUMBER),
         Column("findings"),
@@ -159,7 +161,8 @@ def _table(report: SweepReport) -> Table:
     def row(trial: SweepTrial) -> Row:
         loads = [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")]
         wrong = trial.error or "; ".join(trial.findings)
-        return Row([*trial.values, trial.wanted, trial.left, trial.evictions, *loads, wrong])
+        new_nodes = [trial.new_nodes or 0] if autoscaled else []
+        return Row([*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *loads, wrong])
 
     return Table(columns, [row(trial) for trial in report.trials], noun="scenario")
 

@@ -59,6 +59,7 @@ class SweepTrial(ReportObject, frozen=True, kw_only=True):
     only_already_pending: Annotated[
         bool, doc("Whether it fails only because of pods that were pending before any change.")
     ] = False
+    new_nodes: Annotated[int | None, doc("Nodes that autoscalers add. Null without autoscaling.")] = None
 
     @property
     def left(self) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -104,16 +104,33 @@ class Filling(Struct):
     exhausted: bool = False
     blocked_by_quota: bool = False
 
+    def unblock(self) -> None:
+        """Forget the pod that was unschedulable."""
+        self.blocking, self.outcome, self.message, self.inspected = None, None, "", None
 
-def fill(session: Session, supplies: Sequence[Supply], limit: int, inspect: Inspect | None) -> Filling:
+
+def fill(
+    session: Session,
+    supplies: Sequence[Supply],
+    limit: int,
+    inspect: Inspect | None,
+    grow: Callable[[Filling, int], bool] | None = None,
+) -> Filling:
     """Schedule complete sets until a pod is unschedulable, a quota is used up, or `limit` is reached.
 
-    A partly scheduled set is undone.
+    A partly scheduled set is undone. When the cluster is full, `grow` gets the result so far and the limit, and
+    returns whether it added nodes.
     """
     models = [supply.model or supply.records[0].pod for supply in supplies]
     pods = [(kind, models[kind]) for kind, supply in enumerate(supplies) for _ in range(supply.share)]
     allowed = session.quotas.max_sets([pod for _, pod in pods], limit)
     filling = _fill(session, supplies, allowed, inspect) if allowed else Filling()
+    while grow is not None and filling.outcome is Outcome.UNSCHEDULABLE and grow(filling, allowed):
+        earlier, filling = filling, _fill(session, supplies, allowed - filling.sets, inspect)
+        filling.sets += earlier.sets
+        for node, counts in earlier.by_node.items():
+            added = filling.by_node.get(node, [0] * len(counts))
+            filling.by_node[node] = [old + new for old, new in zip(counts, added, strict=True)]
     if filling.sets == allowed < limit:
         for _, pod in pods:
             session.quotas.charge(pod, allowed)

@@ -6,7 +6,10 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.autoscaling.results import NewNode, NoNodeCode, NoNodeReason, ScaleUp
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
@@ -21,6 +24,13 @@ ScaleUpPass = Callable[[World, Sequence[Task]], ScaleUp]
 MAX_NEW_NODES: Final = 5000
 """The most nodes that one simulation adds. Kubernetes supports no larger cluster."""
 _MAX_FUTILE_PASSES: Final = 3
+_RELEVANCE: Final = (
+    NoNodeCode.LIMIT,
+    NoNodeCode.UNKNOWN,
+    NoNodeCode.UNAVAILABLE,
+    NoNodeCode.INCOMPATIBLE,
+    NoNodeCode.IGNORED,
+)
 
 
 def detected_autoscalers(world: World) -> list[ScaleUpPass]:
@@ -51,6 +61,7 @@ class NodeAutoscalers(Controller):
 
     def __init__(self) -> None:
         self._futile: Counter[Key] = Counter()
+        self._rejected: list[Task] = []
         self._last_nodes: list[NewNode] = []
         self._abandoned: dict[Key, tuple[NoNodeReason, ...]] = {}
 
@@ -58,14 +69,25 @@ class NodeAutoscalers(Controller):
         """Run one pass of each autoscaler, until one adds nodes."""
         if not world.autoscaling.enabled:
             return False
-        total, pending = world.scale_up, unschedulable_tasks(world)
+        for task in self._rejected:
+            task.no_node = ()
+        self._rejected = unschedulable_tasks(world)
+        _override_limits(world)
+        if self._add_nodes(world, self._rejected):
+            return True
+        for task in self._rejected:
+            reasons = world.scale_up.reasons.get(task.key, ())
+            task.no_node = tuple(sorted(reasons, key=lambda reason: _RELEVANCE.index(reason.code)))
+        return False
+
+    def _add_nodes(self, world: World, pending: Sequence[Task]) -> bool:
+        total = world.scale_up
         self._count_futile_pass(world)
         total.reasons = dict(self._abandoned)
         pending = [task for task in pending if task.key not in self._abandoned]
         for run_pass in detected_autoscalers(world) if pending else ():
             result = run_pass(world, pending)
-            total.unmodeled = list(dict.fromkeys(total.unmodeled + result.unmodeled))
-            total.notes = list(dict.fromkeys(total.notes + result.notes))
+            total.assume(result.unmodeled, result.notes)
             for key, reasons in result.reasons.items():
                 total.reasons[key] = total.reasons.get(key, ()) + reasons
             if result.nodes:
@@ -93,3 +115,10 @@ class NodeAutoscalers(Controller):
     def _abandon(self, new: NewNode, pods: Sequence[Key], message: str) -> None:
         reason = NoNodeReason(new.autoscaler, new.pool, NoNodeCode.UNKNOWN, message)
         self._abandoned.update(dict.fromkeys(pods, (reason,)))
+
+
+def _override_limits(world: World) -> None:
+    for name, limits in world.autoscaling.pool_limits.items():
+        pool = world.find(NodePool, name)
+        if pool is not None and (merged := {**pool.spec.limits, **limits}) != pool.spec.limits:
+            world.put(replace(pool, spec=replace(pool.spec, limits=merged)))

@@ -24,8 +24,10 @@ from kschedctl.simulation.pod_groups import is_scheduled_with_others
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.task import Task
 from kschedctl.simulation.world import World
-from kschedctl.whatif.capacity.headroom import Headroom, keep_free
+from kschedctl.whatif.capacity.growth import ClusterGrowth
+from kschedctl.whatif.capacity.headroom import Headroom, keep_free, without_headroom
 from kschedctl.whatif.capacity.node_count import fewest_nodes
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.replicas import WantedPods, has_claims_of_its_own, more_pods
@@ -51,6 +53,7 @@ class FillingQuestion(Struct, frozen=True):
         place_pending: Schedule the cluster's pending pods first.
         changes: Changes to apply first, in order.
         companions: The other objects of the manifests. Their DaemonSet pods are scheduled first.
+        target: The number of sets beyond which autoscalers add no nodes.
     """
 
     wanted: Sequence[WantedPods]
@@ -60,6 +63,7 @@ class FillingQuestion(Struct, frozen=True):
     place_pending: bool = False
     changes: Sequence[Change] = ()
     companions: Sequence[TopLevel] = ()
+    target: int | None = None
 
 
 class CapacityResult(Struct, frozen=True):
@@ -84,6 +88,8 @@ class CapacityResult(Struct, frozen=True):
     daemons: Mapping[WorkloadKey, tuple[int, int]]
     world: World | None = None
     """The API objects after the changes, without the counted pods."""
+    no_node: Sequence[Task] = ()
+    """The next pod, if no autoscaler adds a node for it."""
 
 
 class MissingNodes(Struct, frozen=True):
@@ -178,6 +184,8 @@ class RepeatedFilling:
         session = simulator.session
         left_out = 0 if question.place_pending else sum(not r.pod.is_terminating for r in session.pending())
         simulator.settle()
+        for new in world.scale_up.nodes if question.headroom else ():
+            world.put(without_headroom(new.node, question.headroom))
         sources = [more_pods(world, ask, 1) for ask in question.wanted]
         kinds = [
             has_claims_of_its_own(pods[0], ask) for pods, ask in zip(sources, question.wanted, strict=True)
@@ -192,15 +200,19 @@ class RepeatedFilling:
             for ask, pods, own in zip(question.wanted, sources, kinds, strict=True)
         ]
         inspect = self._inspector(session) if self._inspector else None
-        limit = question.limit if question.past_room else _limit_of_room(session, question)
-        filling = fill(session, supplies, limit, inspect)
+        grows = session.autoscaling.enabled and session.has_autoscaler
+        growth = ClusterGrowth(world, session, supplies, question.headroom, question.target)
+        limit = question.limit if question.past_room or grows else _limit_of_room(session, question)
+        filling = fill(session, supplies, limit, inspect, growth.grow if grows else None)
+        if grows and filling.blocking is None:
+            limit = filling.sets
         first = {key_of(obj): (0, 0) for obj in question.companions if isinstance(obj, DaemonSet)}
         for task in simulator.tasks:
             if task.workload in first:
                 placed, total = first[task.workload]
                 first[task.workload] = placed + task.placed, total + 1
         after = Utilization.of(session.cluster)
-        return CapacityResult(filling, limit, session, before, after, left_out, first, world)
+        return CapacityResult(filling, limit, session, before, after, left_out, first, world, growth.blocked)
 
 
 def _limit_of_room(session: Session, question: FillingQuestion) -> int:

@@ -78,10 +78,15 @@ def keep_free(world: World, headroom: Sequence[Headroom]) -> None:
     if not headroom:
         return
     for node in world.all(Node):
-        allocatable = dict(_room_of(node))
-        for kept in headroom:
-            _reduce(allocatable, kept)
-        world.put(replace(node, status=replace(node.status, allocatable=allocatable)))
+        world.put(without_headroom(node, headroom))
+
+
+def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
+    """Subtract the headroom from one node's allocatable resources."""
+    allocatable = dict(_room_of(node))
+    for kept in headroom:
+        _reduce(allocatable, kept)
+    return replace(node, status=replace(node.status, allocatable=allocatable))
 
 
 def _room_of(node: Node) -> ResourceList:

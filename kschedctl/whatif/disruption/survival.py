@@ -43,11 +43,13 @@ class FatalFailure(Struct, frozen=True):
         failed: The names of the failed nodes or zones.
         pending: The pods that end up without a node, including those that are preempted.
         untested: Why the failure could not be simulated, if it could not.
+        unmodeled: What autoscalers assumed, which a worker process must pass back.
     """
 
     failed: tuple[str, ...]
     pending: tuple[Task, ...]
     untested: str = ""
+    unmodeled: tuple[str, ...] = ()
 
 
 class Survival(Struct, frozen=True):
@@ -103,10 +105,14 @@ class Survival(Struct, frozen=True):
                 hint=f"The limit is {_MOST_TRIALS}. Lower the number of simultaneous failures.",
             )
         results = each(
-            _fail, (simulator, domains, self.mode), list(combinations(sorted(domains), at_once)), workers
+            _fail,
+            (simulator, domains, self.mode, unit),
+            list(combinations(sorted(domains), at_once)),
+            workers,
         )
         unordered = []
         for done, failure in enumerate(results):
+            simulator.world.scale_up.assume(failure.unmodeled)
             if done % _PROGRESS_INTERVAL == 0:
                 observer.progress("failures", done, count)
             if failure.pending and workers.is_this_process:
@@ -116,18 +122,24 @@ class Survival(Struct, frozen=True):
         yield from sorted(unordered, key=lambda failure: failure.failed)
 
 
-def stranded_without(simulator: Simulator, nodes: Iterable[str], mode: FailMode) -> tuple[Task, ...]:
-    """Return the pods that have no node after some nodes fail. The simulator is left unchanged."""
+def stranded_without(
+    simulator: Simulator, nodes: Iterable[str], mode: FailMode, zones: Iterable[str] = ()
+) -> tuple[Task, ...]:
+    """Return the pods that have no node after some nodes fail. The simulator is left unchanged.
+
+    Autoscalers add no nodes in the failed `zones`.
+    """
     with simulator.fork() as fork:
+        fork.world.fail_domains((key, zone) for zone in zones for key in ZONE_KEYS)
         remove_nodes(fork.world, [node for name in nodes if (node := fork.world.find(Node, name))], mode)
         fork.settle()
         return tuple(sorted(fork.stranded, key=lambda task: not task.pending))
 
 
 def _fail(
-    shared: tuple[Simulator, Mapping[str, Sequence[str]], FailMode], failed: tuple[str, ...]
+    shared: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit], failed: tuple[str, ...]
 ) -> FatalFailure:
-    simulator, domains, mode = shared
-    return FatalFailure(
-        failed, stranded_without(simulator, (n for name in failed for n in domains[name]), mode)
-    )
+    simulator, domains, mode, unit = shared
+    zones = failed if unit is FailureUnit.ZONES else ()
+    stranded = stranded_without(simulator, (n for name in failed for n in domains[name]), mode, zones)
+    return FatalFailure(failed, stranded, unmodeled=tuple(simulator.world.scale_up.unmodeled))

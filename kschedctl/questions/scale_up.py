@@ -1,0 +1,148 @@
+"""Add what node autoscalers do, or would do with `--autoscale`, to reports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.admission.invalid import Invalid
+from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.autoscaling.settings import Autoscaling
+from kschedctl.cluster.pods import PodRecord
+from kschedctl.errors import KschedError
+from kschedctl.objects.pod import Pod
+from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.scale_up.build import with_counted_nodes, with_scale_up
+from kschedctl.reports.scale_up.fixes import AutoscalerFixes
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.summaries import with_caveats
+from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.nodes import start_nodes
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.task import pod_count
+from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.whatif.scale_up.limits import raise_limits
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
+from kschedctl.whatif.simulate import SimulationResult
+
+if TYPE_CHECKING:
+    from kschedctl.reports.drain.model import Drain
+    from kschedctl.reports.simulate.model import PendingGroup, Simulation
+
+R = TypeVar("R", "Simulation", "Drain")
+
+_MAX_PODS: Final = 10_000
+"""With more unscheduled pods, the simulation is not repeated for a preview or a fix."""
+
+
+def with_autoscaler_advice(
+    report: R, result: SimulationResult, loaded: Session, simulate: Callable[[Session], SimulationResult]
+) -> R:
+    """Add fixes for the pending pods and, unless new nodes already count, a preview of the scale-up.
+
+    `simulate` repeats the simulation that turned `loaded` into `result`.
+    """
+
+    def rerun(settings: Autoscaling) -> ScaleUpOutcome:
+        return ScaleUpOutcome.of(simulate(loaded.with_autoscaling(settings)))
+
+    counted, settings = loaded.autoscaling.enabled, replace(loaded.autoscaling, enabled=True)
+    if pod_count(result.unscheduled) > _MAX_PODS:
+        return (
+            report
+            if counted
+            else replace(
+                report, cluster=_not_previewed(report.cluster, f"more than {_MAX_PODS:,} pods are pending")
+            )
+        )
+    try:
+        outcome = ScaleUpOutcome.of(result) if counted else rerun(settings)
+    except KschedError as error:  # the answer for the current nodes still stands
+        return replace(report, cluster=_not_previewed(report.cluster, error.message))
+    fixes = AutoscalerFixes(None if counted else outcome)
+    with suppress(KschedError):
+        fixes = replace(fixes, raised=raise_limits(settings, outcome, rerun))
+    workload_of = {task.name: task.workload for task in result.tasks}
+
+    def with_fixes(group: PendingGroup) -> PendingGroup:
+        workloads = {workload_of.get(name) for name in group.pods}
+        return replace(
+            group, suggestions=fixes.merge(group.suggestions, lambda task: task.workload in workloads)
+        )
+
+    summary = report.cluster if counted else with_scale_up(report.cluster, outcome, counted=False)
+    return replace(report, cluster=summary, pending=[with_fixes(group) for group in report.pending])
+
+
+def _not_previewed(summary: ClusterSummary, why: str) -> ClusterSummary:
+    message = f"The node autoscaler was not simulated: {why}"
+    return with_caveats(summary, Caveat(code="scale-up-unknown", message=message, may_change_answer=False))
+
+
+class PodScaleUp:
+    """What autoscalers do for a single pod. See `judging` for the arguments."""
+
+    def __init__(self, session: Session, pod: Pod | PodRecord, others: Sequence[Pod]) -> None:
+        self._session, self._name = session, pod.full_name
+        self._counted, self._settings = (
+            session.autoscaling.enabled,
+            replace(session.autoscaling, enabled=True),
+        )
+        self._rerun = partial(scale_up_for_pod, session, pod, others)
+        with judging(session, pod, others) as decision:
+            outcome = Outcome.INVALID if isinstance(decision, Invalid) else decision.outcome
+            # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.
+            self._preempts = not isinstance(decision, Invalid) and decision.makes_room
+        self._outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
+        self._ran = outcome is Outcome.UNSCHEDULABLE
+        if self._ran:
+            self._outcome = self._rerun(self._settings)
+
+    @property
+    def adds_nodes(self) -> bool:
+        """Whether the pod is evaluated in a cluster with new nodes."""
+        return self._counted and bool(self._outcome.scale_up.nodes) and not self._preempts
+
+    @contextmanager
+    def applied(self) -> Iterator[None]:
+        """Add the new nodes and their DaemonSet pods for the duration of the block, if they count."""
+        if not self.adds_nodes:
+            yield
+            return
+        with Simulator.attach(self._session.with_autoscaling(None)).fork() as fork:
+            start_nodes(fork.world, self._outcome.scale_up.nodes)
+            fork.settle()
+            yield
+
+    def summarize(self, summary: ClusterSummary, *, with_victims: bool = False) -> ClusterSummary:
+        """Add the scale-up to a report's summary. `with_victims` includes nodes for the replacements of victims."""
+        if not self._counted and not self._ran:
+            return summary
+        if not self._session.has_autoscaler:
+            return with_counted_nodes(summary, self._outcome, self._session)
+        if self._preempts and not with_victims:
+            summary = with_scale_up(summary, ScaleUpOutcome(ScaleUp(), succeeds=False), counted=self._counted)
+            assert summary.scale_up is not None
+            note = "none for this pod: kube-scheduler preempts other pods before an autoscaler acts"
+            return replace(summary, scale_up=replace(summary.scale_up, notes=[note]))
+        nodes = summary.nodes + (len(self._outcome.scale_up.nodes) if self.adds_nodes else 0)
+        return with_scale_up(replace(summary, nodes=nodes), self._outcome, counted=self._counted)
+
+    def fixes(self, others: Sequence[SuggestionReport]) -> list[SuggestionReport]:
+        """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""
+        if self._preempts:
+            return list(others)
+        raised = raise_limits(self._settings, self._outcome, self._rerun)
+        fixes = AutoscalerFixes(None if self._counted else self._outcome, raised)
+        return [
+            fix
+            if fix in others
+            else replace(fix, remaining=None, consequence=f"{fix.consequence}; verified for one pod only")
+            for fix in fixes.merge(others, lambda task: task.name == self._name)
+        ]

@@ -1,0 +1,29 @@
+"""Put what node autoscalers do at the top of any report."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.reports.document import FactList, KeyFigure, ReportDocument
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
+
+
+def with_autoscaler(
+    document: ReportDocument, cluster: ClusterSummary, *, name_pods: bool = True
+) -> ReportDocument:
+    """Extend the verdict and the key figures, and list the new nodes first."""
+    if (report := cluster.scale_up) is None:
+        return document
+    verdict = document.verdict
+    figure = KeyFigure("new nodes" if report.counted else "new nodes with --autoscale", f"{report.count:,}")
+    return replace(
+        document,
+        verdict=replace(
+            verdict,
+            text=with_new_nodes(verdict.text, cluster),
+            short=verdict.short and with_new_nodes(verdict.short, cluster),
+        ),
+        key_figures=[*document.key_figures, figure],
+        blocks=[FactList.of(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
+    )
