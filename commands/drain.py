@@ -36,6 +36,7 @@ EXAMPLES = """
 kschedctl drain n4 n5 -c prod.json.gz
 kschedctl drain topology.kubernetes.io/zone=eu-1b -c prod.json.gz
 kschedctl drain n4 -c prod.json.gz --add-node like=n4=2
+kschedctl drain -l agentpool=user -c prod.json.gz --replace --max-surge 33%
 """
 
 
@@ -61,6 +62,24 @@ def drain(
         typer.Option("--selector", "-l", metavar="SELECTOR", help="Select nodes by label; repeatable."),
     ] = None,
     namespace: Namespace = None,
+    replace: Annotated[
+        bool,
+        typer.Option("--replace", help="Simulate a node pool upgrade: replace the nodes batch by batch."),
+    ] = False,
+    max_surge: Annotated[
+        str | None,
+        typer.Option(
+            "--max-surge", metavar="N[%]", help="Extra nodes for --replace; defaults to the platform's."
+        ),
+    ] = None,
+    max_unavailable: Annotated[
+        str | None,
+        typer.Option(
+            "--max-unavailable",
+            metavar="N[%]",
+            help="Unavailable nodes for --replace; defaults to the platform's.",
+        ),
+    ] = None,
     force: Annotated[
         bool, typer.Option("--force", help="Simulate deleting pods that have no controller.")
     ] = False,
@@ -112,6 +131,7 @@ def drain(
     """
     from kschedctl.questions.drain import DrainQuestion
     from kschedctl.questions.drain import drain as ask
+    from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
     from .inputs import load_cluster
     from .output import emit_pieces, look_of, with_caveats, writer_for
@@ -121,6 +141,9 @@ def drain(
     targets = [*(nodes or []), *(selector or [])]
     if not targets:
         raise UsageError("a node name or selector is required", hint="Use drain NODE or drain -l KEY=VALUE.")
+    if not replace and (max_surge, max_unavailable) != (None, None):
+        raise UsageError("--max-surge and --max-unavailable require --replace")
+    upgrade = UpgradeSettings(max_surge, max_unavailable) if replace else None
     write = writer_for(WRITERS, report.output)
     texts = changes.texts(option_order(context))
     with measuring(timing) as timings, progressing(report) as observer:
@@ -138,6 +161,7 @@ def drain(
             grace_period=grace_period,
             timeout=cluster.timeout if "timeout" in option_order(context) else None,
             skip_wait_for_delete_timeout=skip_wait,
+            upgrade=upgrade,
         )
         answer = ask(loaded, question, observer=observer)
     emit_pieces(write([answer], look_of(report)), report)

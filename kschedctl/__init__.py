@@ -55,6 +55,7 @@ if TYPE_CHECKING:
         Scale,
         TaintNodes,
     )
+    from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
 __all__ = [
     "IN_TREE",
@@ -91,6 +92,7 @@ __all__ = [
     "TaintNodes",
     "TieBreak",
     "Transaction",
+    "UpgradeSettings",
     "Workers",
     "capacity",
     "clusters_at",
@@ -136,6 +138,7 @@ _EXPORTS: Final = {
     "questions.transaction": ("Transaction", "pods_in"),
     "questions.translate": ("translation_of",),
     "scheduling.options": ("SchedulingOptions", "Sampling", "TieBreak"),
+    "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
     "whatif.capacity.headroom": ("Headroom",),
     "simulation.modes": ("EffectsModel", "FailMode", "RolloutMode"),
     "whatif.changes.changes": (

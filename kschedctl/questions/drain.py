@@ -32,11 +32,16 @@ from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.summaries import with_caveats
+from kschedctl.reports.upgrade.build import with_upgrade
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
+from kschedctl.whatif.disruption.upgrade import UpgradePlan
+from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
+from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+from kschedctl.whatif.simulate import Plan
 
 
 class DrainQuestion(Struct, frozen=True, kw_only=True):
@@ -55,6 +60,7 @@ class DrainQuestion(Struct, frozen=True, kw_only=True):
         grace_period: Seconds that each pod takes to terminate. If negative, the pod's own value applies.
         timeout: Add a caveat if the drain may take longer than this many seconds.
         skip_wait_for_delete_timeout: If positive, do not wait for pods that are stuck terminating.
+        upgrade: Replace the nodes batch by batch, as a node pool upgrade does. If None, drain them all at once.
     """
 
     nodes: Sequence[str]
@@ -69,6 +75,7 @@ class DrainQuestion(Struct, frozen=True, kw_only=True):
     grace_period: int = -1
     timeout: float | None = None
     skip_wait_for_delete_timeout: int = 0
+    upgrade: UpgradeSettings | None = None
 
 
 def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SILENT) -> Drain:
@@ -84,18 +91,35 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         question.disable_eviction,
         None if question.grace_period < 0 else question.grace_period,
     )
-    plan = drain_nodes(
-        cluster.session,
-        replace(cluster.options, preemption=question.preemption, every_failure=False, score_single=False),
-        question.nodes,
-        flags=flags,
-        changes=question.changes,
-        tells=question.timeline,
-        effects=question.effects,
-        inspector=inspector(cluster, head),
-        observer=observer,
+    options = replace(
+        cluster.options, preemption=question.preemption, every_failure=False, score_single=False
     )
-    add_suggestions(plan, cluster, plan.nodes)
+    surge = None
+    if question.upgrade is None:
+        plan = drain_nodes(
+            cluster.session,
+            options,
+            question.nodes,
+            flags=flags,
+            changes=question.changes,
+            tells=question.timeline,
+            effects=question.effects,
+            inspector=inspector(cluster, head),
+            observer=observer,
+        )
+    else:
+        plan, surge = simulate_upgrade(
+            cluster.session,
+            options,
+            Plan(changes=question.changes, effects=question.effects, tells=question.timeline),
+            question.nodes,
+            question.upgrade,
+            flags=flags,
+            inspector=inspector(cluster, head),
+            observer=observer,
+        )
+    if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
+        add_suggestions(plan, cluster, plan.nodes)
     effects = Effects(
         preempts=bool(plan.evictions),
         drains=not question.disable_eviction and any(drained.goes for drained in plan.pods),
@@ -108,6 +132,8 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     head = replace(head, cluster=with_caveats(head.cluster, *waits))
     texts = texts_of(question.changes, question.change_texts)
     report = drain_report(plan, head, texts, list(whys), timeline=question.timeline)
+    if isinstance(plan, UpgradePlan):
+        report = with_upgrade(report, plan, surge)
     if plan.held:
         from kschedctl.reports.suggest.drains import pdb_fixes
 

@@ -24,9 +24,10 @@ from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
 from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_question
+from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.summaries import scheduler_summary
+from kschedctl.reports.summaries import scheduler_summary, with_caveats
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
 from kschedctl.whatif.scenarios.expectations import check_all
@@ -128,7 +129,9 @@ def _run(
         ignore_pending=scenario.ignore_pending,
     )
     expectations = scenario.expectations
-    run = run_question(cluster, question, release, drains=expectations.drainable is not None)
+    run = run_question(cluster, question, release, drains=expectations.drains)
     basis = Basis(cluster.session, options_of(cluster, question), plan_of(question, release))
     checks = check_all(expectations, run.found, release, basis, observer, workers)
-    return checked_scenario(scenario, checks, run.report, release)
+    caveats = [caveat for check in checks if check.upgrade for caveat in upgrade_caveats(check.upgrade)]
+    report = replace(run.report, cluster=with_caveats(run.report.cluster, *caveats))
+    return checked_scenario(scenario, checks, report, release)

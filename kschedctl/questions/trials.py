@@ -21,6 +21,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.simulate import SimulationQuestion, caveats_of_run, options_of, plan_of, run_of
+from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.sweep.model import SweepTrial
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.scheduling.options import TieBreak
@@ -107,8 +108,9 @@ def _run(cluster: Cluster, release: Release, trial: Trial) -> SweepTrial:
     checks = check_all(trial.expectations, found, release, basis)
     passed = all(check.passed for check in checks)
     caveats, unjudged = caveats_of_run(
-        cluster, found, release, trial.question, drains=trial.expectations.drainable is not None
+        cluster, found, release, trial.question, drains=trial.expectations.drains
     )
+    caveats += [caveat for check in checks if check.upgrade for caveat in upgrade_caveats(check.upgrade)]
     failed = any(task.outcome in (Outcome.INVALID, Outcome.ERROR) for task in found.unscheduled)
     return SweepTrial(
         values=list(trial.values),

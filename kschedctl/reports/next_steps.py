@@ -18,6 +18,7 @@ ADVICE_BY_RULE: Final = MappingProxyType(
         "headroom": "Add nodes or lower requests to restore the headroom",
         "survives": FAILURE_ADVICE,
         "drainable": "To see fixes for a blocked drain: kschedctl drain NODE",
+        "upgradable": "To see the steps and fixes: kschedctl drain -l POOL --replace",
     }
 )
 """Next steps for failed gate expectations."""

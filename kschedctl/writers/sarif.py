@@ -32,6 +32,7 @@ RULES: Final[Mapping[str, str]] = MappingProxyType(
         "headroom": "Enough of each resource stays free.",
         "survives": "All pods are rescheduled after a node or zone failure.",
         "drainable": "Nodes can be drained: PDBs allow the evictions and all pods are rescheduled.",
+        "upgradable": "Node pools can be upgraded with all pods scheduled at every step.",
         "nodes-needed": "The number of new nodes needed is within the limit.",
         "cost": "The cost of new nodes is within the limit.",
         "no-unread": "The manifests have no unknown fields or unsupported API versions.",

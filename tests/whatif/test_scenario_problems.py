@@ -13,7 +13,7 @@ FINE = {
     "expectations": {"schedulable": "all"},
 }
 EXPECTATIONS = (
-    "schedulable, maxPending, noPreemption, drainable, nodesNeeded, cost, noUnread, onNodes, spread, headroom "
+    "schedulable, maxPending, noPreemption, drainable, upgradable, nodesNeeded, cost, noUnread, onNodes, spread, headroom "
     "or survives"
 )
 

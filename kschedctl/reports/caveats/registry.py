@@ -65,6 +65,8 @@ CAVEATS: Final[Mapping[str, str]] = {
     "unknown-fields": "The manifests have fields that the API does not define.",
     "unknown-scheduler": "No profile matches a pod's `schedulerName`.",
     "unknown-version": "The Kubernetes version is not supported, so the nearest one was simulated.",
+    "upgrade-assumed": "A node pool upgrade was simulated in one node order, and assumes that new nodes start.",
+    "upgrade-timeout": "A step of a node pool upgrade may outlast the platform's drain timeout.",
     "version-not-read": "Objects in an unsupported API version were ignored.",
 }
 

@@ -23,6 +23,7 @@ from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.suggest.sentences import fits_if
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.upgrade.document import step_table, upgrade_facts, upgrade_outlook
 
 _LIMITS: Final = MappingProxyType({Medium.TABLE: 24, Medium.MARKDOWN: 100})
 _NOT_WIDE: Final = frozenset(Medium) - {Medium.WIDE}
@@ -56,11 +57,12 @@ def document(report: Drain, context: Context) -> ReportDocument:
 def _blocks(report: Drain) -> Iterator[Block]:
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
     waiting = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
-    yield FactList.of(sentences.blockers(report))
+    yield FactList.of([*upgrade_facts(report.upgrade), *sentences.blockers(report)])
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
     yield FactList.of(
         [
+            *upgrade_outlook(report.upgrade),
             *(row for fix in report.suggestions for row in fits_if([fix])),
             *quota_fixes(report.not_created),
             *group_fixes(report.groups),
@@ -73,8 +75,11 @@ def _blocks(report: Drain) -> Iterator[Block]:
         ]
     )
     yield FactList.of(sentences.notes(report))
-    if report.evicted:
+    if report.upgrade:
+        yield step_table(report.upgrade)
+    elif report.evicted:
         yield Only(_NOT_WIDE, lambda: _waves(report))
+    if report.evicted:
         yield Only(FULL, lambda: _pods(report))
     yield from preemption_blocks(report.evictions)
     if report.timeline is not None:

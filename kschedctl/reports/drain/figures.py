@@ -17,6 +17,7 @@ from kschedctl.reports.simulate.model import EvictedVictim
 from kschedctl.reports.simulate.other_schedulers import left_to_others
 from kschedctl.reports.simulate.sentences import then
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.upgrade.document import upgrade_figures
 
 _MAX_COLORS: Final = 9
 _MAX_TREE_PODS: Final = 500
@@ -24,6 +25,8 @@ _MAX_TREE_PODS: Final = 500
 
 def figures(report: Drain) -> list[Figure]:
     """Build the charts. Nodes are labeled as drained only if the whole drain succeeds."""
+    if report.upgrade:
+        return [*upgrade_figures(report, report.upgrade), *run_figures(report.timeline or [], report.seconds)]
     incoming = _by_node((pod.placed_on, pod.full_name) for pod in report.evicted)
     problems = _problem_nodes(report)
     outgoing = _by_node((pod.node, pod.full_name) for pod in report.evicted)

@@ -21,6 +21,7 @@ from kschedctl.reports.simulate.model import (
     TimelineEvent,
 )
 from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.upgrade.model import UpgradeReport
 
 TreatmentName = Literal["evict", "delete", "refuse", "daemon", "static", "finished", "ending"]
 
@@ -135,6 +136,10 @@ class Drain(ReportObject, frozen=True, kw_only=True):
     )
     timeline: Annotated[list[TimelineEvent] | None, doc("Events in order. Null without --timeline.")] = None
     suggestions: Annotated[list[SuggestionReport], doc("Fixes for blocking PDBs, at most one for each.")] = []
+    upgrade: Annotated[
+        UpgradeReport | None,
+        doc("Null without --replace. With it, pods lists a pod once for each step that drains its node."),
+    ] = None
 
     @property
     def undecided(self) -> bool:

@@ -15,6 +15,7 @@ from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate.other_schedulers import left_to_others
 from kschedctl.reports.simulate.sentences import not_created, refused
+from kschedctl.reports.upgrade.document import upgrade_verdict
 
 _NOT_RESCHEDULED = {
     "delete": ("deleted", "permanently: no controller"),
@@ -27,7 +28,7 @@ _NOT_RESCHEDULED = {
 
 def verdict(report: Drain) -> str:
     """Summarize the result in one sentence, including the pods that `--force` deletes."""
-    answer = _answer(report)
+    answer = upgrade_verdict(report, report.upgrade) if report.upgrade else _answer(report)
     lost = [pod for pod in report.evicted if pod.treatment == "delete"]
     if not lost:
         return answer
@@ -156,6 +157,8 @@ def _blocking_pdbs(report: Drain) -> Iterator[str]:
 
 def notes(report: Drain) -> list[tuple[str, str]]:
     """Return the rows below the fixes: nodes that the verdict only counts, pods that do not move, and caveats."""
+    if report.upgrade:  # the step table names the nodes
+        return [*(row for row in others(report) if row[0] != "ignored"), *cluster_facts(report.cluster)]
     counted = nodes_phrase(report.nodes) == plural(len(report.nodes), "node")
     nodes = [("nodes", listed(report.nodes, 6))] if counted and report.nodes else []
     return [*nodes, *others(report), *cluster_facts(report.cluster)]

@@ -16,6 +16,7 @@ RuleName = Literal[
     "headroom",
     "survives",
     "drainable",
+    "upgradable",
     "nodes-needed",
     "cost",
     "no-unread",

@@ -32,7 +32,7 @@ from kschedctl.sources.lines import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.unknown_fields import unknown_field_text
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
-from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_nodes, find_object
+from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_nodes, find_nodes_to_drain, find_object
 from kschedctl.workloads import WORKLOADS
 from kschedctl.workloads.controllers import is_daemon, is_static
 from kschedctl.workloads.replicated import with_changed_template
@@ -68,14 +68,15 @@ class Cordon(Change):
 class DrainNodes(Change):
     """Cordon nodes and evict all their pods at once, except DaemonSet pods and static pods.
 
-    PodDisruptionBudgets do not stop the evictions, but those that would are recorded for the report.
+    PodDisruptionBudgets do not stop the evictions, but those that would are recorded for the report. A selector
+    skips the nodes that earlier changes added.
     """
 
     nodes: str
 
     def apply(self, world: World) -> None:
         """See `Change.apply`."""
-        nodes = find_nodes(world, self.nodes)
+        nodes = find_nodes_to_drain(world, self.nodes)
         for node in nodes:
             world.put(with_cordon(node, True))
         pods = [

@@ -13,6 +13,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.selectors import Requirement
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.world import World
 
 EVERY_NODE = "*"
 DEFAULT_NAMESPACE = "default"
@@ -72,6 +73,24 @@ def find_nodes(world: Store, target: str) -> list[Node]:
     if not found:
         raise UsageError(f"node {name!r} not found", hint=_similar(name, [n.name for n in nodes]))
     return found
+
+
+def find_nodes_to_drain(world: World, *targets: str) -> list[Node]:
+    """Like `find_nodes`, but a selector skips the nodes that the simulation added, which are meant to take the pods.
+
+    Raises:
+        UsageError: A target matches no node, or only added ones.
+    """
+    selected: dict[str, Node] = {}
+    for target in targets:
+        nodes = matches = find_nodes(world, target)
+        if target == EVERY_NODE or _SELECTOR_SIGNS.search(target):
+            nodes = [node for node in matches if world.loaded.find(Node, node.name) is not None]
+        if not nodes:
+            hint = f"A selector never drains added nodes. Select them by name, such as {matches[0].name}."
+            raise UsageError(f"{target!r} matches only nodes that this command added", hint=hint)
+        selected.update((node.name, node) for node in nodes)
+    return list(selected.values())
 
 
 def _matching(nodes: Sequence[Node], selector: str) -> list[Node]:

@@ -19,7 +19,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.changes import Change, Cordon
-from kschedctl.whatif.changes.targets import find_nodes
+from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.simulate import Plan, SimulationResult, start
 from kschedctl.workloads.controllers import is_daemon
 
@@ -154,9 +154,7 @@ def drain(
     """
     plan = Plan(manifests, changes=changes, effects=effects, tells=tells)
     simulator = start(loaded, options, plan)
-    nodes = list(
-        dict.fromkeys(node.name for target in targets for node in find_nodes(simulator.world, target))
-    )
+    nodes = [node.name for node in find_nodes_to_drain(simulator.world, *targets)]
     simulator.reporting = Reporting(
         inspector(simulator.session) if inspector else None, False, tells, observer
     )

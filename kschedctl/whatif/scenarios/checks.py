@@ -9,6 +9,7 @@ from msgspec import Struct
 from kschedctl.errors import Place
 from kschedctl.simulation.task import Task
 from kschedctl.sources.lines import FieldPath
+from kschedctl.whatif.disruption.upgrade import UpgradePlan
 from kschedctl.workloads import WorkloadKey
 
 
@@ -23,6 +24,7 @@ class Rule(StrEnum):
     HEADROOM = "headroom"
     SURVIVES = "survives"
     DRAINABLE = "drainable"
+    UPGRADABLE = "upgradable"
     NODES_NEEDED = "nodes-needed"
     COST = "cost"
     NO_UNREAD = "no-unread"
@@ -59,12 +61,14 @@ class Check(Struct, frozen=True):
         title: A short description of what is expected.
         field: Its path under `expectations`.
         findings: The violations. Empty if it passed.
+        upgrade: The upgrade that it simulated, which has caveats of its own.
     """
 
     rule: Rule
     title: str
     field: tuple[str | int, ...]
     findings: tuple[Finding, ...] = ()
+    upgrade: UpgradePlan | None = None
 
     @property
     def passed(self) -> bool:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.task import Task
-from kschedctl.whatif.changes.targets import EVERY_NODE, find_nodes
+from kschedctl.whatif.changes.targets import EVERY_NODE, find_nodes_to_drain
 from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.scenario import Drainable
@@ -44,7 +45,7 @@ def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observ
     Raises:
         UsageError: No node matches.
     """
-    nodes = [node.name for node in find_nodes(found.world, wanted.nodes)]
+    nodes = [node.name for node in find_nodes_to_drain(found.world, wanted.nodes)]
     chosen = [nodes] if wanted.together else [[name] for name in nodes]
     found.world.commit_claims()  # once, not in every fork
     budgets = {pdb.full_name: pdb for pdb in found.world.all(PodDisruptionBudget)}
@@ -60,6 +61,12 @@ def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observ
     if (more := len(blockers) - _MOST) > 0:
         findings.append(Finding(f"{plural(more, 'more drain blocker')} not shown"))
     return Check(Rule.DRAINABLE, _title(wanted, nodes), ("drainable",), tuple(findings))
+
+
+def drain_findings(plan: DrainPlan, nodes: list[str]) -> list[Finding]:
+    """Describe each blocker of one drain of `nodes`."""
+    budgets = {pdb.full_name: pdb for pdb in plan.world.all(PodDisruptionBudget)}
+    return [replace(blocker, nodes=nodes).finding() for blocker in _blockers(plan, budgets)]
 
 
 def _title(wanted: Drainable, nodes: Sequence[str]) -> str:

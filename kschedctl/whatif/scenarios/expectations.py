@@ -24,6 +24,7 @@ from kschedctl.whatif.scenarios.drains import check_drainable
 from kschedctl.whatif.scenarios.purchases import Basis, check_cost, check_nodes_needed
 from kschedctl.whatif.scenarios.scenario import ALL, MANIFESTS, Expectations, OnNodes, PoolHeadroom, Spread
 from kschedctl.whatif.scenarios.unread import check_served, check_unread
+from kschedctl.whatif.scenarios.upgrades import check_upgradable
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOADS, WorkloadKey, key_of, replicas_of
 from kschedctl.workloads.ownership import adopts
@@ -77,6 +78,8 @@ def check_all(
         )
     if expectations.drainable is not None:
         checks.append(check_drainable(expectations.drainable, found, observer))
+    if expectations.upgradable is not None:
+        checks.append(check_upgradable(expectations.upgradable, found, observer))
     if basis is not None and (expectations.nodes_needed or expectations.cost):
         basis = replace(basis, scope=judge.scope(expectations.schedulable))
     if expectations.nodes_needed is not None:

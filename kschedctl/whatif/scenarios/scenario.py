@@ -44,6 +44,14 @@ class Drainable(Struct, frozen=True):
     together: bool = False
 
 
+class Upgradable(Struct, frozen=True):
+    """Expect that the selected nodes can be upgraded. None stands for the platform's default."""
+
+    nodes: str
+    max_surge: int | str | None = None
+    max_unavailable: int | str | None = None
+
+
 class NodesNeeded(Struct, frozen=True):
     """Expect that all pods fit with at most this many added nodes. `shape` uses the `--add-node` syntax."""
 
@@ -86,6 +94,7 @@ class Expectations(Struct, frozen=True):
         no_unread: The manifests may have no unknown fields or unsupported API versions.
         fail_mode: What happens to the nodes that `survives` fails.
         pool_headroom: Headroom on selected nodes.
+        upgradable: The node pools that must be upgradable.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -102,6 +111,12 @@ class Expectations(Struct, frozen=True):
     no_unread: bool = False
     fail_mode: FailMode = FailMode.GONE
     pool_headroom: tuple[PoolHeadroom, ...] = ()
+    upgradable: Upgradable | None = None
+
+    @property
+    def drains(self) -> bool:
+        """Whether checking them evicts pods, so that PDBs matter."""
+        return self.drainable is not None or self.upgradable is not None
 
 
 class Scenario(Struct, frozen=True):
@@ -255,6 +270,7 @@ def _expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectatio
         survives_nodes=survives.get("nodes", 0),
         survives_zones=survives.get("zones", 0),
         drainable=_drainable(data.get("drainable")),
+        upgradable=_upgradable(data.get("upgradable")),
         nodes_needed=NodesNeeded(needed["shape"], needed["atMost"], context) if needed else None,
         cost=Cost(context.path(cost["catalogue"]), float(cost["atMost"])) if cost else None,
         no_unread=data.get("noUnread", False),
@@ -273,6 +289,12 @@ def _drainable(data: str | Mapping[str, Any] | None) -> Drainable | None:
     if data is None:
         return None
     return Drainable(data) if isinstance(data, str) else Drainable(data["nodes"], data.get("together", False))
+
+
+def _upgradable(data: str | Mapping[str, Any] | None) -> Upgradable | None:
+    if isinstance(data, Mapping):
+        return Upgradable(data["nodes"], data.get("maxSurge"), data.get("maxUnavailable"))
+    return None if data is None else Upgradable(data)
 
 
 def _reference(what: str | Mapping[str, Any]) -> str:

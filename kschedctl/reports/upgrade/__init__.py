@@ -1,0 +1,1 @@
+"""The part of a `drain` report that describes a node pool upgrade."""

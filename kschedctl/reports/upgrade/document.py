@@ -1,0 +1,144 @@
+"""The wording and layout of a node pool upgrade."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from types import MappingProxyType
+from typing import Final
+
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.figures import Figure
+from kschedctl.reports.medium import Medium
+from kschedctl.reports.node_names import nodes_phrase
+from kschedctl.reports.rooms.grid import room_figures
+from kschedctl.reports.sentences import listed
+from kschedctl.reports.simulate.other_schedulers import left_to_others
+from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
+from kschedctl.reports.upgrade.model import UpgradeNode, UpgradeReport
+
+_LIMITS: Final = MappingProxyType({Medium.TABLE: 12, Medium.MARKDOWN: 100})
+_PROCEDURES: Final = {
+    "eks": "EKS managed node group update",
+    "gke": "GKE surge upgrade",
+    "aks": "AKS rolling upgrade",
+    "openshift": "OpenShift in-place update",
+}
+_WITHOUT_SURGE_SETTING: Final = {"eks": "EKS", "openshift": "OpenShift"}
+
+
+def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
+    """Summarize the result in one sentence."""
+    nodes = nodes_phrase(report.nodes)
+    if report.possible:
+        evictions = plural(len(report.evicted), "eviction")
+        return f"{nodes} can be upgraded: {evictions} in {plural(upgrade.total_steps, 'step')}"
+    elsewhere = len(left_to_others(report.pending))
+    counts = {
+        "without a controller": len(report.treated("refuse")),
+        "blocked by a PodDisruptionBudget": len({pod for held in report.deadlocks for pod in held.pods}),
+        "would be pending": report.without_node - len(report.not_judged) - elsewhere,
+        "left to another scheduler": elsewhere,
+        "would not be recreated": sum(group.count for group in report.not_created),
+        "would return despite the cordon": len(report.returning),
+        "would be rejected by the kubelet": sum(group.count for group in report.refused),
+        "not evaluated": len(report.not_judged),
+    }
+    problems = ", ".join(f"{plural(count, 'pod')} {text}" for text, count in counts.items() if count)
+    subject = (
+        f"Cannot determine whether {nodes} can be upgraded"
+        if report.undecided
+        else f"{nodes} cannot be safely upgraded"
+    )
+    return f"{subject}: {problems} at step {upgrade.blocked_step} of {upgrade.total_steps}"
+
+
+def upgrade_facts(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
+    """Yield the settings, and the step that fails."""
+    if upgrade is None:
+        return
+    for pool in upgrade.pools:
+        procedure = _PROCEDURES.get(pool.strategy, "Rolling replacement")
+        name = f" of {pool.name}" if pool.name else ""
+        yield (
+            "upgrade",
+            f"{procedure}{name}, max surge {pool.max_surge}, max unavailable {pool.max_unavailable}",
+        )
+    if upgrade.blocked_step is not None:
+        step = upgrade.steps[-1]
+        surge = next((s.added for s in reversed(upgrade.steps) if s.added and s.pool == step.pool), [])
+        text = f"Drains {listed([node.name for node in step.drained])}{_in_zones(step.drained)}"
+        if step.removes_surge:
+            text += " to remove the surge"
+        elif surge:
+            text += f", with {plural(len(surge), 'surge node')}{_in_zones(surge)}"
+        yield f"step {upgrade.blocked_step}", text
+
+
+def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
+    """Yield what the platform does at the failed step, and the smallest surge that works."""
+    if upgrade is None:
+        return
+    if upgrade.consequence:
+        yield "effect", upgrade.consequence
+    if upgrade.other_blocking_pdbs:
+        yield "other PDBs", f"{listed(upgrade.other_blocking_pdbs)} may block later steps"
+    surge = upgrade.smallest_surge
+    if upgrade.blocked_step is None:
+        if surge is not None:
+            yield "surge", f"The smallest --max-surge that works is {surge}"
+    elif surge is None:
+        yield "surge", "Found no --max-surge that completes the upgrade"
+    else:
+        text = f"Use --max-surge {surge}, the smallest that works"
+        pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
+        if surge and (platform := _WITHOUT_SURGE_SETTING.get(pool.strategy)):
+            text += f". {platform} has no such setting: add temporary nodes in another pool, and test with --add-node"
+        yield "fix", text
+
+
+def step_table(upgrade: UpgradeReport) -> Table:
+    """Tabulate the steps."""
+    columns = [
+        Column("step", CellKind.NUMBER),
+        Column("drains", CellKind.NAMES),
+        *(Column(title, CellKind.NUMBER) for title in ("evicted", "waves")),
+        Column("result", CellKind.NAME),
+    ]
+    rows = [
+        Row(
+            [
+                number,
+                NodeNames([(node.name, "") for node in step.drained]),
+                step.evicted,
+                step.waves,
+                _result(upgrade, number),
+            ]
+        )
+        for number, step in enumerate(upgrade.steps, 1)
+    ]
+    return Table(columns, rows, noun="step", limits=_LIMITS)
+
+
+def upgrade_figures(report: Drain, upgrade: UpgradeReport) -> list[Figure]:
+    """Chart the nodes by how far the upgrade got."""
+    groups: dict[str, dict[str, str]] = {"fails": {}, "upgraded": {}}
+    for number, step in enumerate(upgrade.steps, 1):
+        if (result := _result(upgrade, number)) in groups:
+            groups[result].update({node.name: f"step {number}: {result}" for node in step.drained})
+    drained = {node.name for step in upgrade.steps for node in step.drained}
+    groups["not reached"] = {name: "not reached" for name in report.nodes if name not in drained}
+    return room_figures(
+        "Nodes by upgrade result", list(groups.items()), report.rooms, bad=("fails", "not reached")
+    )
+
+
+def _result(upgrade: UpgradeReport, number: int) -> str:
+    if number == upgrade.blocked_step:
+        return "fails"
+    return "surge removed" if upgrade.steps[number - 1].removes_surge else "upgraded"
+
+
+def _in_zones(nodes: Sequence[UpgradeNode]) -> str:
+    zones = sorted({node.zone for node in nodes if node.zone})
+    return f" in {'zone' if len(zones) == 1 else 'zones'} {listed(zones)}" if zones else ""

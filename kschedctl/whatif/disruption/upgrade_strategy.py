@@ -1,0 +1,182 @@
+"""How each platform replaces the nodes of a pool: its defaults, its surge nodes and its order."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, zip_longest
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.errors import UsageError
+from kschedctl.objects.int_or_percent import scaled
+from kschedctl.objects.node import Node
+from kschedctl.objects.quantity import parse
+from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
+
+_POOL_KEYS: Final = tuple(key for key in POOL_KEYS if not key.endswith("/instance-type"))
+_COUNT: Final = re.compile(r"[0-9]{1,9}|(?:100|[0-9]{1,2})%")
+
+
+class UpgradeSettings(Struct, frozen=True):
+    """The settings of a node pool upgrade. Each is a count, a percentage of the pool, or None for the default.
+
+    Attributes:
+        max_surge: How many nodes are added before old ones are drained.
+        max_unavailable: How many nodes may be drained before their replacements exist.
+
+    Raises:
+        UsageError: A value is malformed, or both are zero.
+    """
+
+    max_surge: int | str | None = None
+    max_unavailable: int | str | None = None
+
+    def __post_init__(self) -> None:
+        """Validate the values."""
+        for name, value in (("max surge", self.max_surge), ("max unavailable", self.max_unavailable)):
+            if value is not None and not _COUNT.fullmatch(str(value)):
+                raise UsageError(
+                    f"invalid {name} {value!r}", hint="Use a node count or a percentage, such as 2 or 33%."
+                )
+        if _count(self.max_surge, 1) == _count(self.max_unavailable, 1) == 0:
+            raise UsageError(
+                "max surge and max unavailable cannot both be 0", hint="Set one of them to at least 1."
+            )
+
+
+class UpgradeStrategy(Struct, frozen=True):
+    """A platform's upgrade procedure.
+
+    Attributes:
+        name: The platform's name, or `generic`.
+        surge_per_zone: By default, add one node per zone and at least `max_unavailable`, instead of one node.
+        max_unavailable: The default number of unavailable nodes.
+        max_batch: The most nodes that are drained at once.
+        by_zone: Finish one zone before starting the next.
+        temporary_surge: Add the surge nodes once and drain them at the end. Otherwise each replaces an old node.
+        in_place: A drained node returns under its own name.
+        cordons_all: Cordon all old nodes once a new one exists.
+        needs_empty_node: Fail if a replacement pod returns to the drained node.
+        drain_timeout: The seconds that the platform waits for a drain.
+    """
+
+    name: str
+    surge_per_zone: bool = False
+    max_unavailable: int = 0
+    max_batch: int | None = None
+    by_zone: bool = False
+    temporary_surge: bool = False
+    in_place: bool = False
+    cordons_all: bool = False
+    needs_empty_node: bool = False
+    drain_timeout: int | None = None
+
+
+_GENERIC: Final = UpgradeStrategy("generic")
+_STRATEGIES: Final = (
+    # EKS may add up to two nodes per zone, but guarantees only one.
+    UpgradeStrategy(
+        "eks",
+        surge_per_zone=True,
+        max_unavailable=1,
+        max_batch=100,
+        temporary_surge=True,
+        cordons_all=True,
+        needs_empty_node=True,
+        drain_timeout=900,
+    ),
+    UpgradeStrategy("gke", max_batch=100, by_zone=True, drain_timeout=3600),
+    UpgradeStrategy("aks", temporary_surge=True, in_place=True, drain_timeout=1800),
+    UpgradeStrategy("openshift", max_unavailable=1, temporary_surge=True, in_place=True),
+)
+
+
+class UpgradePool(Struct, frozen=True):
+    """The selected nodes of one pool, sorted by name, with the settings that apply to them."""
+
+    name: str
+    nodes: Sequence[Node]
+    strategy: UpgradeStrategy
+    max_surge: int
+    max_unavailable: int
+
+    @property
+    def batch_size(self) -> int:
+        """How many nodes are drained at once."""
+        if self.strategy.in_place:
+            size = self.max_surge or self.max_unavailable
+        elif self.strategy.temporary_surge:
+            size = self.max_unavailable or self.max_surge
+        else:
+            size = self.max_surge + self.max_unavailable
+        return min(size, self.strategy.max_batch or size)
+
+    @property
+    def step_count(self) -> int:
+        """The number of drains, including those of temporary surge nodes."""
+        return sum(1 for nodes in (self.nodes, self.surge_templates(0)) for _ in self.batches(nodes))
+
+    @property
+    def surge_layouts(self) -> int:
+        """How many values of `first_zone` give different temporary surge nodes."""
+        zones = range(len(_grouped(self.nodes, ZONE_KEYS)))
+        layouts = {frozenset(node.name for node in self.surge_templates(zone)) for zone in zones}
+        return len(zones) if len(layouts) > 1 else 1
+
+    def batches(self, nodes: Sequence[Node]) -> Iterator[Sequence[Node]]:
+        """Split nodes into the groups that are drained together."""
+        for group in _grouped(nodes, ZONE_KEYS if self.strategy.by_zone else ()).values():
+            for start in range(0, len(group), self.batch_size):
+                yield group[start : start + self.batch_size]
+
+    def surge_templates(self, first_zone: int) -> list[Node]:
+        """Return the nodes to copy as temporary surge nodes: one from each zone in turn, smallest first."""
+        if not self.strategy.temporary_surge:
+            return []
+        zones = list(_grouped(sorted(self.nodes, key=_size), ZONE_KEYS).values())
+        first = first_zone % len(zones)
+        rounds = zip_longest(*zones[first:], *zones[:first])
+        return [node for node in chain.from_iterable(rounds) if node is not None][: self.max_surge]
+
+
+def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSettings) -> list[UpgradePool]:
+    """Group nodes by pool, and fill in the platform's defaults."""
+    managed = next((strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC)
+    pools = []
+    for name, members in _grouped(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
+        # The platform does not upgrade Karpenter's nodes.
+        strategy = _GENERIC if "karpenter.sh/nodepool" in members[0].metadata.labels else managed
+        surge = _count(settings.max_surge, len(members))
+        unavailable = _count(settings.max_unavailable, len(members))
+        if unavailable is None:
+            unavailable = 1 if surge == 0 else strategy.max_unavailable
+        if surge is None:
+            surge = _default_surge(strategy, members, unavailable)
+        pools.append(UpgradePool(name, members, strategy, surge, unavailable))
+    return pools
+
+
+def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], unavailable: int) -> int:
+    if strategy.surge_per_zone:
+        return max(len(_grouped(nodes, ZONE_KEYS)), unavailable)
+    return 0 if strategy.in_place and unavailable else 1  # in place, the two settings are alternatives
+
+
+def _count(value: int | str | None, pool_size: int) -> int | None:
+    if value is None:
+        return None
+    return min(scaled(value if str(value).endswith("%") else int(value), pool_size, up=True), pool_size)
+
+
+def _size(node: Node) -> list[int]:
+    resources = node.status.allocatable or node.status.capacity
+    return [parse(resources.get(name, "0")).nano for name in ("cpu", "memory")]
+
+
+def _grouped(nodes: Iterable[Node], keys: Sequence[str]) -> dict[str, list[Node]]:
+    groups: dict[str, list[Node]] = {}
+    for node in nodes:
+        groups.setdefault(node.metadata.first_label(keys) or "", []).append(node)
+    return dict(sorted(groups.items()))
