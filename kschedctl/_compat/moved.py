@@ -28,6 +28,7 @@ MOVED: Final = {
     "conformance.scenario:Scenario": "conformance.scenario:GoldenScenario",
     "dra.allocator:Failure": "dra.allocator:AllocatorFailure",
     "dra.attempt:Placement": "dra.attempt:DevicePlacement",
+    "dra.regex": "objects.regex",
     "dra.attempt:Position": "dra.attempt:DevicePosition",
     "dra.claims:ClaimProblem": "dra.claims:DeviceClaimProblem",
     "dra.explain:Explanation": "dra.explain:ClaimSentence",

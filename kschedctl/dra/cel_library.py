@@ -12,10 +12,11 @@ from typing import Any
 
 from cel_expr_python import cel
 
-from kschedctl.dra import regex, semver
+from kschedctl.dra import semver
 from kschedctl.dra.cel_budget import BUDGET
 from kschedctl.dra.cel_operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
+from kschedctl.objects import regex
 from kschedctl.objects.quantity import Quantity, QuantityError, parse
 
 Overloads = Sequence[tuple[Any, Sequence[Any], Callable[..., Any]]]

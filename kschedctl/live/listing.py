@@ -17,6 +17,7 @@ from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.auxiliary import decode_auxiliary, malformed_note
+from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.kept_annotations import AnnotationFilter
 from kschedctl.sources.lines import FieldPath, path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
@@ -211,7 +212,7 @@ class _Lister:
                 raise self._unreadable(first.path, first.message) from None
             except UNREADABLE as error:
                 raise self._unreadable((), str(error)) from None
-        obj = with_digest(obj, raw)
+        obj = with_autoscaler_command(with_digest(obj, raw), raw)
         for path, amount in self._quantities.bad(obj):
             raise self._unreadable(path, quantity_message(path, amount))
         return reduced(replace(obj, api_version=self._api_version, kind=self._kind.kind), self._keep)

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from kschedctl._version import __version__
 from kschedctl.errors import ClusterError
+from kschedctl.live.cluster_autoscaler import get_config_maps
 from kschedctl.live.connection import Connection
 from kschedctl.live.discovery import lacks_group, server_version, versions_of
 from kschedctl.live.listing import Forbidden, Listing, NotServed, list_kind
@@ -17,7 +18,8 @@ from kschedctl.live.parallel import run_all
 from kschedctl.live.patience import PatientReader
 from kschedctl.live.trouble import Unavailable
 from kschedctl.live.trouble import forbidden as forbidden_error
-from kschedctl.objects.kinds import BY_TYPE, KINDS, Kind
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, BY_TYPE, KINDS, STORED_KINDS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import names_text
@@ -83,15 +85,20 @@ def take_snapshot(
     for kind, listing in found:
         if kind.auxiliary and isinstance(listing, Listing) and listing.namespace:
             missing[kind.type] = access.forbidden(kind, f"only namespace {listing.namespace} could be read")
-    read = [kind for kind in KINDS if kind.type in listings]
+    if (config_maps := AUTOSCALER_CONFIG_MAPS.type) not in options.given:
+        listings[config_maps], gap = get_config_maps(reader, listings.get(Deployment, Listing()).objects)
+        missing |= {config_maps: gap} if gap else {}
+    read = [kind for kind in STORED_KINDS if kind.type in listings]
     header = Header(
         taken_at=now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         taken_by=f"kschedctl {__version__}",
         origin=RecordedOrigin(server=connection.server, context=connection.context),
         kubernetes_version=version,
-        missing=tuple(missing[kind.type] for kind in KINDS if kind.type in missing),
+        missing=tuple(missing[kind.type] for kind in STORED_KINDS if kind.type in missing),
         notes=(*(note for kind in read for note in listings[kind.type].notes), *_narrow(listings), *late),
-        resource_versions={access.resource_of(k): listings[k.type].resource_version for k in read},
+        resource_versions={
+            access.resource_of(k): listings[k.type].resource_version for k in read if k in KINDS
+        },
         kept_annotations=options.keep_annotations,
     )
     return Snapshot(header, [obj for kind in read for obj in listings[kind.type].objects])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.int_or_percent import IntOrPercent
 from kschedctl.objects.meta import Condition, Int32, KubeObject, LabelSelector, ObjectMeta, TopLevel
 from kschedctl.objects.pod import PodTemplateSpec
@@ -64,6 +65,8 @@ class Deployment(TopLevel, frozen=True):
     """apps/v1 Deployment."""
 
     spec: DeploymentSpec = DeploymentSpec()
+    kschedctl_autoscaler: AutoscalerCommand | None = None
+    """Its flags, if it runs Cluster Autoscaler."""
 
 
 class StatefulSetOrdinals(KubeObject, frozen=True):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from kschedctl.objects import apps, autoscaling, core, groups, karpenter, platforms, resource, storage
+from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -179,7 +180,13 @@ KINDS: tuple[Kind, ...] = (
 BY_GVK: dict[tuple[str, str], Kind] = {(v, k.kind): k for k in KINDS for v in k.api_versions}
 """`(apiVersion, kind)` -> Kind."""
 
-BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in KINDS}
+AUTOSCALER_CONFIG_MAPS = Kind(AutoscalerConfigMap, "", "ConfigMap", "configmaps", True, auxiliary=True)
+"""Not in `KINDS`, because only two ConfigMaps are read, by name."""
+
+STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS)
+"""The kinds that a snapshot can hold."""
+
+BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}
 
 
 def object_key(obj: TopLevel) -> tuple[str, str]:

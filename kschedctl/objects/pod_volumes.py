@@ -103,6 +103,16 @@ class ConfigurationVolume(KubeObject, frozen=True):
     """A ConfigMap or Secret volume source. Only its presence is read."""
 
 
+class EmptyDirVolume(KubeObject, frozen=True):
+    """A scratch directory on the node."""
+
+    medium: str = ""
+
+
+class HostPathVolume(KubeObject, frozen=True):
+    """A path on the node. Only its presence is read."""
+
+
 class Volume(KubeObject, frozen=True):
     """An entry of `spec.volumes`; kinds that scheduling does not read are all None."""
 
@@ -122,11 +132,26 @@ class Volume(KubeObject, frozen=True):
     portworx_volume: PortworxVolume | None = None
     config_map: ConfigurationVolume | None = None
     secret: ConfigurationVolume | None = None
+    empty_dir: EmptyDirVolume | None = None
+    host_path: HostPathVolume | None = None
 
     @property
     def has_source(self) -> bool:
         """Whether the volume has a source that affects scheduling."""
-        return self != Volume(name=self.name, config_map=self.config_map, secret=self.secret)
+        return self != Volume(
+            name=self.name,
+            config_map=self.config_map,
+            secret=self.secret,
+            empty_dir=self.empty_dir,
+            host_path=self.host_path,
+        )
+
+    @property
+    def is_local_storage(self) -> bool:
+        """Whether it is on the node's disk, which can keep Cluster Autoscaler from removing the node."""
+        return self.host_path is not None or (
+            self.empty_dir is not None and self.empty_dir.medium != "Memory"
+        )
 
     @property
     def is_configuration(self) -> bool:

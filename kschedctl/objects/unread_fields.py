@@ -41,9 +41,11 @@ _NAMES: Final[Mapping[type[KubeObject], str]] = {
     containers.VolumeMount: "mountPath mountPropagation name readOnly recursiveReadOnly subPath subPathExpr",
     containers.ContainerRestartRule: "exitCodes",
     pod_volumes.Volume: (
-        "cephfs downwardAPI emptyDir fc flexVolume flocker gitRepo glusterfs hostPath nfs "
+        "cephfs downwardAPI fc flexVolume flocker gitRepo glusterfs nfs "
         "photonPersistentDisk projected quobyte scaleIO storageos"
     ),
+    pod_volumes.EmptyDirVolume: "mode sizeLimit",
+    pod_volumes.HostPathVolume: "path type",
     pod_volumes.CsiVolumeSource: "fsType nodePublishSecretRef volumeAttributes",
     pod_volumes.ImageVolumeSource: "pullPolicy",
     pod_volumes.GcePersistentDisk: "fsType partition",

@@ -4,13 +4,22 @@ from __future__ import annotations
 
 from typing import Any
 
-from kschedctl.objects.kinds import KINDS, Kind
+import msgspec
+
+from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KINDS, Kind
 from kschedctl.sources.snapshot import MissingKind, PolicyRule
 
 NOT_COLLECTED = "NotCollected"
 ROLE_NAME = "kschedctl-reader"
 VERBS = ("list",)
-"""kschedctl only lists objects."""
+"""The verbs for every kind except ConfigMaps."""
+_CONFIG_MAP_RULE = PolicyRule(
+    api_groups=("",),
+    resources=("configmaps",),
+    verbs=("get",),
+    resource_names=(PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),
+)
 
 _SPREADING = "default topology spreading cannot use their selectors"
 _VOLUMES = "results for pods with volumes may be wrong"
@@ -54,6 +63,7 @@ _WITHOUT: dict[str, str] = {
     "NodeOverlay": "assuming that none changes Karpenter's instance types",
     "EC2NodeClass": "assuming default kubelet settings and the zones of existing nodes",
     "CapacityBuffer": "assuming that autoscalers keep no spare capacity",
+    "ConfigMap": "Cluster Autoscaler's node groups, if any, are unknown",
     "Scheduler": "assuming the default scheduler configuration",
     "SchedulerConfiguration": "assuming the default scheduler configuration",
 }
@@ -86,13 +96,14 @@ def resource_of(kind: Kind) -> str:
 
 
 def forbidden(kind: Kind, message: str) -> MissingKind:
-    """A kind that the user may not list."""
+    """A kind that the user may not read."""
+    listing = PolicyRule(api_groups=(kind.group,), resources=(kind.plural,), verbs=VERBS)
     return MissingKind(
         resource=resource_of(kind),
         reason="Forbidden",
         message=message,
         weakens=_weakens(kind),
-        rule=PolicyRule(api_groups=(kind.group,), resources=(kind.plural,), verbs=VERBS),
+        rule=_CONFIG_MAP_RULE if kind is AUTOSCALER_CONFIG_MAPS else listing,
     )
 
 
@@ -136,5 +147,6 @@ def cluster_role() -> dict[str, Any]:
         "rules": [
             {"apiGroups": [group], "resources": sorted(groups[group]), "verbs": list(VERBS)}
             for group in sorted(groups)
-        ],
+        ]
+        + [{key: list(values) for key, values in msgspec.to_builtins(_CONFIG_MAP_RULE).items()}],
     }

@@ -15,10 +15,12 @@ from kschedctl.objects.autoscaling import (
     VerticalPodAutoscaler,
     VpaContainerPolicy,
 )
+from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
+from kschedctl.sources.cluster_autoscaler import with_parsed_data
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import documents_of
@@ -40,6 +42,8 @@ def decode_auxiliary(data: Any, kind: Kind) -> TopLevel:
         ShapeError: The object is malformed.
     """
     obj = decode(data, kind.type)
+    if isinstance(obj, AutoscalerConfigMap):
+        return with_parsed_data(obj, data)
     quantities = [Mismatch(path, quantity_message(path, raw)) for path, raw in QuantityCheck().bad(obj)]
     if problems := [*quantities, *auxiliary_problems(obj)]:
         raise ShapeError(problems)

@@ -20,13 +20,18 @@ from msgspec.structs import replace
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
 from kschedctl.objects.kind_names import meant_kind
-from kschedctl.objects.kinds import BY_GVK, Kind
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, BY_GVK, Kind
 from kschedctl.objects.meta import KubeObject, TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.objects.written import with_written
 from kschedctl.sources.auxiliary import decode_auxiliary, malformed_note
+from kschedctl.sources.cluster_autoscaler import (
+    CONFIG_MAP_MARKER,
+    is_autoscaler_config_map,
+    with_autoscaler_command,
+)
 from kschedctl.sources.content import forget
 from kschedctl.sources.document import JsonPart
 from kschedctl.sources.held_template import BadValueError, HeldTemplate, held_at
@@ -47,6 +52,7 @@ if TYPE_CHECKING:
 from kschedctl.sources.provenance import DocumentOrigin, Provenance, UnreadObject
 
 _LIST = "List"
+_CONFIG_MAP = ("v1", "ConfigMap")
 _MAX_LIST_DEPTH = 8
 _KIND_NAME = re.compile(r"[-A-Za-z0-9]+")
 
@@ -223,7 +229,10 @@ class Intake(Struct):
                 self._take_snapshot(raw, path)
                 return
             gvk = head.api_version, head.kind
-            if _is_skipped(head) and gvk not in OLDER and gvk not in BY_GVK and not self._rules(head):
+            is_read = (
+                gvk in OLDER or gvk in BY_GVK or (gvk == _CONFIG_MAP and CONFIG_MAP_MARKER.search(bytes(raw)))
+            )
+            if _is_skipped(head) and not is_read and not self._rules(head):
                 self._skip(head, path)
                 return
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -250,6 +259,8 @@ class Intake(Struct):
         if older is not None and not (older.until and self.check_fields):
             data, head = older.read(data), Head(older.today, head.kind)
         known = BY_GVK.get((head.api_version, head.kind))
+        if (head.api_version, head.kind) == _CONFIG_MAP and not self.check_fields:
+            known = AUTOSCALER_CONFIG_MAPS if is_autoscaler_config_map(data) else None
         if is_snapshot(head.api_version, head.kind):
             self._take_snapshot(_json(data), path)
         elif known is not None:
@@ -381,8 +392,10 @@ class Intake(Struct):
             self.unread.append(UnreadObject(head.api_version, head.kind, position.place_of_object(path)))
 
     def _with_digest(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:
-        """Add the template digest. A manifest keeps its whole source, and a snapshot no longer has the fields."""
-        return obj if self.check_fields or self._in_snapshot else with_digest(obj, source)
+        """Add the template digest and autoscaler flags. A manifest keeps its source; a snapshot already has both."""
+        if self.check_fields or self._in_snapshot:
+            return obj
+        return with_autoscaler_command(with_digest(obj, source), source)
 
     def _keep_written(self, data: Any, path: FieldPath) -> None:
         """Attach the source data to the last object for validation, and check it for unknown fields."""

@@ -7,7 +7,14 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from kschedctl.objects.autoscaling import KEDA_PAUSED, KEDA_PAUSED_REPLICAS
+from kschedctl.objects.cluster_autoscaler import (
+    DAEMON_SET_POD,
+    SAFE_LOCAL_VOLUMES,
+    SAFE_TO_EVICT,
+    SCALE_DOWN_DISABLED,
+)
 from kschedctl.objects.injectors import INJECTION_ANNOTATIONS
+from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP
 from kschedctl.objects.platforms import AUTOPILOT_ANNOTATION
 
 ALL: Final = "*"
@@ -19,8 +26,8 @@ KEPT_ANNOTATIONS = frozenset(
     {
         "argocd.argoproj.io/tracking-id",
         "batch.kubernetes.io/job-completion-index",
-        "cluster-autoscaler.kubernetes.io/safe-to-evict",
-        "cluster-autoscaler.kubernetes.io/scale-down-disabled",
+        *(DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED),
+        *(NODE_GROUP, *MACHINE_ANNOTATIONS),
         "controller.kubernetes.io/pod-deletion-cost",
         "deprecated.daemonset.template.generation",
         "karpenter.sh/do-not-disrupt",

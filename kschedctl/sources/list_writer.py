@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, Place
-from kschedctl.objects.kinds import BY_TYPE, KINDS
+from kschedctl.objects.kinds import BY_TYPE, STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.atomic import Sink, replacing, write_lines
@@ -51,7 +51,7 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
         raise InputError(
             f"cannot create the directory: {error.strerror or error}", place=Place(path)
         ) from None
-    for kind in KINDS:
+    for kind in STORED_KINDS:
         found = [obj for obj in objects if BY_TYPE[type(obj)] is kind]
         if found:
             save_list(found, str(Path(path) / f"{kind.plural}.json"), header)

@@ -130,7 +130,7 @@ def _pod_spec(spec: PodSpec, keep: AnnotationFilter) -> PodSpec:
         spec,
         containers=tuple(_container(container) for container in spec.containers),
         init_containers=tuple(_container(container) for container in spec.init_containers),
-        volumes=tuple(_volume(volume, keep) for volume in spec.volumes if volume.has_source),
+        volumes=tuple(_volume(v, keep) for v in spec.volumes if v.has_source or v.is_local_storage),
     )
 
 

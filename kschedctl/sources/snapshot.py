@@ -40,6 +40,7 @@ class PolicyRule(_Part, frozen=True):
     api_groups: tuple[str, ...]
     resources: tuple[str, ...]
     verbs: tuple[str, ...]
+    resource_names: tuple[str, ...] = ()
 
 
 class MissingKind(_Part, frozen=True):

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.objects.kinds import KINDS
+from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.snapshot import API_VERSION, KIND, Header, PodRow
 
@@ -15,7 +15,7 @@ _REF = "#/$defs/{name}"
 
 def snapshot_schema() -> dict[str, Any]:
     """Return the schema; `snapshot.schema.json` in the package is this, written out."""
-    kinds = [kind for kind in KINDS if kind.type is not Pod]
+    kinds = [kind for kind in STORED_KINDS if kind.type is not Pod]
     types = [Header, PodRow, Pod, *(kind.type for kind in kinds)]
     (_, row, pod, *others), components = msgspec.json.schema_components(
         types, ref_template=_REF, schema_hook=_anything

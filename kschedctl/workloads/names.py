@@ -38,7 +38,10 @@ def generated_names(prefix: str, taken: Container[str] = frozenset()) -> Iterato
 
 def template_hash(template: PodTemplateSpec) -> str:
     """Return a stable substitute for `pod-template-hash`. The real value hashes a dump of Go structs."""
-    digits = str(zlib.crc32(_encode(replace(template, spec=as_read(template.spec)))))
+    spec = as_read(template.spec)
+    # Leave out local storage, so that generated names stay the same across releases.
+    spec = replace(spec, volumes=tuple(replace(v, empty_dir=None, host_path=None) for v in spec.volumes))
+    digits = str(zlib.crc32(_encode(replace(template, spec=spec))))
     return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in digits)
 
 

@@ -155,6 +155,8 @@ def _comparable(template: PodTemplateSpec) -> tuple[dict[str, str], object]:
     """Normalize a template for comparison, since live objects have defaults that manifests lack."""
     labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
     spec = default_pod_spec(reduced(Pod(spec=as_read(template.spec))).spec)
+    # The digest covers local storage, which older snapshots lack.
+    spec = replace(spec, volumes=tuple(volume for volume in spec.volumes if volume.has_source))
     grace = spec.termination_grace_period_seconds
     spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace is None else grace)
     return labels, canonical(spec)

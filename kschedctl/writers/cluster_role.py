@@ -22,8 +22,9 @@ def role_yaml(role: Mapping[str, Any]) -> str:
 def role_table(role: Mapping[str, Any]) -> str:
     """A line for each resource: verbs and `plural.group`."""
     return "\n".join(
-        f"{','.join(rule['verbs'])}  {resource}{'.' + group if group else ''}"
+        f"{','.join(rule['verbs'])}  {resource}{'.' + group if group else ''}{'/' + name if name else ''}"
         for rule in role["rules"]
         for group in rule["apiGroups"]
         for resource in rule["resources"]
+        for name in rule.get("resourceNames", [""])
     )

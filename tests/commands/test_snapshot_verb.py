@@ -248,6 +248,12 @@ class TestRbac:
     def test_it_is_a_role_that_can_list_every_kind_and_nothing_else(self, run):
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert (role["apiVersion"], role["kind"]) == ("rbac.authorization.k8s.io/v1", "ClusterRole")
+        assert role["rules"].pop() == {
+            "apiGroups": [""],
+            "resources": ["configmaps"],
+            "verbs": ["get"],
+            "resourceNames": ["cluster-autoscaler-priority-expander", "cluster-autoscaler-status"],
+        }
         allowed = {
             (group, resource)
             for rule in role["rules"]
@@ -263,5 +269,6 @@ class TestRbac:
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert json.loads(run("snapshot", "rbac", "-o", "json").out) == role
         lines = run("snapshot", "rbac", "-o", "table").out.splitlines()
-        assert len(lines) == len(KINDS)
+        assert len(lines) == len(KINDS) + 2
+        assert "get  configmaps/cluster-autoscaler-status" in lines
         assert "list  csinodes.storage.k8s.io" in lines

@@ -8,7 +8,7 @@ import pytest
 from msgspec import inspect
 
 from kschedctl.objects import resource
-from kschedctl.objects.kinds import KINDS
+from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.redaction import redact_names
@@ -40,7 +40,7 @@ def struct_types():
             case inspect.DictType():
                 walk(type_.value_type)
 
-    for kind in KINDS:
+    for kind in STORED_KINDS:
         walk(inspect.type_info(kind.type))
     return list(found)
 
@@ -80,7 +80,7 @@ def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> A
             return 1
 
 
-@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.kind)
+@pytest.mark.parametrize("kind", STORED_KINDS, ids=lambda kind: kind.kind)
 def test_nothing_private_is_left(kind):
     obj = filled(inspect.type_info(kind.type))
     found = redact_names(Snapshot(Header(), [reduced(obj)])).snapshot.objects[0]
@@ -133,6 +133,8 @@ OPAQUE = {
         "ContainerResourceClaim": ("name",),
         "ContainerStatus": ("name",),
         "Volume": ("name",),
+        "NodeGroupStatus": ("name",),
+        "GroupPriority": ("patterns", "groups"),
         "PodResourceClaim": ("name",),
         "PodResourceClaimStatus": ("name",),
         "ExtendedResourceMapping": ("container_name",),
@@ -204,7 +206,7 @@ def slice_with(text):
             "metadata": {"name": "s"},
             "spec": {"driver": "d", "devices": [{"name": "g", "attributes": {"model": {"string": text}}}]},
         },
-        next(kind.type for kind in KINDS if kind.kind == "ResourceSlice"),
+        next(kind.type for kind in STORED_KINDS if kind.kind == "ResourceSlice"),
     )
 
 
@@ -216,7 +218,7 @@ def class_with(expression):
             "metadata": {"name": "c"},
             "spec": {"selectors": [{"cel": {"expression": expression}}]},
         },
-        next(kind.type for kind in KINDS if kind.kind == "DeviceClass"),
+        next(kind.type for kind in STORED_KINDS if kind.kind == "DeviceClass"),
     )
 
 

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from kschedctl.objects.kinds import BY_TYPE, KINDS, Kind
+from kschedctl.objects.kinds import BY_TYPE, STORED_KINDS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
@@ -95,7 +95,7 @@ def _side(source: str, loaded: Loaded) -> DiffSide:
 
 def _kind_diffs(old: Sequence[TopLevel], new: Sequence[TopLevel]) -> Iterator[KindDiff]:
     before, after = _by_kind(old), _by_kind(new)
-    for kind in KINDS:
+    for kind in STORED_KINDS:
         first, second = before.get(kind.type, {}), after.get(kind.type, {})
         both = sorted(first.keys() & second.keys())
         changed = [_change(name, first[name], second[name]) for name in both if first[name] != second[name]]

@@ -118,6 +118,8 @@ def _gap(gap: Gap) -> tuple[str, str]:
         groups, verbs = ", ".join(f'"{group}"' for group in gap.rule.api_groups), ", ".join(gap.rule.verbs)
         resources = ", ".join(gap.rule.resources)
         text += f"; requires apiGroups [{groups}], resources [{resources}], verbs [{verbs}]"
+        if gap.rule.resource_names:
+            text += f", resourceNames [{', '.join(gap.rule.resource_names)}]"
     return "missing", text
 
 

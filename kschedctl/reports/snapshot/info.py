@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.objects.kinds import KINDS
+from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO
@@ -63,6 +63,7 @@ class AccessRule(ReportObject, frozen=True):
     api_groups: Annotated[list[str], doc("API groups.")]
     resources: Annotated[list[str], doc("Resources.")]
     verbs: Annotated[list[str], doc("Verbs.")]
+    resource_names: Annotated[list[str], doc("The only objects that are read. Empty means all.")] = []
 
 
 class Gap(ReportObject, frozen=True):
@@ -142,7 +143,9 @@ def origin_of(header: Header) -> SnapshotOrigin:
 def _counts(objects: Sequence[TopLevel]) -> list[KindCount]:
     counts = Counter(type(obj) for obj in objects)
     return [
-        KindCount(resource=resource_of(kind), count=counts[kind.type]) for kind in KINDS if counts[kind.type]
+        KindCount(resource=resource_of(kind), count=counts[kind.type])
+        for kind in STORED_KINDS
+        if counts[kind.type]
     ]
 
 
@@ -175,5 +178,8 @@ def _gap(entry: MissingKind) -> Gap:
 
 def _rule(rule: PolicyRule) -> AccessRule:
     return AccessRule(
-        api_groups=list(rule.api_groups), resources=list(rule.resources), verbs=list(rule.verbs)
+        api_groups=list(rule.api_groups),
+        resources=list(rule.resources),
+        verbs=list(rule.verbs),
+        resource_names=list(rule.resource_names),
     )

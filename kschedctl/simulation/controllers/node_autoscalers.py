@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.results import NewNode, NoNodeCode, NoNodeReason, ScaleUp
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.scheduling.decision import Outcome
@@ -39,6 +40,10 @@ def detected_autoscalers(world: World) -> list[ScaleUpPass]:
     # Karpenter
 
     # Cluster Autoscaler
+    if has_cluster_autoscaler(world.autoscaling):
+        from kschedctl.simulation.controllers import cluster_autoscaler
+
+        passes.append(cluster_autoscaler.scale_up)
 
     return passes
 

@@ -15,6 +15,7 @@ from msgspec import inspect
 from kschedctl.objects import (
     apps,
     autoscaling,
+    cluster_autoscaler,
     constraints,
     containers,
     core,
@@ -40,6 +41,7 @@ KEPT: Final = MappingProxyType(
         m.NodeSelectorRequirement: ("key", "operator"),
         m.LabelSelectorRequirement: ("key", "operator"),
         n.Taint: ("key", "effect"),
+        pod_volumes.EmptyDirVolume: ("medium",),
         n.PodPreemptionPolicy: ("disable_resize_preemption",),
         n.NodeStatus: ("declared_features",),
         p.PodSpec: ("priority_class_name", "preemption_policy", "runtime_class_name", "restart_policy"),
@@ -200,6 +202,7 @@ REPLACED: Final = MappingProxyType(
         apps.StatefulSetStatus: ("update_revision",),
         autoscaling.AutoscalerTarget: ("name",),
         platforms.OpenShiftSchedulerSpec: ("default_node_selector",),
+        cluster_autoscaler.AutoscalerCommand: ("flags",),
         platforms.AksSchedulerSpec: ("raw_config",),
         karpenter.NodeClaimRequirement: ("values",),
         karpenter.NodeClassReference: ("name",),

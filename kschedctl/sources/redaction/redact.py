@@ -16,6 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.pod_templates import fold_pods, unfold_pods
+from kschedctl.sources.redaction.cluster_autoscaler import with_resolved_groups
 from kschedctl.sources.redaction.derived import Derived
 from kschedctl.sources.redaction.names import Collected, Names, Replacements, Sort
 from kschedctl.sources.redaction.rewriting import Scope
@@ -42,7 +43,7 @@ class Redacted(Struct, frozen=True):
 def redact_names(snapshot: Snapshot) -> Redacted:
     """Replace names consistently without changing scheduling decisions."""
     pods = [obj for obj in snapshot.objects if isinstance(obj, Pod)]
-    others = [obj for obj in snapshot.objects if not isinstance(obj, Pod)]
+    others = with_resolved_groups([obj for obj in snapshot.objects if not isinstance(obj, Pod)])
     texts, rows = fold_pods(pods)
     templates = [msgspec.json.decode(text, type=Pod) for text in texts]
     collected = Collected()

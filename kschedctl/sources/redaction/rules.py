@@ -27,11 +27,14 @@ from kschedctl.objects import (
 from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
+from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, AutoscalerCommand
 from kschedctl.objects.injectors import INJECTION_LABELS
 from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP
 from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.auxiliary import embedded_configuration
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
+from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.names import Sort
 from kschedctl.sources.redaction.rewriting import Rule, Scope, rewrite
 from kschedctl.sources.shape import ShapeError, decode
@@ -69,7 +72,12 @@ _GENERATED_UID: Final = re.compile(r"[-0-9a-f]{32,36}")
 _NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
 _NODE_ANNOTATION: Final = "volume.kubernetes.io/selected-node"
 _POD_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
-_DROPPED_ANNOTATIONS: Final = ("scheduler.alpha.kubernetes.io/", "argocd.argoproj.io/", "meta.helm.sh/")
+_DROPPED_ANNOTATIONS: Final = (
+    "scheduler.alpha.kubernetes.io/",
+    "argocd.argoproj.io/",
+    "meta.helm.sh/",
+    *MACHINE_ANNOTATIONS,
+)
 _COMPARISONS: Final = ("Gt", "Lt")
 _DEFAULT_SCHEDULER: Final = "default-scheduler"
 _KEPT_CONFIGURATION_FIELDS: Final = frozenset(
@@ -148,7 +156,9 @@ def _annotation(key: str, value: str, scope: Scope) -> str:
         terms = (term.partition("=") for term in value.split(",") if "=" in term)
         selector = labels({label.strip(): wanted.strip() for label, _, wanted in terms}, scope)
         return ",".join(f"{label}={wanted}" for label, wanted in selector.items())
-    if key == _POD_CLAIM_ANNOTATION:
+    if key == SAFE_LOCAL_VOLUMES:
+        return ",".join(map(scope.names.text, value.split(",")))
+    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP):
         return scope.names.text(value)
     return _node(value, scope) if key == _NODE_ANNOTATION else value
 
@@ -495,6 +505,7 @@ RULES: Final[dict[type, Rule]] = {
             platforms.OPENSHIFT.selector_annotation, spec.default_node_selector, scope
         ),
     ),
+    AutoscalerCommand: redact_command,
     platforms.AksSchedulerSpec: _aks_scheduler,
     karpenter.NodeClaimTemplate: _template,
     karpenter.NodeClaimRequirement: _node_claim_requirement,

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kschedctl.dra.regex import RegexError, find, find_all, problem
+from kschedctl.objects.regex import RegexError, find, find_all, problem
 
 ATOMS = [
     "a",

@@ -1,4 +1,4 @@
-"""RE2 searches for the Kubernetes CEL functions `find` and `findAll`.
+"""Go's regular expressions (RE2), for the CEL functions `find` and `findAll` and for node group priorities.
 
 The CEL library bundles RE2 but can only extract a single capture group. To get a match, the pattern is
 wrapped in that group. To get its position, the group captures the text before it.

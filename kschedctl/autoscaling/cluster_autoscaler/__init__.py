@@ -1,0 +1,1 @@
+"""Cluster Autoscaler: its node groups, and one round of its scale-up."""

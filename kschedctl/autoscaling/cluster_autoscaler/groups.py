@@ -1,0 +1,147 @@
+"""A cluster's autoscaler and its node groups."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.autoscaling.results import NewNode
+from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.meta import ResourceList
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_group_members import NODE_GROUP, GroupMatcher
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse
+from kschedctl.objects.well_known import BETA_ZONE, ZONE
+
+_UNREADY_TAINTS: Final = frozenset(
+    f"node.kubernetes.io/{name}"
+    for name in ("not-ready", "unreachable", "disk-pressure", "network-unavailable")
+)
+
+
+class AutoscalerFacts(Struct, frozen=True):
+    """The behavior that differs between Cluster Autoscaler versions. The defaults are the newest."""
+
+    least_waste_by_default: bool = True
+    system_pods_time_out: bool = True
+    estimates_hostname_spread: bool = True
+    dra_by_default: bool = True
+    removes_at_threshold: bool = True
+    knows_on_completion: bool = True
+
+    @classmethod
+    def of(cls, minor: int) -> AutoscalerFacts:
+        """Return the facts of version 1.`minor`."""
+        return cls(
+            least_waste_by_default=minor >= 33,
+            system_pods_time_out=minor >= 33,
+            estimates_hostname_spread=minor >= 34,
+            dra_by_default=minor >= 35,
+            removes_at_threshold=minor >= 35,
+            knows_on_completion=minor >= 36,
+        )
+
+
+class NodeGroup(Struct, frozen=True, eq=False):
+    """A group of nodes that the autoscaler resizes.
+
+    Attributes:
+        name: Its name in reports.
+        min_size: The minimum number of nodes.
+        max_size: The maximum number of nodes.
+        templates: A new node for each of its zones. Empty if nothing describes its nodes.
+        loaded_size: Its size in the loaded cluster.
+        unseen: The instances that count toward its size but have no Node in the input.
+        upcoming: The nodes that were already requested but had not registered.
+        unavailable: Why the autoscaler skips it, in upstream's words.
+        priority: Its priority for the priority expander.
+        assumptions: What is uncertain about it. These become caveats if it grows.
+    """
+
+    name: str
+    min_size: int
+    max_size: int
+    templates: tuple[NewNode, ...] = ()
+    loaded_size: int = 0
+    unseen: int = 0
+    upcoming: int = 0
+    unavailable: str = ""
+    priority: int | None = None
+    assumptions: tuple[str, ...] = ()
+
+
+class GroupMembership(Struct, frozen=True, dict=True):
+    """Assigns nodes to groups: by the selectors in `--node-groups`, and then by the provider's naming."""
+
+    names: tuple[str, ...]
+    selectors: Mapping[str, Mapping[str, str]]
+
+    @cached_property
+    def _matcher(self) -> GroupMatcher:
+        return GroupMatcher(name for name in self.names if name not in self.selectors)
+
+    def group_of(self, node: Node) -> str | None:
+        """Return the name of a node's group, if any."""
+        if (annotated := node.metadata.annotations.get(NODE_GROUP)) in self.selectors:
+            return annotated
+        labels = node.metadata.labels.items()
+        selected = (name for name, selector in self.selectors.items() if selector.items() <= labels)
+        return next(selected, None) or self._matcher.group_of(node)
+
+    def members(self, nodes: Iterable[Node]) -> dict[str, list[Node]]:
+        """Return the nodes of each group."""
+        members: dict[str, list[Node]] = {name: [] for name in self.names}
+        for node in nodes:
+            if (group := self.group_of(node)) is not None:
+                members[group].append(node)
+        return members
+
+
+class ClusterAutoscaler(Struct, frozen=True):
+    """A cluster's autoscaler.
+
+    Attributes:
+        groups: Its node groups by name, sorted.
+        membership: Assigns nodes to the groups.
+        flags: Its flags.
+        facts: The behavior of its version.
+        unmodeled: The features in use that are not simulated.
+        assumes_flags: Whether the input does not show the flags.
+    """
+
+    groups: Mapping[str, NodeGroup]
+    membership: GroupMembership
+    flags: AutoscalerFlags
+    facts: AutoscalerFacts
+    unmodeled: tuple[str, ...]
+    assumes_flags: bool
+
+
+def is_unready(node: Node) -> bool:
+    """Return whether the autoscaler counts a node as unready. A snapshot shows this only in the taints."""
+    return any(taint.key in _UNREADY_TAINTS for taint in node.spec.taints) or any(
+        condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions
+    )
+
+
+def zone_of(node: Node) -> str:
+    """Return a node's zone, or an empty string."""
+    return node.metadata.first_label((ZONE, BETA_ZONE)) or ""
+
+
+def capacity_of(node: Node) -> dict[str, int]:
+    """Return a node's capacity in scheduler units."""
+    return _amounts(node.status.allocatable | node.status.capacity)
+
+
+def allocatable_of(node: Node) -> dict[str, int]:
+    """Return a node's allocatable resources in scheduler units."""
+    return _amounts(node.status.allocatable or node.status.capacity)
+
+
+def _amounts(resources: ResourceList) -> dict[str, int]:
+    return {name: to_resource_units(name, parse(amount)) for name, amount in resources.items()}

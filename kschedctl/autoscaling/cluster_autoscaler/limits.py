@@ -1,0 +1,53 @@
+"""The cluster-wide limits on nodes, cores and memory."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from kschedctl.autoscaling.cluster_autoscaler.groups import capacity_of, is_unready
+from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.node import Node
+
+
+class ClusterLimit(Struct, frozen=True):
+    """The bounds on `nodes`, `cpu` or `memory`, in scheduler units. Nodes outside any group count too."""
+
+    flag: str
+    resource: str
+    minimum: int
+    maximum: int
+    used: int
+
+    def amount(self, node: Node) -> int:
+        """Return how much of the resource a node counts for."""
+        return 1 if self.resource == "nodes" else capacity_of(node).get(self.resource, 0)
+
+    def cap(self, count: int, template: Node) -> int:
+        """Reduce a number of new nodes to what the limit allows."""
+        amount = self.amount(template)
+        return min(count, max(self.maximum - self.used, 0) // amount) if amount > 0 else count
+
+
+def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[ClusterLimit]:
+    """Return the limits with their current usage."""
+    capacities, limits = [capacity_of(node) for node in nodes], []
+    if flags.max_nodes_total > 0:
+        limits.append(ClusterLimit("--max-nodes-total", "nodes", 0, flags.max_nodes_total, len(nodes)))
+    for flag, resource, bounds, unit in (
+        ("--cores-total", "cpu", flags.cores_total, 1000),
+        ("--memory-total", "memory", flags.memory_total, 2**30),
+    ):
+        minimum, maximum = (int(bound) * unit for bound in bounds.split(":"))
+        limits.append(
+            ClusterLimit(flag, resource, minimum, maximum, sum(c.get(resource, 0) for c in capacities))
+        )
+    return limits
+
+
+def too_many_unready(flags: AutoscalerFlags, nodes: Sequence[Node]) -> int:
+    """Return the number of unready nodes if they make the cluster or a group unhealthy, and otherwise 0."""
+    unready = sum(map(is_unready, nodes))
+    tolerated = max(flags.ok_total_unready_count, flags.max_total_unready_percentage * len(nodes) / 100)
+    return unready if unready > tolerated else 0

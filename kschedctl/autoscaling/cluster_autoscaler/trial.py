@@ -1,0 +1,101 @@
+"""The autoscaler's model of the cluster (upstream ClusterSnapshot): the scheduler's cache and its filters."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+import numpy as np
+
+from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of
+from kschedctl.autoscaling.results import NewNode
+from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.runtime import Framework
+from kschedctl.framework.status import Status
+from kschedctl.framework.verdicts import Mask
+from kschedctl.scheduling.class_cache import ClassCache
+from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduling.effects import reserve
+from kschedctl.scheduling.evaluation import Evaluation, evaluate
+
+Launch = Callable[[Sequence[NewNode]], tuple[list[str], list[PodRecord]]]
+"""Adds nodes to the scheduler's cache. Returns their names and their pending DaemonSet pods."""
+
+_CACHE_AFTER: Final = 4
+"""Building a cache entry costs several evaluations, so it waits for this many equivalent pods in a row."""
+
+
+class TrialCluster:
+    """Adds nodes and pods on trial. It never scores or preempts."""
+
+    def __init__(self, cluster: ClusterState, framework: Framework, launch: Launch) -> None:
+        self.cluster, self._framework, self._launch = cluster, framework, launch
+        self._cache, self._template, self._repeats = ClassCache(), -1, 0
+
+    @contextmanager
+    def fork(self) -> Iterator[None]:
+        """Undo the changes of the block."""
+        mark = self.cluster.mark()
+        try:
+            yield
+        finally:
+            self.cluster.undo_to(mark)
+
+    def add_nodes(self, templates: Sequence[NewNode]) -> list[str]:
+        """Add nodes with their DaemonSet pods, and return their names."""
+        names, daemon_pods = self._launch(templates)
+        for pod in sorted(daemon_pods, key=lambda pod: -pod.priority):
+            self.place_anywhere(pod)
+        self._repeats = 0
+        return names
+
+    def evaluate(self, pod: PodRecord) -> Evaluation:
+        """Run PreFilter and Filter on all nodes."""
+        self._repeats = self._repeats + 1 if pod.pod_class.template == self._template else 0
+        self._template = pod.pod_class.template
+        if self._repeats >= _CACHE_AFTER and (
+            cached := self._cache.evaluate(self._framework, pod, self.cluster)
+        ):
+            return cached
+        return evaluate(self._framework, pod, self.cluster, None)
+
+    def feasible(self, evaluation: Evaluation) -> Mask:
+        """Return the nodes that passed and are not cordoned, bool (N,)."""
+        mask = np.zeros(self.cluster.nodes.count, bool)
+        mask[evaluation.order] = evaluation.passed[evaluation.order]
+        mask[self.cluster.nodes.unschedulable] = False
+        return mask
+
+    def rejections(self, pod: PodRecord, nodes: Sequence[str]) -> list[Status | None]:
+        """Return the first failing filter's status for each node, or None if the pod fits."""
+        evaluation = evaluate(self._framework, pod, self.cluster, None)
+        if (filters := evaluation.filters) is None:
+            return [evaluation.phase.status] * len(nodes)
+        rows = [self.cluster.nodes.row_of[name] for name in nodes]
+        return [filters.status_of(row) if filters.among[row] else evaluation.absent for row in rows]
+
+    def place(self, pod: PodRecord, row: int, evaluation: Evaluation) -> None:
+        """Put a pod on a node that passed, and reserve its volumes and devices."""
+        reserve(Decision(pod, self.cluster, Outcome.SCHEDULED, "", self._framework, evaluation, selected=row))
+
+    def place_anywhere(self, pod: PodRecord) -> bool:
+        """Put a pod on the first node that passes, and return whether there is one."""
+        if not self.cluster.present.count:
+            return False
+        evaluation = self.evaluate(pod)
+        rows = np.flatnonzero(self.feasible(evaluation))
+        if len(rows):
+            self.place(pod, int(rows[0]), evaluation)
+        return bool(len(rows))
+
+    def free(self, node: str) -> dict[str, int]:
+        """Return the resources that a node's pods leave free."""
+        cluster = self.cluster
+        row = cluster.nodes.row_of[node]
+        free = allocatable_of(cluster.nodes.objects[row])
+        for pod in cluster.usage.pods[row]:
+            requests = cluster.pods.records[pod].pod_class.requests
+            free = {name: amount - requests.get(name, 0) for name, amount in free.items()}
+        return free

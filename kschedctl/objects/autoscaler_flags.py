@@ -1,0 +1,123 @@
+"""The Cluster Autoscaler flags that affect results, with upstream's defaults."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.cluster_autoscaler import STATUS_CONFIG_MAP
+
+
+class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
+    """One field per flag. A tuple is a repeatable flag."""
+
+    namespace: str = "kube-system"
+    status_config_map_name: str = STATUS_CONFIG_MAP
+    expander: str = "least-waste"
+    expendable_pods_priority_cutoff: int = -10
+    allowed_scheduler_names: tuple[str, ...] = ()
+    max_nodes_total: int = 0
+    max_nodes_per_scaleup: int = 1000
+    cores_total: str = "0:320000"
+    memory_total: str = "0:6400000"
+    ok_total_unready_count: int = 3
+    max_total_unready_percentage: float = 45.0
+    enforce_node_group_min_size: bool = False
+    startup_taint: tuple[str, ...] = ()
+    startup_taint_prefix: tuple[str, ...] = ()
+    status_taint: tuple[str, ...] = ()
+    ignore_taint: tuple[str, ...] = ()
+    balance_similar_node_groups: bool = False
+    balancing_label: tuple[str, ...] = ()
+    balancing_ignore_label: tuple[str, ...] = ()
+    memory_difference_ratio: float = 0.015
+    max_allocatable_difference_ratio: float = 0.05
+    max_free_difference_ratio: float = 0.05
+    gpu_total: tuple[str, ...] = ()
+    scheduler_config_file: str = ""
+    enable_dynamic_resource_allocation: bool = True
+    enable_provisioning_requests: bool = False
+    capacity_buffer_pod_injection_enabled: bool = False
+    capacity_quotas_enabled: bool = False
+    node_autoprovisioning_enabled: bool = False
+    scale_down_enabled: bool = True
+    scale_down_unready_enabled: bool = True
+    scale_down_utilization_threshold: float = 0.5
+    scale_down_gpu_utilization_threshold: float = 0.5
+    ignore_daemonsets_utilization: bool = False
+    ignore_mirror_pods_utilization: bool = False
+    skip_nodes_with_system_pods: bool = True
+    skip_nodes_with_local_storage: bool = True
+    skip_nodes_with_custom_controller_pods: bool = True
+    min_replica_count: int = 0
+    blocking_system_pod_distruption_timeout: str = "1h"  # upstream's spelling
+
+    def with_flag(self, name: str, text: str) -> AutoscalerFlags:
+        """Return a copy with one of `FLAG_FIELDS` applied.
+
+        Raises:
+            ValueError: The value is invalid. The message does not repeat it.
+        """
+        old = getattr(self, FLAG_FIELDS[name])
+        pattern, expected = _FORMATS.get(name) or _FORMATS[type(old)]
+        if not re.fullmatch(pattern, text):
+            raise ValueError(f"--{name} expects {expected}")
+        value: Any
+        if isinstance(old, tuple):
+            value = (*old, *filter(None, text.split(",")))
+        else:
+            value = text[0] in "1tT" if isinstance(old, bool) else type(old)(text)
+        return replace(self, **{FLAG_FIELDS[name]: value})
+
+    def with_flags(self, words: Sequence[str]) -> tuple[AutoscalerFlags, list[str]]:
+        """Apply a command line. Also return the names of the flags whose values are invalid."""
+        flags, invalid = self, []
+        for name, text in split_flags(words):
+            try:
+                flags = flags.with_flag(name, text) if name in FLAG_FIELDS else flags
+            except ValueError:
+                invalid.append(name)
+        return flags, invalid
+
+
+FLAG_FIELDS: Final = dict(
+    zip(AutoscalerFlags.__struct_encode_fields__, AutoscalerFlags.__struct_fields__, strict=True)
+)
+_SWITCHES: Final = frozenset(
+    name for name, field in FLAG_FIELDS.items() if isinstance(getattr(AutoscalerFlags(), field), bool)
+)
+_EXPANDER: Final = "(?:random|least-waste|least-nodes|most-pods|priority|price|grpc)"
+_RANGE: Final = "[0-9]{1,12}:[0-9]{1,12}"
+_NAME: Final = ("[a-z0-9][-a-z0-9.]*", "a name")
+_FORMATS: Final[dict[object, tuple[str, str]]] = {
+    bool: ("[01tTfF]|true|True|TRUE|false|False|FALSE", "true or false"),
+    int: ("[-+]?[0-9]{1,12}", "an integer"),
+    float: (r"[0-9]{1,9}(?:\.[0-9]*)?|\.[0-9]+", "a number"),
+    str: (".*", "one line"),
+    tuple: (r"[-\w./,]*", "a name or key"),
+    "namespace": _NAME,
+    "status-config-map-name": _NAME,
+    "expander": (
+        f"{_EXPANDER}(?:,{_EXPANDER})*",
+        "a list of random, least-waste, least-nodes, most-pods, priority, price or grpc",
+    ),
+    "cores-total": (_RANGE, "MIN:MAX"),
+    "memory-total": (_RANGE, "MIN:MAX in GiB"),
+    "gpu-total": (rf"[-\w./]+:{_RANGE}", "TYPE:MIN:MAX"),
+    "blocking-system-pod-distruption-timeout": ("0|(?:[0-9]{1,5}[hms]){1,3}", "a duration such as 1h"),
+}
+
+
+def split_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield the name and value of each `--name=value`, `--name value` or `--switch` in a command line."""
+    # Splitting again also finds the flags in the argument of `sh -c`.
+    words = [part for word in words for part in word.split()]
+    for word, following in zip(words, [*words[1:], ""], strict=False):
+        if word.startswith("--"):
+            name, equals, value = word[2:].partition("=")
+            name = name.replace("_", "-")
+            yield name, (value if equals else "true" if name in _SWITCHES else following).strip("'\"")

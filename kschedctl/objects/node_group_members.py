@@ -1,0 +1,102 @@
+"""Match nodes to Cluster Autoscaler's node groups, whose status lists no members, by each provider's naming."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from kschedctl.objects.node import Node
+from kschedctl.objects.well_known import BETA_ZONE, ZONE
+
+NODE_GROUP: Final = "kschedctl.dev/node-group"
+"""The annotation that names the group of a simulated node, or of a node in a redacted snapshot."""
+GKE_POOL: Final = "cloud.google.com/gke-nodepool"
+AKS_POOL: Final = ("kubernetes.azure.com/agentpool", "agentpool")
+_EKS_POOL: Final = "eks.amazonaws.com/nodegroup"
+_EKSCTL_POOL: Final = "alpha.eksctl.io/nodegroup-name"
+_KOPS_POOL: Final = "kops.k8s.io/instancegroup"
+POOL_LABELS: Final = (_EKS_POOL, _EKSCTL_POOL, _KOPS_POOL, GKE_POOL, *AKS_POOL)
+_CAPI_OWNER: Final = "cluster.x-k8s.io/owner-name"
+_CAPI_MACHINE: Final = "cluster.x-k8s.io/machine"
+_OPENSHIFT_MACHINE: Final = "machine.openshift.io/machine"
+MACHINE_ANNOTATIONS: Final = (_CAPI_OWNER, _CAPI_MACHINE, _OPENSHIFT_MACHINE)
+
+_GROUP_NAMES: Final = (
+    ("eks", r"eks-(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"),
+    ("eksctl", r"eksctl-.+?-nodegroup-(.+)-NodeGroup-\w+"),
+    ("kops", r"([^./]+)\.[^/]+"),
+    ("gce", r"([^/]+)/([^/]+?)(?:-grp)?"),
+    ("aks", r"aks-(\w+)-[0-9]+-vmss"),
+    ("aks", r"aks(\w{1,6})"),  # Windows
+    ("aks-vms", r"(\w+)/(\w+)"),
+    ("scale-set", r"(.+)"),
+    ("machines", r"Machine(?:Set|Pool)/[^/]+/(.+)"),
+    ("machine-deployment", r"MachineDeployment/[^/]+/(.+)"),
+)
+_MAX_NAME_LENGTH: Final = 600
+
+
+def short_group_name(name: str) -> str:
+    """Shorten the URL of a GCE instance group to `ZONE/NAME`, and return any other name unchanged."""
+    match name.split("/"):
+        case [*_, "zones", zone, "instanceGroups" | "instanceGroupManagers", group]:
+            return f"{zone}/{group}"
+    return name
+
+
+class GroupMatcher:
+    """Finds the group of a node among some group names."""
+
+    def __init__(self, groups: Iterable[str]) -> None:
+        self._groups: dict[tuple[str | None, ...], set[str]] = {}
+        for group in groups:
+            name = short_group_name(group)
+            self._groups["annotation", name] = {group}
+            for scheme, pattern in _GROUP_NAMES if len(name) <= _MAX_NAME_LENGTH else ():
+                if match := re.fullmatch(pattern, name):
+                    self._groups.setdefault((scheme, *match.groups()), set()).add(group)
+
+    def group_of(self, node: Node) -> str | None:
+        """Return a node's group, or None if no group or more than one matches."""
+        return self._first(_keys(node))
+
+    def group_named(self, name: str) -> str | None:
+        """Return the only group that has a name, or that belongs to the pool with that name."""
+        schemes = ("annotation", *(scheme for scheme, _ in _GROUP_NAMES))
+        return self._first((scheme, short_group_name(name)) for scheme in schemes)
+
+    def _first(self, keys: Iterable[tuple[str | None, ...]]) -> str | None:
+        for key in keys:
+            if len(groups := self._groups.get(key, ())) == 1:
+                return next(iter(groups))
+        return None
+
+
+def _keys(node: Node) -> Iterator[tuple[str | None, ...]]:
+    metadata, labels, annotations = node.metadata, node.metadata.labels, node.metadata.annotations
+    yield "annotation", short_group_name(annotations.get(NODE_GROUP, ""))
+    yield "eks", labels.get(_EKS_POOL)
+    yield "eksctl", labels.get(_EKSCTL_POOL)
+    yield "kops", labels.get(_KOPS_POOL)
+    match node.spec.provider_id.split("/"):
+        case ["gce:", "", _, gce_zone, instance]:
+            yield "gce", gce_zone, _without_suffix(instance)
+        case ["azure:", *_, scale_set, "virtualMachines", _]:
+            yield "scale-set", scale_set
+    # Without a provider ID, rely on nodes being named after their instances.
+    base, zone = node.name, metadata.first_label((ZONE, BETA_ZONE))
+    while base := _without_suffix(base):
+        yield "gce", zone, base
+    if re.fullmatch("0[0-9a-z]{5}", node.name[-6:]):
+        yield "scale-set", node.name[:-6]
+    yield "aks", metadata.first_label(AKS_POOL)
+    yield "aks-vms", metadata.first_label(AKS_POOL), labels.get("node.kubernetes.io/instance-type")
+    machine = annotations.get(_CAPI_MACHINE) or annotations.get(_OPENSHIFT_MACHINE, "").rpartition("/")[2]
+    owner = annotations.get(_CAPI_OWNER) or _without_suffix(machine)
+    yield "machines", owner
+    yield "machine-deployment", _without_suffix(owner)
+
+
+def _without_suffix(name: str) -> str:
+    return name.rpartition("-")[0]

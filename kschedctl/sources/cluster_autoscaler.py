@@ -1,0 +1,173 @@
+"""Read Cluster Autoscaler's ConfigMaps and command line, keeping only what affects results."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from kschedctl.errors import KschedError
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.cluster_autoscaler import (
+    PRIORITY_CONFIG_MAP,
+    STATUS_CONFIG_MAP,
+    AutoscalerCommand,
+    AutoscalerConfigMap,
+    AutoscalerStatus,
+    GroupPriority,
+    NodeGroupStatus,
+)
+from kschedctl.objects.containers import Container
+from kschedctl.objects.meta import Int32, KubeObject, TopLevel
+from kschedctl.sources.content import Input
+from kschedctl.sources.document import documents_of
+from kschedctl.sources.lines import path_text
+from kschedctl.sources.shape import Mismatch, ShapeError, decode
+
+_T = TypeVar("_T", bound=TopLevel)
+CONFIG_MAP_MARKER: Final = re.compile(b"cluster-autoscaler|kschedctl")
+"""A ConfigMap whose JSON lacks this can be skipped without decoding it."""
+_PROGRAM: Final = "cluster-autoscaler"
+_LAST_UPDATED: Final = "cluster-autoscaler.kubernetes.io/last-updated"
+"""Identifies a status ConfigMap that `--status-config-map-name` has renamed."""
+_TEXT_STATUS: Final = "Cluster-autoscaler status at"
+"""Starts the status up to 1.29, which is not YAML."""
+
+
+class _Registered(KubeObject, frozen=True):
+    total: Int32 | None = None
+
+
+class _NodeCounts(KubeObject, frozen=True):
+    registered: _Registered = _Registered()
+    long_unregistered: Int32 = 0
+
+
+class _GroupHealth(KubeObject, frozen=True):
+    max_size: Int32
+    min_size: Int32 = 0
+    cloud_provider_target: Int32 | None = None
+    status: str = ""
+    node_counts: _NodeCounts = _NodeCounts()
+
+
+class _GroupScaleUp(KubeObject, frozen=True):
+    status: str = ""
+
+
+class _StatusGroup(KubeObject, frozen=True):
+    name: str
+    health: _GroupHealth
+    scale_up: _GroupScaleUp = _GroupScaleUp()
+
+
+class _StatusDocument(KubeObject, frozen=True):
+    node_groups: tuple[_StatusGroup, ...] = ()
+
+
+def is_autoscaler_config_map(data: Mapping[str, Any]) -> bool:
+    """Return whether a ConfigMap is one of Cluster Autoscaler's."""
+    match data:
+        case {"kschedctlStatus": _} | {"kschedctlPriorities": _}:
+            return True
+        case {"metadata": {"name": name}} if name in (STATUS_CONFIG_MAP, PRIORITY_CONFIG_MAP):
+            return True
+        case {"metadata": {"annotations": dict(annotations)}}:
+            return _LAST_UPDATED in annotations
+    return False
+
+
+def with_parsed_data(config_map: AutoscalerConfigMap, source: Mapping[str, Any]) -> AutoscalerConfigMap:
+    """Return a ConfigMap with the status or the priorities in its source data.
+
+    Raises:
+        ShapeError: The status is malformed.
+    """
+    if config_map.kschedctl_status is not None or config_map.kschedctl_priorities is not None:
+        return config_map
+    data = source["data"] if isinstance(source.get("data"), Mapping) else {}
+    if config_map.name == PRIORITY_CONFIG_MAP:
+        return replace(config_map, kschedctl_priorities=parse_priorities(str(data.get("priorities"))))
+    try:
+        return replace(config_map, kschedctl_status=_parse_status(str(data.get("status") or "{}")))
+    except ShapeError as error:
+        first = error.mismatches[0]
+        message = f"{path_text(first.path)}: {first.message}" if first.path else "expected a YAML mapping"
+        raise ShapeError([Mismatch(("data", "status"), message)]) from None
+
+
+def parse_priorities(text: str) -> tuple[GroupPriority, ...]:
+    """Parse the priority expander's configuration. As upstream, treat an invalid one as empty."""
+    try:
+        entries = msgspec.convert(_parse_yaml(text), dict[Int32, tuple[str, ...] | None], strict=False)
+    except msgspec.ValidationError:
+        return ()
+    return tuple(GroupPriority(priority, patterns or ()) for priority, patterns in entries.items())
+
+
+def _parse_yaml(text: str) -> Any:
+    try:
+        documents = documents_of(Input.of_bytes("data", text.encode(errors="replace")))
+    except KschedError:
+        return None
+    return documents[0].data if documents else None
+
+
+def _parse_status(text: str) -> AutoscalerStatus:
+    data = {"nodeGroups": list(_text_groups(text))} if text.startswith(_TEXT_STATUS) else _parse_yaml(text)
+    return AutoscalerStatus(
+        tuple(
+            NodeGroupStatus(
+                name=group.name,
+                min_size=group.health.min_size,
+                max_size=group.health.max_size,
+                target=group.health.cloud_provider_target,
+                registered=group.health.node_counts.registered.total,
+                long_unregistered=group.health.node_counts.long_unregistered,
+                unhealthy=group.health.status == "Unhealthy",
+                backoff=group.scale_up.status == "Backoff",
+            )
+            for group in decode(data, _StatusDocument).node_groups
+        )
+    )
+
+
+def _text_groups(text: str) -> Iterator[dict[str, Any]]:
+    """Convert the groups of a text status to the YAML layout."""
+    for section in re.split(r"(?m)^ *(?=Name:)", text)[1:]:
+        words = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", section))
+        counts = {name: int(count) for name, count in re.findall(r"\b(\w+)=([0-9]{1,9})", section)}
+        nodes = {**counts, "registered": {"total": counts.get("registered")}}
+        health = {**counts, "status": words.get("Health"), "nodeCounts": nodes}
+        yield {"name": words.get("Name"), "health": health, "scaleUp": {"status": words.get("ScaleUp")}}
+
+
+def with_autoscaler_command(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
+    """Return Cluster Autoscaler's Deployment with the flags in its source data, and any other object unchanged."""
+    if not isinstance(obj, Deployment) or obj.kschedctl_autoscaler is not None:
+        return obj
+    for index, container in enumerate(obj.spec.template.spec.containers):
+        # OpenShift's image has a generic name.
+        if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
+            data = source if isinstance(source, Mapping) else msgspec.json.decode(source)
+            written = data["spec"]["template"]["spec"]["containers"][index] or {}
+            lists = [written[key] for key in ("command", "args") if isinstance(written.get(key), list)]
+            words = [str(word) for listed in lists for word in listed]
+            return replace(obj, kschedctl_autoscaler=_command(container, words))
+    return obj
+
+
+def _command(container: Container, words: Sequence[str]) -> AutoscalerCommand:
+    from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, split_flags
+
+    flags, groups = [], []
+    for name, value in split_flags(words):
+        if name in FLAG_FIELDS:
+            flags.append(f"--{name}={value}")
+        elif name == "nodes" and (bounds := re.fullmatch("([0-9]{1,9}):([0-9]{1,9}):(.+)", value)):
+            groups.append(NodeGroupStatus(bounds[3], int(bounds[1]), int(bounds[2])))
+    tag = re.search(r":v?1\.([0-9]{1,3})\b", container.image)
+    return AutoscalerCommand(int(tag[1]) if tag else 0, tuple(flags), tuple(groups))
