@@ -75,10 +75,12 @@ class Admission:
     def admit_existing(self, pod: Pod) -> AdmittedPod:
         """Apply the defaults that an existing pod would already have. See the module docstring."""
         spec = _without_what_differs_in_replicas(as_read(pod.spec))
-        key = _class_key(spec, pod)
-        admitted = self._existing.get(key)
+        admitted = self._existing.get(_encode(spec))  # the whole key, unless the spec uses label keys
         if admitted is None:
-            admitted = self._existing[key] = self._intern(self._admit_existing_spec(spec, pod))
+            key = _class_key(spec, pod)
+            admitted = self._existing.get(key)
+            if admitted is None:
+                admitted = self._existing[key] = self._intern(self._admit_existing_spec(spec, pod))
         return AdmittedPod(pod.metadata, admitted, pod.status, pod.spec.node_name, pod)
 
     def admit_update(self, pod: Pod) -> AdmittedPod:
@@ -213,6 +215,7 @@ def _without_mounts(spec: PodSpec) -> PodSpec:
 
 def _without_what_differs_in_replicas(spec: PodSpec) -> PodSpec:
     """Drop per-replica fields: node name, hostname, and irrelevant volumes such as uniquely named tokens."""
-    if not spec.node_name and not spec.hostname and all(volume.has_source for volume in spec.volumes):
+    volumes = [volume for volume in spec.volumes if volume.has_source]
+    if not spec.node_name and not spec.hostname and len(volumes) == len(spec.volumes):
         return spec
-    return replace(spec, node_name="", hostname="", volumes=tuple(v for v in spec.volumes if v.has_source))
+    return replace(spec, node_name="", hostname="", volumes=tuple(volumes))

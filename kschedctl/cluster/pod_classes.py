@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -14,7 +15,7 @@ from kschedctl.cluster.label_groups import LabelledGroups
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.resources import ResourceIndex, widened
 from kschedctl.objects.go import wrap_int64
-from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.objects.pod_requests import ResizeRules
 
 Ints = npt.NDArray[np.int64]
@@ -22,6 +23,8 @@ Mask = npt.NDArray[np.bool_]
 
 
 _EACH_CONTAINER: Final = ResizeRules()
+_class_metadata: Final = attrgetter("namespace", "labels", "owner_references")
+_class_status: Final = attrgetter(*(name for name in PodStatus.__struct_fields__ if name != "start_time"))
 
 
 class _Same:
@@ -58,6 +61,7 @@ class PodClasses:
         self._classes: list[PodClass] = []
         self._templates: dict[object, int] = {}
         self._by_key: dict[object, PodClass] = {}
+        self._last: tuple[object, PodClass] | None = None
         self._group_of: dict[object, int] = {}
         self._requests = np.zeros((0, len(self.resources)), np.int64)
         self._non_zero = np.zeros((0, 2), np.int64)
@@ -80,8 +84,13 @@ class PodClasses:
 
     def of(self, pod: AdmittedPod) -> PodClass:
         """Return the pod's class, creating it if needed."""
+        # Replicas follow each other, and comparing them is cheaper than building their keys.
+        fields = _class_metadata(pod.metadata), _class_status(pod.status)
+        if self._last is not None and self._last[1].pod.spec is pod.spec and self._last[0] == fields:
+            return self._last[1]
         rest = (pod.namespace, _Same(pod.spec), pod.metadata.controller, _status_key(pod))
-        return self._of(self._templates.setdefault(rest, len(self._templates)), pod)
+        self._last = fields, self._of(self._templates.setdefault(rest, len(self._templates)), pod)
+        return self._last[1]
 
     def relabelled(self, pod_class: PodClass, pod: AdmittedPod) -> PodClass:
         """Return the class of a pod that belonged to `pod_class` before its labels changed."""

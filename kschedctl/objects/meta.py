@@ -56,7 +56,10 @@ class ObjectMeta(KubeObject, frozen=True):
     @property
     def controller(self) -> OwnerReference | None:
         """The controlling owner: the first reference with `controller: true`."""
-        return next((ref for ref in self.owner_references if ref.controller), None)
+        for reference in self.owner_references:
+            if reference.controller:
+                return reference
+        return None
 
     def first_label(self, keys: Sequence[str]) -> str | None:
         """Return the value of the first of `keys` that is present in the labels."""

@@ -65,14 +65,28 @@ def pod_requests_with_status(spec: PodSpec, status: PodStatus, rules: ResizeRule
     return _in_use(spec, status, rules, {})
 
 
+def _status_repeats_spec(spec: PodSpec, status: PodStatus) -> bool:
+    """Return whether the status cannot change the pod's requests, as is usual outside an in-place resize."""
+    if status.resources is not None or status.node_allocatable_resource_claim_statuses:
+        return False
+    containers = (*spec.containers, *spec.init_containers)
+    requests = {container.name: container.resources.requests for container in containers}
+    for held in (*status.container_statuses, *status.init_container_statuses):
+        unchanged: tuple[object, ...] = (requests.get(held.name), {})
+        if held.allocated_resources not in unchanged or (
+            held.resources and held.resources.requests not in unchanged
+        ):
+            return False
+    return len(requests) == len(containers) and not _is_resize_infeasible(status)
+
+
 def pod_non_zero_requests(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> tuple[int, int]:
     """Return millicores and memory bytes for scoring, using `DEFAULT_REQUESTS` for missing requests."""
-    total = _in_use(spec, status, rules, {})
     missing: Mapping[str, Quantity] = DEFAULT_REQUESTS
     if _resized_pod_level(spec, status, rules):
+        total = _in_use(spec, status, rules, {})
         missing = {name: default for name, default in DEFAULT_REQUESTS.items() if name not in total}
-    if missing:
-        total = _in_use(spec, status, rules, missing)
+    total = _in_use(spec, status, rules, missing)
     return total.get(CPU, ZERO).milli_value(), total.get(MEMORY, ZERO).value()
 
 
@@ -80,6 +94,8 @@ def _in_use(
     spec: PodSpec, status: PodStatus, rules: ResizeRules, missing: Mapping[str, Quantity]
 ) -> Resources:
     """Return a bound pod's effective requests, with `missing` as the per-container defaults."""
+    if _status_repeats_spec(spec, status):
+        return _total(spec, _filled(_spec_requests, missing), _pod_level_requests(spec))
     if rules.by_whole_pod:
         total = _largest_of_whole_pod(spec, status, rules, missing)
     else:

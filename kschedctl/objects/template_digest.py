@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from contextlib import suppress
-from hashlib import sha256
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -33,7 +32,7 @@ _TYPED_POD: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volumes"} | 
 _TYPED_CONTAINER: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
 _RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """`kubectl rollout restart` sets this annotation, and applying a manifest keeps it."""
-_DEFAULTS: Final[Mapping[str, tuple[object, ...]]] = {
+_DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     "apiVersion": ("v1",),
     "defaultMode": (0o644,),
     "divisor": ("0",),
@@ -73,6 +72,8 @@ def with_digest(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview | 
 
 def digest_of(template: Mapping[str, Any]) -> str:
     """Return the digest of a template. It is short, so that it reveals little about env values."""
+    from hashlib import sha256  # loads OpenSSL
+
     return sha256(json.dumps(ignored_fields(template), sort_keys=True, default=str).encode()).hexdigest()[:8]
 
 
@@ -107,15 +108,16 @@ def _container(container: Mapping[str, Any]) -> dict[str, Any]:
 
 def _normalized(value: object, name: object = "") -> object:
     """Drop defaults and empty values. Return None if nothing remains."""
-    if isinstance(value, Mapping):
-        pairs = (
-            (str(key), _normalized(item, "quantity" if name in _RESOURCE_LISTS else key))
-            for key, item in value.items()
-        )
-        return {key: item for key, item in pairs if item is not None} or None
-    if isinstance(value, list | tuple):
-        return [_normalized(item) for item in value] or None
-    if value == "" or value in _DEFAULTS.get(str(name), ()):
+    if not isinstance(value, (str, int)):
+        if isinstance(value, (dict, Mapping)):
+            fields, has_quantities = {}, name in _RESOURCE_LISTS
+            for key, item in value.items():
+                if (kept := _normalized(item, "quantity" if has_quantities else key)) is not None:
+                    fields[str(key)] = kept
+            return fields or None
+        if isinstance(value, (list, tuple)):
+            return [_normalized(item) for item in value] or None
+    if value == "" or (name in _DEFAULTS and value in _DEFAULTS[name]):
         return None
     if name in _QUANTITIES and value is not None:
         with suppress(QuantityError):
