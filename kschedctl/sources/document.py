@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, BinaryIO
 
 import msgspec
@@ -13,7 +13,7 @@ from kschedctl.errors import InputError, InputErrors, KschedError, Place
 from kschedctl.sources.content import Buffer, Input, is_binary, paused_gc
 from kschedctl.sources.json import Envelope, JsonProblem, JsonText, is_json, read_json, syntax_problem
 from kschedctl.sources.json_lines import json_lines
-from kschedctl.sources.position import LazyJsonLines, LazyYamlLines, Position
+from kschedctl.sources.position import LazyJsonLines, LazyListLines, LazyYamlLines, Position
 
 EMPTY = "the input is empty or contains only comments"
 """The error message for an input with no documents."""
@@ -24,6 +24,8 @@ _TEMPLATE = re.compile(
 _UNRENDERED = "This is a Helm template; render it first: helm template CHART > rendered.yaml"
 _MAX_FLOW_YAML_BYTES = 16 * 2**20
 """Broken JSON up to this size is tried as YAML in flow style, as kubectl does."""
+_MIN_ITEMWISE_BYTES = 2**15
+"""Smaller YAML takes less time to read than the reader for large Lists takes to import."""
 
 
 class Document(Struct):
@@ -55,8 +57,10 @@ class Parsed(Struct):
     problems: list[KschedError]
 
 
-def parse(source: Input) -> Parsed:
+def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
     """Read an input and split it into documents, detecting JSON or YAML from the content.
+
+    `decode_item` may be applied to the items of large YAML Lists as they are read, which saves memory.
 
     Raises:
         InputError: The input is unreadable or binary.
@@ -65,15 +69,13 @@ def parse(source: Input) -> Parsed:
     if is_binary(content):
         hint = "Unzip it and pass the directory." if content[:2] == b"PK" else None
         raise source.error("this is a binary file, neither YAML nor JSON", hint=hint)
-    parsed = _parse(source, content)
+    parsed = _parse_json(source, content) if is_json(content) else _parse_yaml(source, content, decode_item)
     if parsed.problems and _TEMPLATE.search(content):
         parsed.problems[-1].hint = _UNRENDERED
     return parsed
 
 
-def _parse(source: Input, content: Buffer) -> Parsed:
-    if not is_json(content):
-        return _parse_yaml(source, content)
+def _parse_json(source: Input, content: Buffer) -> Parsed:
     parts: list[tuple[JsonText, Envelope | None]] = []
     try:
         parts.extend(read_json(content))
@@ -91,14 +93,20 @@ def _parse(source: Input, content: Buffer) -> Parsed:
     return parsed
 
 
-def _parse_yaml(source: Input, content: Buffer) -> Parsed:
-    from kschedctl.sources.yaml import read_yaml
+def _parse_yaml(source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
+    if decode_item is None or len(content) < _MIN_ITEMWISE_BYTES:
+        from kschedctl.sources.yaml import read_yaml
 
+        documents = list(read_yaml(bytes(content)))
+    else:
+        from kschedctl.sources.yaml_lists import read_lists
+
+        documents = list(read_lists(content, decode_item))
     parsed = Parsed([], [], [])
-    found = list(read_yaml(bytes(content)))
-    for i, document in enumerate(found, start=1):
-        number = i if len(found) > 1 else None
-        position = Position(source.name, number, LazyYamlLines(document), document.template)
+    for i, document in enumerate(documents, start=1):
+        layout = document.layout
+        lines = LazyYamlLines(document) if layout is None else LazyListLines(source, document, layout)
+        position = Position(source.name, i if len(documents) > 1 else None, lines, document.template)
         if document.problems:
             for problem in document.problems:
                 parsed.problems.append(

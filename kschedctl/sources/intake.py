@@ -10,12 +10,10 @@ import os
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Struct, field
-from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
@@ -37,6 +35,7 @@ from kschedctl.sources.document import JsonPart
 from kschedctl.sources.held_template import BadValueError, HeldTemplate, held_at
 from kschedctl.sources.json import Head, JsonText, syntax_problem
 from kschedctl.sources.lines import FieldPath
+from kschedctl.sources.list_items import decode_head, decoder_for, item_from_data, item_from_json
 from kschedctl.sources.list_metadata import ListRecords
 from kschedctl.sources.older_versions import OLDER
 from kschedctl.sources.position import Position
@@ -88,15 +87,6 @@ _MAX_LINES_FOUND = 1_000
 _ITEMS_AT_A_TIME = 4096
 """The number of List items decoded between releases of mapped memory."""
 
-_head_decoder = msgspec.json.Decoder(Head)
-
-
-@lru_cache(maxsize=1_000)
-def _decoder(api_version: str, kind: str) -> msgspec.json.Decoder[TopLevel] | None:
-    """Return a cached decoder, or None for a kind that is ignored or needs validation as generic data."""
-    known = BY_GVK.get((api_version, kind))
-    return msgspec.json.Decoder(known.type) if known and not known.auxiliary else None
-
 
 class Intake(Struct):
     """The objects and problems collected so far."""
@@ -144,6 +134,17 @@ class Intake(Struct):
         self._take(data, (), None)
         self._check_quantities(first)
 
+    def decode_item(self, data: Any) -> Any:
+        """Decode an item of a cluster's List ahead of `take_data`, or return it unchanged."""
+        obj = item_from_data(data)
+        return data if obj is None else self._finished(obj, data)
+
+    def _finished(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
+        if obj.__class__ is not Pod:
+            return self._with_digest(obj, source)
+        self._parts.share(obj)
+        return obj
+
     def _begin(self, position: Position) -> int:
         self.provenance.origins.append(DocumentOrigin(len(self.objects), position))
         return len(self.objects)
@@ -178,39 +179,22 @@ class Intake(Struct):
         path: FieldPath,
         text: JsonText | None = None,
     ) -> None:
-        """Add the items of a List, inlining the fast path of `_take_raw`.
+        """Add the items of a List.
 
         If `text` is given, its memory is released as the items are decoded.
         """
         if len(path) > 2 * _MAX_LIST_DEPTH:
             self._refuse(path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
             return
-        objects, paths, share = self.objects, self.provenance.paths, self._parts.share
         read = 0 if text is None else text.start
         if text is not None:  # all of it was read to find the items
             forget(text.buffer, text.start, text.end)
         for i, raw in enumerate(items):
-            obj = None
-            if not self.check_fields:
-                try:
-                    head = _head_decoder.decode(raw)
-                    if missing is not None and not head.kind:
-                        head = missing
-                    decoder = _decoder(head.api_version, head.kind)
-                    obj = decoder.decode(raw) if decoder is not None else None
-                    if head is missing and obj is not None:
-                        obj = replace(obj, api_version=head.api_version, kind=head.kind)
-                except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-                    pass
+            obj = None if self.check_fields else item_from_json(raw, missing)
             if obj is None:
                 self._take_raw(raw, (*path, "items", i), missing)
             else:
-                if obj.__class__ is Pod:
-                    share(obj)
-                else:
-                    obj = self._with_digest(obj, raw)
-                objects.append(obj)
-                paths.append((*path, "items", i))
+                self._add(self._finished(obj, raw), (*path, "items", i))
             if text is not None and i % _ITEMS_AT_A_TIME == 0:
                 begun, read = read, read + sum(map(len, items[max(i - _ITEMS_AT_A_TIME, 0) : i]))
                 forget(text.buffer, begun, read)
@@ -218,8 +202,8 @@ class Intake(Struct):
     def _take_raw(self, raw: msgspec.Raw | memoryview, path: FieldPath, missing: Head | None) -> None:
         """Add one raw JSON object; `missing` supplies the type for List items that omit it."""
         try:
-            head = _head_decoder.decode(raw)
-            decoder = _decoder(head.api_version, head.kind)
+            head = decode_head(raw)
+            decoder = decoder_for(head.api_version, head.kind)
             if decoder is not None:
                 self._add(self._with_digest(decoder.decode(raw), raw), path)
                 if self.check_fields:
@@ -353,7 +337,10 @@ class Intake(Struct):
             self._record_list(head.kind, len(items), data.get("metadata"), path)
             missing = _item_head(head.api_version, head.kind)
             for i, item in enumerate(items):
-                self._take(item, (*path, "items", i), missing)
+                if isinstance(item, TopLevel):
+                    self._add(item, (*path, "items", i))
+                else:
+                    self._take(item, (*path, "items", i), missing)
 
     def _head(self, data: Mapping[str, Any], path: FieldPath) -> Head | None:
         """Return the apiVersion and kind, or record a problem and return None."""

@@ -113,7 +113,8 @@ class Loader:
 
     def _parse(self, source: Input) -> tuple[Parsed, Cleaned | None]:
         """Parse an input. Search it for tool messages only if it is not plain objects, to keep those fast."""
-        parsed = parse(source)
+        decode_item = self.intake.decode_item if self._is_cluster else None
+        parsed = parse(source, decode_item)
         if not parsed.problems and all(_is_plain(document.data) for document in parsed.yaml):
             return parsed, None
         from kschedctl.sources.tool_output import clean
@@ -121,7 +122,7 @@ class Loader:
         cleaned = clean(source, is_cluster=self._is_cluster)
         if cleaned is None:
             return parsed, None
-        return parse(Input.of_bytes(source.name, cleaned.content)), cleaned
+        return parse(Input.of_bytes(source.name, cleaned.content), decode_item), cleaned
 
     def _set_release_namespaces(self, start: int, releases: list[tuple[int, str]]) -> None:
         """Put objects without a namespace in that of their Helm release; `default` is left for `-n` to override."""

@@ -15,7 +15,7 @@ from kschedctl.sources.json_lines import json_lines
 from kschedctl.sources.lines import FieldPath, Lines, path_text
 
 if TYPE_CHECKING:
-    from kschedctl.sources.yaml_builder import YamlDocument
+    from kschedctl.sources.yaml_builder import ListLayout, YamlDocument
 
 
 class Position(Struct):
@@ -61,6 +61,42 @@ class LazyYamlLines:
 
         with paused_gc():
             return yaml_lines(self._text, self._first_line, self._number)
+
+
+class LazyListLines:
+    """The lines of a YAML List that was read item by item. A lookup parses only the item that it needs."""
+
+    def __init__(self, source: Input, document: YamlDocument, layout: ListLayout) -> None:
+        self._source, self._layout = source, layout
+        self._first_line, self._start = document.first_line, document.line
+        self._last: tuple[int, Lines] | None = None  # the problems of an item come together
+
+    def __call__(self, path: FieldPath) -> int | None:
+        """Return the line of a field, or None if the input has changed meanwhile."""
+        offsets, lines = self._layout.item_offsets, self._layout.item_lines
+        match path:
+            case ():
+                return self._start
+            case ("items", int(index), *rest) if index + 1 < len(offsets):
+                return self._line_in(offsets[index], offsets[index + 1], lines[index], (0, *rest))
+            case _:
+                return self._line_in(self._layout.start, self._layout.end, self._first_line, path)
+
+    def _line_in(self, start: int, end: int, first_line: int, path: FieldPath) -> int | None:
+        from kschedctl.sources.yaml_lines import yaml_lines
+
+        if self._text is None:
+            return None
+        if self._last is None or self._last[0] != start:
+            base = self._layout.start
+            with paused_gc():
+                self._last = start, yaml_lines(self._text[start - base : end - base], first_line)
+        return self._last[1].at(path)
+
+    @cached_property
+    def _text(self) -> bytes | None:
+        content = self._source.read_again()
+        return None if content is None else bytes(content[self._layout.start : self._layout.end])
 
 
 class LazyJsonLines:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache
+from itertools import compress
 from operator import attrgetter
 from typing import Any
 
@@ -26,6 +27,7 @@ class QuantityCheck:
 
     def __init__(self) -> None:
         self._good: set[RawQuantity] = set()
+        self._last_good: dict[_Plan, object] = {}  # replicas follow each other and share their containers
 
     def bad(self, value: TopLevel) -> Iterable[tuple[FieldPath, RawQuantity]]:
         """Return the bad quantities of an object, each with its field."""
@@ -36,18 +38,22 @@ class QuantityCheck:
 
     def _all_good(self, value: Any, plan: _Plan) -> bool:
         """The fast pass, which keeps no paths."""
-        good = self._good
-        for child, (many, inside) in zip(plan.values(value), plan.kinds, strict=True):
-            if not child and child != "":
-                continue
-            members = child.values() if child.__class__ is dict else child if many else (child,)
+        good, last_good = self._good, self._last_good
+        values = plan.values(value)
+        if "" in values:
+            return False
+        for i in compress(plan.indices, values):
+            child, step = values[i], plan.steps[i]
+            inside = step.inside
+            members = child.values() if child.__class__ is dict else child if step.many else (child,)
             if inside is None:
                 if not good.issuperset(members) and not all(map(self._is_good, members)):
                     return False
-                continue
-            for member in members:
-                if not self._all_good(member, inside):
-                    return False
+            elif child is not last_good.get(inside):
+                for member in members:
+                    if not self._all_good(member, inside):
+                        return False
+                last_good[inside] = child
         return True
 
     def _find(self, value: Any, plan: _Plan, path: FieldPath) -> Iterator[tuple[FieldPath, RawQuantity]]:
@@ -90,13 +96,12 @@ def _keyed(container: Any) -> Iterable[tuple[str | int, Any]]:
     return container.items() if isinstance(container, dict) else enumerate(container)
 
 
-class _Plan(Struct, frozen=True):
+class _Plan(Struct, frozen=True, eq=False):
     """The fields of a type that lead to quantities, read all at once."""
 
     values: Callable[[Any], tuple[Any, ...]]
     steps: tuple[_Step, ...]
-    kinds: tuple[tuple[bool, _Plan | None], ...]
-    """`many` and `inside` of each step, as plain pairs for the fast pass."""
+    indices: range
 
 
 class _Step(Struct, frozen=True):
@@ -117,12 +122,12 @@ def _plan(type_: type[Struct]) -> _Plan | None:
     steps = tuple(_steps(type_))
     if not steps:
         return None
-    kinds = tuple((step.many, step.inside) for step in steps)
+    indices = range(len(steps))
     names = [step.attribute for step in steps]
     if len(names) > 1:
-        return _Plan(attrgetter(*names), steps, kinds)
+        return _Plan(attrgetter(*names), steps, indices)
     only = attrgetter(names[0])
-    return _Plan(lambda value: (only(value),), steps, kinds)
+    return _Plan(lambda value: (only(value),), steps, indices)
 
 
 def _steps(type_: type[Struct]) -> Iterator[_Step]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import compress
 from operator import attrgetter
 from sys import intern
 from typing import Any, Final
@@ -43,17 +44,16 @@ class _Known:
         self._names = names
         self._values = attrgetter(*names)
         self._encode = msgspec.msgpack.Encoder().encode
-        self._known: dict[bytes, tuple[Any, ...]] = {}
+        self._known: dict[bytes, tuple[tuple[str, Any], ...]] = {}
 
     def share(self, owner: Struct) -> None:
         own = self._values(owner)
         key = self._encode(own)
         known = self._known.get(key)
         if known is not None:
-            for name, value in zip(self._names, known, strict=True):
-                if value:
-                    force_setattr(owner, name, value)
+            for name, value in known:
+                force_setattr(owner, name, value)
         else:
             if len(self._known) >= _MOST:
                 self._known.clear()
-            self._known[key] = own
+            self._known[key] = tuple(compress(zip(self._names, own, strict=True), own))

@@ -11,10 +11,12 @@ from yaml import MarkedYAMLError, YAMLError
 from yaml.events import DocumentStartEvent, Event
 from yaml.reader import ReaderError
 
-from kschedctl.sources.content import not_utf8
+from kschedctl.sources.content import Buffer, not_utf8
+from kschedctl.sources.json import count_lines
 from kschedctl.sources.yaml_builder import TOO_DEEP, Memos, Refused, YamlBuilder, YamlDocument, YamlProblem
 
-_SEPARATOR = re.compile(rb"^---[ \t]*(?:#[^\n]*)?\r?(?:\n|\Z)", re.MULTILINE)
+# The dashes come before the test for the start of a line, because searching for a literal is much faster.
+_SEPARATOR = re.compile(rb"---(?<![^\n]---)[ \t]*(?:#[^\n]*)?\r?(?:\n|\Z)")
 # Possessive quantifiers avoid backtracking state, which would cost many bytes per line.
 _BLANK = re.compile(rb"(?:\xef\xbb\xbf)?(?:[ \t]*+(?:#[^\n]*+)?\r?(?:\n|\Z))*+")
 _OUTPUT_START = re.compile(rb"^(?=(?:\xef\xbb\xbf)?(?:apiVersion:|\{))", re.MULTILINE)
@@ -29,11 +31,16 @@ def read_yaml(text: bytes) -> Iterator[YamlDocument]:
     `---` lines first.
     """
     memo = Memos()
-    for part, first_line in _parts(text):
-        documents = list(_read_part(part, first_line, memo))
-        if any(document.problems for document in documents):
-            documents = _appended_outputs(part, first_line, memo) or documents
-        yield from documents
+    for start, end, first_line in split_parts(text):
+        yield from read_part(text[start:end], first_line, memo)
+
+
+def read_part(part: bytes, first_line: int, memo: Memos) -> list[YamlDocument]:
+    """Return the documents between two separators."""
+    documents = list(_documents(part, first_line, memo))
+    if any(document.problems for document in documents):
+        return _appended_outputs(part, first_line, memo) or documents
+    return documents
 
 
 def _appended_outputs(part: bytes, line: int, memo: Memos) -> list[YamlDocument]:
@@ -46,7 +53,7 @@ def _appended_outputs(part: bytes, line: int, memo: Memos) -> list[YamlDocument]
         return []
     documents = []
     for piece in pieces:
-        for document in _read_part(piece, line, memo):
+        for document in _documents(piece, line, memo):
             if document.problems or not _is_kubectl_output(document.data):
                 return []
             documents.append(document)
@@ -73,24 +80,22 @@ def _parser(text: bytes) -> Any:
     return yaml.CSafeLoader(text) if yaml.__with_libyaml__ else yaml.SafeLoader(text)
 
 
-def _parts(text: bytes) -> Iterator[tuple[bytes, int]]:
-    """Cut at the separators that kubectl knows; yield each part that is not blank, with its first line."""
+def split_parts(text: Buffer) -> Iterator[tuple[int, int, int]]:
+    """Cut at the separators that kubectl knows; yield the start, end and first line of each nonblank part."""
     if _DIRECTIVE.search(text, 0, 4096):  # a directive belongs to the document after the next separator
-        yield text, 1
+        yield 0, len(text), 1
         return
     start, line = 0, 1
     for match in _SEPARATOR.finditer(text):
-        part = text[start : match.start()]
-        if not _BLANK.fullmatch(part):
-            yield part, line
-        line += part.count(b"\n") + 1
-        start = match.end()
-    part = text[start:]
-    if not _BLANK.fullmatch(part):
-        yield part, line
+        lines = count_lines(text, start, match.start())
+        if not _BLANK.fullmatch(text, start, match.start()):
+            yield start, match.start(), line
+        start, line = match.end(), line + lines + 1
+    if not _BLANK.fullmatch(text, start):
+        yield start, len(text), line
 
 
-def _read_part(part: bytes, first_line: int, memo: Memos) -> Iterator[YamlDocument]:
+def _documents(part: bytes, first_line: int, memo: Memos) -> Iterator[YamlDocument]:
     """Read the documents of a part: one, unless it is cut by `...` or by `--- text`."""
     try:
         parser = _parser(part)

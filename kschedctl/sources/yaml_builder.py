@@ -46,6 +46,15 @@ class YamlProblem(Struct, frozen=True):
     hint: str | None = None
 
 
+class ListLayout(Struct):
+    """The location of a List and its items in a file. Both lists have a last entry for the end of the items."""
+
+    start: int
+    end: int
+    item_offsets: list[int]
+    item_lines: list[int]
+
+
 class YamlDocument(Struct):
     """One document of a YAML text."""
 
@@ -60,6 +69,8 @@ class YamlDocument(Struct):
     data: Any = None
     problems: list[YamlProblem] = field(default_factory=list)
     """Empty for a good document; otherwise `data` must not be used."""
+    layout: ListLayout | None = None
+    """Set instead of `text` for a List that was read item by item."""
 
     @property
     def template(self) -> str | None:
@@ -90,12 +101,13 @@ class Memos:
     """Caches of resolved scalars for one input."""
 
     def __init__(self) -> None:
-        self.values: Memo[JsonScalar] = Memo(_finite)
+        self.values: Memo[JsonScalar] = Memo(finite_value)
         self.keys: Memo[str] = Memo(key_text)
         self.keys[_MERGE] = _MERGE
 
 
-def _finite(text: str) -> JsonScalar:
+def finite_value(text: str) -> JsonScalar:
+    """Return the value of a plain scalar, or raise ValueError for NaN and infinity."""
     value = resolve(text)
     if isinstance(value, float) and not math.isfinite(value):
         raise ValueError(

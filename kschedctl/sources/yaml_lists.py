@@ -1,0 +1,108 @@
+"""Read the output of `kubectl get -o yaml` one item at a time, so that it is never in memory as generic data.
+
+An item in another style goes to the general reader alone. After an error or an alias, the general reader gets the
+whole document, so messages and input limits have one source.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from itertools import pairwise
+from typing import Any, Final
+
+from yaml.events import AliasEvent
+
+from kschedctl.objects.pod import Pod
+from kschedctl.sources.content import Buffer, forget
+from kschedctl.sources.yaml import events, read_part, read_yaml, split_parts
+from kschedctl.sources.yaml_block import BlockReader, UnsupportedYaml
+from kschedctl.sources.yaml_builder import ListLayout, Memos, YamlDocument
+
+_HEAD: Final = re.compile(
+    rb"(?:\xef\xbb\xbf)?(?:(?:#(?! Source: )[ -~]*+)?\r?\n)*+"
+    rb"apiVersion: [\w./]++\r?\n(?:kind: \w++\r?\n)?items:(?:\r?\n(?=- )| \[\]\r?\n(?!-))"
+)
+_TAIL: Final = re.compile(rb"(?:(?!apiVersion:)(?:[a-z #][ -~]*+)?(?:\r?\n|\Z))*+")
+_UNINDENTED: Final = re.compile(rb"\n[^ \r\n#]")
+_UNICODE_MARKS: Final = "\x85\u2028\u2029\ufeff"
+"""YAML's other line breaks, and the byte order mark."""
+_ITEMS_PER_RELEASE: Final = 512
+
+
+def read_lists(content: Buffer, decode_item: Callable[[Any], Any]) -> Iterator[YamlDocument]:
+    """Yield the same documents as `read_yaml`, but pass the items of kubectl's Lists through `decode_item`."""
+    memo = Memos()
+    for start, end, line in split_parts(content):
+        try:
+            documents = list(_lists(content, start, end, line, decode_item))
+        except (UnsupportedYaml, UnicodeDecodeError):
+            documents = None
+        yield from documents or read_part(bytes(content[start:end]), line, memo)
+
+
+def _lists(
+    content: Buffer, start: int, end: int, line: int, decode_item: Callable[[Any], Any]
+) -> Iterator[YamlDocument]:
+    """Yield the Lists between two separators. There are several if outputs were appended with `>>`."""
+    while start < end:
+        head = _HEAD.match(content, start, end)
+        if head is None:
+            raise UnsupportedYaml
+        offsets = _item_offsets(content, head.end(), end)
+        tail = _TAIL.match(content, offsets[-1], end)
+        assert tail is not None
+        envelope = _only_document(head[0] + tail[0])
+        if not str(envelope.data.get("kind")).endswith("List"):
+            raise UnsupportedYaml
+        layout = ListLayout(start, tail.end(), offsets, [line + head[0].count(b"\n")])
+        forget(content, start, end)
+        data = envelope.data | {"items": list(_items(content, layout, decode_item))}
+        yield YamlDocument(b"", line, line + envelope.line - 1, data=data, layout=layout)
+        start, line = layout.end, layout.item_lines[-1] + tail[0].count(b"\n")
+
+
+def _item_offsets(content: Buffer, start: int, end: int) -> list[int]:
+    """Return the offset of each item, followed by the end of the last one."""
+    offsets = [start]
+    for match in _UNINDENTED.finditer(content, start, end):
+        if content[offsets[-1] : offsets[-1] + 2] != b"- ":
+            return offsets
+        offsets.append(match.start() + 1)
+    return [*offsets, end] if content[offsets[-1] : offsets[-1] + 2] == b"- " else offsets
+
+
+def _items(content: Buffer, layout: ListLayout, decode_item: Callable[[Any], Any]) -> Iterator[Any]:
+    """Yield each decoded item, and record its lines in `layout`."""
+    reader, item = BlockReader(), None
+    for index, (start, end) in enumerate(pairwise(layout.item_offsets)):
+        lines = _lines(content[start:end].decode())
+        layout.item_lines.append(layout.item_lines[-1] + len(lines))
+        try:
+            # A decoded Pod has no untyped fields, so it shares no container with its data.
+            data = reader.read(lines, reuse=isinstance(item, Pod))
+        except UnsupportedYaml:
+            data = _only_document(b"items:\n" + content[start:end]).data["items"][0]
+        item = decode_item(data)
+        yield item
+        if index % _ITEMS_PER_RELEASE == 0:
+            forget(content, layout.start, end)
+
+
+def _lines(text: str) -> list[str]:
+    if "\r" in text:
+        text = text.replace("\r\n", "\n")
+    lines = text.split("\n")
+    if lines.pop() or "\r" in text or (not text.isascii() and any(mark in text for mark in _UNICODE_MARKS)):
+        raise UnsupportedYaml
+    return lines
+
+
+def _only_document(text: bytes) -> YamlDocument:
+    (document, *others) = read_yaml(text)
+    if document.problems or others:
+        raise UnsupportedYaml
+    # The limit on alias expansion applies to the whole document.
+    if b"&" in text and b"*" in text and any(isinstance(event, AliasEvent) for event in events(text)):
+        raise UnsupportedYaml
+    return document

@@ -1,0 +1,233 @@
+"""Reading kubectl's Lists item by item gives the same data, lines and errors as the general YAML reader."""
+
+import copy
+import gzip
+import math
+import random
+
+import pytest
+import yaml
+
+from kschedctl.errors import KschedError
+from kschedctl.objects.pod import Pod
+from kschedctl.sources import document
+from kschedctl.sources.load import load
+from kschedctl.sources.yaml import read_yaml
+from kschedctl.sources.yaml_block import BlockReader
+from kschedctl.sources.yaml_lists import read_lists
+
+HEAD, TAIL = "apiVersion: v1\nitems:\n", 'kind: List\nmetadata:\n  resourceVersion: ""\n'
+POD = r"""- apiVersion: v1
+  kind: Pod
+  metadata:
+    annotations:
+      description: a long sentence that kubectl folds because it does not fit on
+        - one line
+      indented: |2+
+          first
+
+      kubectl.kubernetes.io/last-applied-configuration: |
+        {"apiVersion":"v1","kind":"Pod"}
+      owner: Zoë
+      tabs: "a\tb and more text that is folded inside of its double quotes, with\
+        \ a space"
+    labels:
+      index: "NUMBER"
+    managedFields:
+    - fieldsV1:
+        f:spec:
+          k:{"name":"app"}:
+            .: {}
+    name: web-NUMBER
+    uid: 12e4NUMBER-0b1
+  spec:
+    containers:
+    - args:
+      - --port=80
+      - |-
+        set -e
+
+        # comment
+        key: value
+      - 'a: b'
+      name: app
+      resources:
+        requests:
+          cpu: 10NUMBERm
+    priority: NUMBER
+  status:
+    conditions:
+    - lastProbeTime: null
+      message: '0/3 nodes are available: 3 Insufficient cpu. preemption: 0/3 nodes
+        are available: it''s full'
+"""
+WORDS = [
+    *"""a b name on no ~ null 1 0x1f 1e3 010 -1 .5 .inf << - -- --- ... : ? # | |+ > |2 ' " '' \\ {} [] [ { , &a *a
+    !!str % @ = é a:b a#b a: "a" 'a'""".split(),  # noqa: SIM905
+    *(" ", "  ", ": ", "- ", " #", "\t", "\n", "\n\n", "\n  ", "\n- ", "long text " * 9),
+]
+RARE_WORDS = [
+    "\r",
+    "\r\n",
+    "\x85",
+    "\u2028",
+    "\ufeff",
+    "\x01",
+    "\x7f",
+    "k" * 1_100,
+    "\n---\n",
+    "\n...\n",
+    HEAD,
+    TAIL,
+]
+
+
+def pods(*numbers):
+    return HEAD + "".join(POD.replace("NUMBER", str(number)) for number in numbers) + TAIL
+
+
+def word(rng):
+    return rng.choice(RARE_WORDS if rng.random() < 0.03 else WORDS)
+
+
+def random_data(rng, depth):
+    def text():
+        return (
+            "".join(word(rng) for _ in range(rng.randrange(4))) if rng.random() < 0.4 else rng.choice("abcde")
+        )
+
+    match rng.randrange(4) if depth else 0:
+        case 0:
+            return text()
+        case 1:
+            return [random_data(rng, depth - 1) for _ in range(rng.randrange(4))]
+        case _:
+            return {text(): random_data(rng, depth - 1) for _ in range(rng.randrange(4))}
+
+
+def damaged(text, rng):
+    lines = text.split("\n")
+    for _ in range(rng.randrange(3)):
+        i = rng.randrange(len(lines))
+        line, at = lines[i], rng.randint(0, len(lines[i]))
+        key, _, value = line.partition(":")
+        indent = " " * (len(line) - len(line.lstrip()))
+        lines[i : i + 1] = rng.choice(
+            [
+                [],
+                [line, rng.choice(lines)],
+                [line, line],
+                [line[:at]],
+                [line[:at] + word(rng) + line[at:]],
+                [" " * rng.randrange(9) + line.lstrip()],
+                [f"{key}: {word(rng)}"],
+                [f"{indent}{word(rng)}:{value}"],
+                [line, f"{indent}  {word(rng)}"],
+            ]
+        )
+    return "\n".join(lines)
+
+
+class Copied(Pod, frozen=True):
+    """Passes for a decoded pod, so that the reader reuses the data for the next item."""
+
+    data: object = None
+
+
+def assert_same_documents(text):
+    """Compare both readers, and return whether the text was read item by item."""
+    documents = list(read_lists(text.encode(), lambda data: Copied(data=copy.deepcopy(data))))
+    for listed in documents:
+        if listed.layout:
+            listed.data["items"] = [item.data for item in listed.data["items"]]
+    actual, expected = (
+        [(repr(d.data), d.line, d.problems, d.template) for d in side]
+        for side in (documents, read_yaml(text.encode()))
+    )
+    assert actual == expected, text
+    return all(listed.layout for listed in documents)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_readers_agree_on_random_and_damaged_lists(seed):
+    rng, itemwise = random.Random(seed), 0
+    for _ in range(600):
+        item = yaml.dump([random_data(rng, 4)], Dumper=yaml.CSafeDumper, allow_unicode=rng.random() < 0.5)
+        text = pods(1, 2) if rng.random() < 0.2 else HEAD + item * 3 + TAIL
+        itemwise += assert_same_documents(damaged(text * rng.choice([1, 1, 1, 2]), rng))
+    assert 200 < itemwise < 500
+
+
+def test_block_reader_handles_what_kubectl_prints():
+    reader = BlockReader()
+    first = reader.read(POD.replace("NUMBER", "1").splitlines())
+    second = reader.read(POD.replace("NUMBER", "2").splitlines(), reuse=True)
+    assert second is first
+    assert [second] == next(read_yaml(pods(2).encode())).data["items"]
+
+
+LAYOUTS = {
+    "plain": pods(1, 2, 3),
+    "windows": "\ufeff" + pods(1, 2).replace("\n", "\r\n"),
+    "separated": "# saved today\n" + pods(1) + "---\n" + pods(2, 3),
+    "appended": pods(1) + HEAD.replace("items:", "items: []") + TAIL + pods(2, 3),
+    "kind first": "apiVersion: v1\nkind: List\nitems:\n" + POD.replace("NUMBER", "2"),
+    "typed list": pods(1, 2).replace("  kind: Pod\n", "").replace("kind: List", "kind: PodList"),
+    "edited item": pods(1, 2, 3).replace("priority: 2", "priority: 2\n# edited\n    nodeSelector: {a: b}"),
+}
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_layout_is_read_item_by_item(layout):
+    assert assert_same_documents(LAYOUTS[layout])
+
+
+@pytest.mark.parametrize(
+    "items",
+    [
+        "- a:\n" + "".join("  " * depth + "a:\n" for depth in range(2, 300)) + "  " * 300 + "a: b\n",
+        f"- a: &a [{'1,' * 999}]\n  b: [{'*a,' * 600}]\n" * 2,
+    ],
+    ids=["depth", "aliases"],
+)
+def test_input_limits_apply(items):
+    assert not assert_same_documents(HEAD + items + TAIL)
+    assert next(read_lists((HEAD + items + TAIL).encode(), str)).problems
+
+
+def outcome(path):
+    try:
+        loaded = load([str(path)])
+    except KschedError as error:
+        return [(str(problem), problem.place) for problem in getattr(error, "problems", [error])]
+    fields = [(), ("spec", "containers", 0, "name"), ("status", "phase")]
+    places = [loaded.place_of(obj, field) for obj in loaded.objects for field in fields]
+    return loaded.objects, places, loaded.skipped, loaded.headers
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_objects_errors_and_lines_are_the_same(layout, tmp_path, monkeypatch):
+    rng, path, text = random.Random(layout), tmp_path / "cluster.yaml", LAYOUTS[layout]
+    mistakes = [
+        ("102m", "lots"),
+        ("priority: 2", "priority: high"),
+        ("web-2", "web-1"),
+        ("v1", "1"),
+        ("Pod", "Pods"),
+    ]
+    for variant in [
+        text,
+        *(text.replace(*pair) for pair in mistakes),
+        *(damaged(text, rng) for _ in range(10)),
+    ]:
+        path.write_bytes(rng.choice([bytes, gzip.compress])(variant.encode()))
+        monkeypatch.setattr(document, "_MIN_ITEMWISE_BYTES", math.inf)
+        expected = outcome(path)
+        monkeypatch.setattr(document, "_MIN_ITEMWISE_BYTES", 0)
+        assert outcome(path) == expected
+
+
+def test_repeated_kind_in_a_json_item_overrides_the_first(tmp_path):
+    item = '{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "kind": "Node"}'
+    (tmp_path / "list.json").write_text(f'{{"apiVersion": "v1", "kind": "List", "items": [{item}]}}')
+    assert [type(obj).__name__ for obj in load([str(tmp_path / "list.json")]).objects] == ["Node"]
