@@ -35,8 +35,10 @@ from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.upgrade.build import with_upgrade
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.modes import EffectsModel
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
+from kschedctl.whatif.disruption.drain import DrainPlan
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
 from kschedctl.whatif.disruption.upgrade import UpgradePlan
 from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
@@ -94,22 +96,23 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     options = replace(
         cluster.options, preemption=question.preemption, every_failure=False, score_single=False
     )
-    surge = None
-    if question.upgrade is None:
-        plan = drain_nodes(
-            cluster.session,
-            options,
-            question.nodes,
-            flags=flags,
-            changes=question.changes,
-            tells=question.timeline,
-            effects=question.effects,
-            inspector=inspector(cluster, head),
-            observer=observer,
-        )
-    else:
-        plan, surge = simulate_upgrade(
-            cluster.session,
+
+    def run(loaded: Session) -> tuple[DrainPlan, int | None]:
+        if question.upgrade is None:
+            plan = drain_nodes(
+                loaded,
+                options,
+                question.nodes,
+                flags=flags,
+                changes=question.changes,
+                tells=question.timeline,
+                effects=question.effects,
+                inspector=inspector(cluster, head),
+                observer=observer,
+            )
+            return plan, None
+        return simulate_upgrade(
+            loaded,
             options,
             Plan(changes=question.changes, effects=question.effects, tells=question.timeline),
             question.nodes,
@@ -118,6 +121,8 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             inspector=inspector(cluster, head),
             observer=observer,
         )
+
+    plan, surge = run(cluster.session)
     if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
         add_suggestions(plan, cluster, plan.nodes)
     effects = Effects(
@@ -138,6 +143,10 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         from kschedctl.reports.suggest.drains import pdb_fixes
 
         report = replace(report, suggestions=pdb_fixes(plan, flags))
+    if plan.pending and plan.session.has_autoscaler:
+        from kschedctl.questions.scale_up import with_autoscaler_advice
+
+        report = with_autoscaler_advice(report, plan, cluster.session, lambda loaded: run(loaded)[0])
     if all(group.satisfied for group in report.groups):
         return report
     return replace(report, groups=with_suggestions(report.groups, plan.tasks, plan.session, cluster))

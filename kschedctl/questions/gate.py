@@ -11,7 +11,8 @@ The result is a `kschedctl.reports.gate.model.Gate`, the model that `-o json` pr
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import cached_property
+from contextlib import suppress
+from functools import cache, cached_property
 from io import BytesIO
 from typing import BinaryIO
 
@@ -23,16 +24,17 @@ from kschedctl.parallel import ALONE, Workers
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
-from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_question
+from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
 from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.scale_up.build import unmodeled_caveats
 from kschedctl.reports.summaries import scheduler_summary, with_caveats
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
 from kschedctl.whatif.scenarios.expectations import check_all
 from kschedctl.whatif.scenarios.purchases import Basis
-from kschedctl.whatif.scenarios.scenario import Scenario, load_scenarios
+from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, load_scenarios
 
 ClusterLoader = Callable[[tuple[str, ...]], Cluster]
 """Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
@@ -70,10 +72,11 @@ def gate(
     """
     clusters: dict[tuple[str, ...], Cluster] = {}
 
-    def cluster_of(paths: tuple[str, ...]) -> Cluster:
+    @cache
+    def cluster_of(paths: tuple[str, ...], autoscaling: ScenarioAutoscaling) -> Cluster:
         if paths not in clusters:
             clusters[paths] = load(paths)
-        return clusters[paths]
+        return with_scenario_autoscaling(clusters[paths], autoscaling)
 
     scenarios = load_scenarios(files, stdin)
     stream = _KeptStream(None if STDIN in files else stdin)
@@ -83,12 +86,22 @@ def gate(
         try:
             asked = scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
             asked = replace(asked, ignore_pending=ignore_pending or asked.ignore_pending)
-            results.append(_run(asked, cluster_of(scenario.cluster), stream, observer, workers))
+            results.append(
+                _run(asked, cluster_of(scenario.cluster, scenario.autoscaling), stream, observer, workers)
+            )
         except KschedError as error:
             results.append(broken_scenario(scenario, error))
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters.values()), None) or scheduler_of()
     return gate_report(results, scheduler_summary(scheduler, options, None))
+
+
+def with_scenario_autoscaling(cluster: Cluster, settings: ScenarioAutoscaling) -> Cluster:
+    """Apply a scenario's autoscaler settings, which override the command's."""
+    enabled = cluster.autoscales if settings.enabled is None else settings.enabled
+    return cluster.with_autoscaling(
+        enabled, instance_types=settings.instance_types, node_groups=settings.node_groups
+    )
 
 
 class _KeptStream:
@@ -133,5 +146,21 @@ def _run(
     basis = Basis(cluster.session, options_of(cluster, question), plan_of(question, release))
     checks = check_all(expectations, run.found, release, basis, observer, workers)
     caveats = [caveat for check in checks if check.upgrade for caveat in upgrade_caveats(check.upgrade)]
-    report = replace(run.report, cluster=with_caveats(run.report.cluster, *caveats))
-    return checked_scenario(scenario, checks, report, release)
+    caveats += unmodeled_caveats(
+        run.found.world.scale_up
+    )  # the checks may rely on more than the simulation did
+    summary, messages = run.report.cluster, {caveat.message for caveat in caveats}
+    summary = replace(
+        summary, caveats=[caveat for caveat in summary.caveats if caveat.message not in messages]
+    )
+    result = checked_scenario(
+        scenario, checks, replace(run.report, cluster=with_caveats(summary, *caveats)), release
+    )
+    previewed = summary.scale_up is not None or not run.found.pending
+    if not result.passed and previewed and not cluster.autoscales and run.found.session.has_autoscaler:
+        scaling = cluster.with_autoscaling()
+        with suppress(KschedError):  # the result for the current nodes still stands
+            scaled, basis = run_of(scaling, question, release), replace(basis, loaded=scaling.session)
+            checks = check_all(expectations, scaled, release, basis, observer, workers)
+            return replace(result, passes_with_autoscaling=all(check.passed for check in checks))
+    return result

@@ -25,6 +25,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers, each
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.gate import with_scenario_autoscaling
 from kschedctl.questions.heads import head_of
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import WrittenScheduler, written_scheduler
@@ -38,7 +39,7 @@ from kschedctl.sources.load import Loaded, load
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario
+from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
 from kschedctl.whatif.sweeps.grid import Axis, Setting, WrittenChange, combinations, in_order, load_sweep
 
 T = TypeVar("T")
@@ -204,7 +205,7 @@ class _Preparing:
         """
         base = self._base
         model = next((one.scenario for one in settings if one.scenario is not None), base)
-        cluster = self._cluster(model.cluster or base.cluster, settings)
+        cluster = self._cluster(model.cluster or base.cluster, settings, model.autoscaling)
         namespace = model.namespace or base.namespace
         manifests, changes = list(base.manifests), self._parsed(base.changes, base.context)
         for one in settings:
@@ -234,9 +235,15 @@ class _Preparing:
             allowed_caveats=allowed_by(model),
         )
 
-    def _cluster(self, paths: tuple[str, ...], settings: Sequence[Setting]) -> int:
+    def _cluster(
+        self, paths: tuple[str, ...], settings: Sequence[Setting], autoscaling: ScenarioAutoscaling
+    ) -> int:
         chosen = [one for one in settings if one.scheduler or one.version or one.weights]
-        key = (paths, *((one.scheduler, one.version, tuple(one.weights.items())) for one in chosen))
+        key = (
+            paths,
+            autoscaling,
+            *((one.scheduler, one.version, tuple(one.weights.items())) for one in chosen),
+        )
 
         def make() -> int:
             scheduler = self._scheduler
@@ -248,6 +255,8 @@ class _Preparing:
                     scheduler = replace(scheduler, version=one.version)
                 scheduler = replace(scheduler, weights={**scheduler.weights, **one.weights})
             cluster = self._cluster_of(paths, scheduler)
+            for overrides in dict.fromkeys((self._base.autoscaling, autoscaling)):
+                cluster = with_scenario_autoscaling(cluster, overrides)
             if cluster.transport is not None:
                 cluster = replace(cluster, transport=CountedTransport(cluster.transport))
             self.shared.clusters.append(cluster)

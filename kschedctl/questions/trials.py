@@ -22,6 +22,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.simulate import SimulationQuestion, caveats_of_run, options_of, plan_of, run_of
 from kschedctl.reports.caveats.upgrades import upgrade_caveats
+from kschedctl.reports.scale_up.build import unmodeled_caveats
 from kschedctl.reports.sweep.model import SweepTrial
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.scheduling.options import TieBreak
@@ -111,6 +112,7 @@ def _run(cluster: Cluster, release: Release, trial: Trial) -> SweepTrial:
         cluster, found, release, trial.question, drains=trial.expectations.drains
     )
     caveats += [caveat for check in checks if check.upgrade for caveat in upgrade_caveats(check.upgrade)]
+    caveats += [caveat for caveat in unmodeled_caveats(found.world.scale_up) if caveat not in caveats]
     failed = any(task.outcome in (Outcome.INVALID, Outcome.ERROR) for task in found.unscheduled)
     return SweepTrial(
         values=list(trial.values),
@@ -129,6 +131,7 @@ def _run(cluster: Cluster, release: Release, trial: Trial) -> SweepTrial:
         findings=_first([finding.message for check in checks for finding in check.findings]),
         only_already_pending={f.already_pending for check in checks for f in check.findings} == {True},
         caveats=caveats,
+        new_nodes=len(found.world.scale_up.nodes) if cluster.autoscales else None,
     )
 
 
@@ -227,6 +230,8 @@ def _rules(cluster: Cluster) -> Iterator[object]:
     yield from (scheduler.percentage_of_nodes_to_score, scheduler.extenders, cluster.transport is not None)
     yield from (scheduler.pod_initial_backoff_seconds, scheduler.pod_max_backoff_seconds)
     yield replace(cluster.options, timings=None)
+    if (settings := cluster.autoscaling) is not None:
+        yield settings.enabled, settings.instance_types, settings.node_groups
 
 
 def _typed(objects: Sequence[TopLevel]) -> Iterator[tuple[str, TopLevel]]:

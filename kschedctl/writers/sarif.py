@@ -37,6 +37,7 @@ RULES: Final[Mapping[str, str]] = MappingProxyType(
         "cost": "The cost of new nodes is within the limit.",
         "no-unread": "The manifests have no unknown fields or unsupported API versions.",
         "served": "The API server serves every API version in the manifests.",
+        "max-new-nodes": "The number of nodes that autoscalers add is within the limit.",
     }
 )
 """Rule descriptions by ID."""

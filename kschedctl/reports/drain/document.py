@@ -14,6 +14,7 @@ from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import drain_key_figures
 from kschedctl.reports.medium import FULL, Medium
+from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, quota_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.groups import group_blocks, group_fixes
@@ -43,7 +44,7 @@ def names(reports: Iterable[Drain]) -> Iterator[str]:
 
 def document(report: Drain, context: Context) -> ReportDocument:
     """Lay out one report."""
-    return ReportDocument(
+    layout = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, sentences.verdict(report)),
         head=head(report, context.now),
         nodes=report.rooms,
@@ -52,6 +53,7 @@ def document(report: Drain, context: Context) -> ReportDocument:
         key_figures=drain_key_figures(report),
         blocks=list(_blocks(report)),
     )
+    return with_autoscaler(layout, report.cluster)
 
 
 def _blocks(report: Drain) -> Iterator[Block]:

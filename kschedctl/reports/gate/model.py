@@ -21,6 +21,7 @@ RuleName = Literal[
     "cost",
     "no-unread",
     "served",
+    "max-new-nodes",
 ]
 
 
@@ -59,6 +60,12 @@ class ScenarioResult(ReportObject, frozen=True):
     simulation: Annotated[Simulation | None, doc("The simulation result. Null if it could not be run.")]
     nodes: Annotated[list[str], doc("Names of the simulated nodes.")] = []
     allowed_caveats: Annotated[list[str], doc("Ids of the caveats that the scenario accepts.")] = []
+    passes_with_autoscaling: Annotated[
+        bool | None,
+        doc(
+            "Whether it would pass with `autoscale`. Null unless it fails without, and there is an autoscaler."
+        ),
+    ] = None
 
     @property
     def findings(self) -> list[GateFinding]:

@@ -7,6 +7,7 @@ from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.head import already_pending_facts
 from kschedctl.reports.model import SourcePlace
 from kschedctl.reports.next_steps import ADVICE_BY_RULE
+from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 
@@ -32,17 +33,29 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
     only_cause = bool(findings) and all(finding.already_pending for finding in findings)
     failed_rules = {expectation.rule for expectation in scenario.expectations if not expectation.passed}
     return [
+        *scale_up_facts(scenario.simulation.cluster),
+        *_autoscaling_outlook(scenario),
         *(fixes(scenario.simulation, workloads) if findings else ()),
         *(("next step", text) for rule, text in ADVICE_BY_RULE.items() if rule in failed_rules),
         *already_pending_facts(scenario.simulation.cluster, only_cause=only_cause),
     ]
 
 
+def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:
+    if scenario.passes_with_autoscaling is None:
+        return []
+    if scenario.passes_with_autoscaling:
+        return [
+            ("autoscaling", "The scenario passes if new nodes count; set autoscale: true or use --autoscale")
+        ]
+    return [("autoscaling", "The scenario also fails with --autoscale")]
+
+
 def outcome(scenario: ScenarioResult) -> str:
     """Summarize a scenario's simulation, or say why it could not be run."""
     if scenario.simulation is None:
         return f"could not be run: {scenario.error}"
-    return simulation_verdict(scenario.simulation)
+    return with_new_nodes(simulation_verdict(scenario.simulation), scenario.simulation.cluster)
 
 
 def where(source: SourcePlace) -> str:

@@ -26,6 +26,7 @@ class Rule(StrEnum):
     DRAINABLE = "drainable"
     UPGRADABLE = "upgradable"
     NODES_NEEDED = "nodes-needed"
+    MAX_NEW_NODES = "max-new-nodes"
     COST = "cost"
     NO_UNREAD = "no-unread"
     SERVED = "served"

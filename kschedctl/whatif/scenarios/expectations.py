@@ -21,6 +21,7 @@ from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Surv
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.drains import check_drainable
+from kschedctl.whatif.scenarios.new_nodes import check_new_nodes
 from kschedctl.whatif.scenarios.purchases import Basis, check_cost, check_nodes_needed
 from kschedctl.whatif.scenarios.scenario import ALL, MANIFESTS, Expectations, OnNodes, PoolHeadroom, Spread
 from kschedctl.whatif.scenarios.unread import check_served, check_unread
@@ -49,7 +50,7 @@ def check_all(
         expectations: The expectations.
         found: The simulation result.
         release: The manifests.
-        basis: The simulation's inputs. Required for `nodesNeeded` and `cost`.
+        basis: The simulation's inputs. Required for `maxNewNodes`, `nodesNeeded` and `cost`.
         observer: Receives progress updates.
         workers: Runs the failure simulations.
 
@@ -80,8 +81,15 @@ def check_all(
         checks.append(check_drainable(expectations.drainable, found, observer))
     if expectations.upgradable is not None:
         checks.append(check_upgradable(expectations.upgradable, found, observer))
-    if basis is not None and (expectations.nodes_needed or expectations.cost):
+    if basis is not None and (
+        expectations.nodes_needed or expectations.cost or expectations.max_new_nodes is not None
+    ):
         basis = replace(basis, scope=judge.scope(expectations.schedulable))
+    if expectations.max_new_nodes is not None:
+        assert basis is not None
+        checks.append(
+            check_new_nodes(expectations.max_new_nodes, found, basis, expectations.max_pending or 0)
+        )
     if expectations.nodes_needed is not None:
         assert basis is not None
         checks.append(check_nodes_needed(expectations.nodes_needed, basis, observer))

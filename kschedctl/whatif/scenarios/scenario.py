@@ -95,6 +95,7 @@ class Expectations(Struct, frozen=True):
         fail_mode: What happens to the nodes that `survives` fails.
         pool_headroom: Headroom on selected nodes.
         upgradable: The node pools that must be upgradable.
+        max_new_nodes: The maximum number of nodes that autoscalers may add.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -112,11 +113,20 @@ class Expectations(Struct, frozen=True):
     fail_mode: FailMode = FailMode.GONE
     pool_headroom: tuple[PoolHeadroom, ...] = ()
     upgradable: Upgradable | None = None
+    max_new_nodes: int | None = None
 
     @property
     def drains(self) -> bool:
         """Whether checking them evicts pods, so that PDBs matter."""
         return self.drainable is not None or self.upgradable is not None
+
+
+class ScenarioAutoscaling(Struct, frozen=True):
+    """The keys `autoscale`, `instanceTypes` and `nodeGroups`. None leaves a setting to the caller."""
+
+    enabled: bool | None = None
+    instance_types: str | None = None
+    node_groups: str | None = None
 
 
 class Scenario(Struct, frozen=True):
@@ -137,6 +147,7 @@ class Scenario(Struct, frozen=True):
         document: The source document.
         ignore_pending: Keep pods that were already pending out of the verdict.
         allow_caveats: The ids of the caveats that strict mode accepts.
+        autoscaling: The settings for node autoscalers.
     """
 
     name: str
@@ -153,6 +164,7 @@ class Scenario(Struct, frozen=True):
     document: Document
     ignore_pending: bool = False
     allow_caveats: tuple[str, ...] = ()
+    autoscaling: ScenarioAutoscaling = ScenarioAutoscaling()
 
     @property
     def rollout(self) -> RolloutMode:
@@ -249,6 +261,10 @@ def scenario_of(document: Document, directory: Path) -> Scenario:
         document=document,
         ignore_pending=data.get("ignorePending", False),
         allow_caveats=tuple(data.get("allowCaveats") or ()),
+        autoscaling=ScenarioAutoscaling(
+            data.get("autoscale"),
+            *(context.path(data[key]) if data.get(key) else None for key in ("instanceTypes", "nodeGroups")),
+        ),
     )
 
 
@@ -258,6 +274,7 @@ def _expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectatio
     needed, cost = data.get("nodesNeeded"), data.get("cost")
     return Expectations(
         schedulable=schedulable if isinstance(schedulable, str) else tuple(schedulable),
+        max_new_nodes=data.get("maxNewNodes"),
         max_pending=data.get("maxPending"),
         no_preemption=data.get("noPreemption", False),
         on_nodes=tuple(OnNodes(item["workload"], item["nodes"]) for item in data.get("onNodes") or ()),

@@ -1,0 +1,54 @@
+"""The `maxNewNodes` expectation."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.results import pool_title
+from kschedctl.errors import UsageError
+from kschedctl.objects.phrases import names_text, plural
+from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.purchases import Basis
+from kschedctl.whatif.simulate import SimulationResult, simulate
+
+
+def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pending: int) -> Check:
+    """Check that the pods fit with at most this many nodes from autoscalers, even if autoscaling is off.
+
+    Pods must fit, or a pool at its limit would pass by adding nothing.
+
+    Raises:
+        UsageError: Pods are pending, and the input shows no autoscaler.
+    """
+    if result.pending and not result.world.autoscaling.enabled:
+        loaded = basis.loaded.with_autoscaling(replace(basis.loaded.autoscaling, enabled=True))
+        scaled = simulate(loaded, basis.options, basis.plan)
+        result.world.scale_up.assume(scaled.world.scale_up.unmodeled)
+        result = scaled
+    nodes, findings = result.world.scale_up.nodes, []
+    if len(nodes) > maximum:
+        pools = Counter(pool_title(new.autoscaler, new.pool) for new in nodes)
+        where = names_text([f"{count} in {pool}" for pool, count in pools.items()])
+        findings.append(
+            Finding(f"autoscaling adds {plural(len(nodes), 'node')}, expected at most {maximum} ({where})")
+        )
+    pending = [task for task in result.pending if basis.scope is None or basis.scope(task)]
+    if len(pending) > max_pending:
+        if not result.session.has_autoscaler:
+            raise UsageError(
+                "maxNewNodes requires a node autoscaler, but the input shows none",
+                hint="Include the NodePools or the cluster-autoscaler-status ConfigMap, or set nodeGroups.",
+            )
+        first = min(pending, key=lambda task: task.was_pending)
+        text = f"with {plural(len(nodes), 'new node')}, {plural(len(pending), 'pod')} cannot be scheduled"
+        findings.append(
+            Finding(f"{text}. {first.name}: {first.cause}", first.workload, already_pending=first.was_pending)
+        )
+    return Check(
+        Rule.MAX_NEW_NODES,
+        f"fits with at most {plural(maximum, 'new node')}",
+        ("maxNewNodes",),
+        tuple(findings),
+    )
