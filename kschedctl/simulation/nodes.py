@@ -35,6 +35,8 @@ _TRANSIENT_TAINTS: Final = (
     "karpenter.sh/unregistered",
 )
 """Key prefixes of taints that describe the state of one node, so that a new node of its pool lacks them."""
+_NODE_NAME_LABELS: Final = ("/node", "/nodename", "/nodeid", "/hostname")
+"""Key suffixes of labels in which local storage drivers repeat the node's name to pin their volumes."""
 _UNREACHABLE: Final = tuple(Taint(key=UNREACHABLE_TAINT, effect=e) for e in ("NoSchedule", "NoExecute"))
 
 
@@ -118,7 +120,11 @@ def _names(world: World, base: str, count: int, *, keep: bool) -> list[str]:
 
 
 def _copy(shape: Node, name: str, *, fresh: bool) -> Node:
-    labels = dict(shape.metadata.labels)
+    own_names = (shape.name, shape.metadata.labels.get(HOSTNAME)) if fresh else ()
+    labels = {
+        key: name if value in own_names and key.endswith(_NODE_NAME_LABELS) else value
+        for key, value in shape.metadata.labels.items()
+    }
     if _gets_hostname(shape, name, fresh=fresh):
         labels[HOSTNAME] = name
     metadata = replace(shape.metadata, name=name, labels=labels, uid="", resource_version="")

@@ -85,7 +85,7 @@ def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, 
     assert ("until the node is upgraded" in report["upgrade"]["consequence"]) == bool(code)
 
 
-@pytest.mark.parametrize("key", ["kubernetes.io/hostname"])
+@pytest.mark.parametrize("key", ["kubernetes.io/hostname", "topology.topolvm.io/node", "openebs.io/nodename"])
 def test_local_volume_does_not_move_to_the_new_node(ask, key):
     code, report = ask(
         UPGRADE, c=[node("a1", labels={"pool": "web", key: "a1"}), *with_volume("a1", key, "a1")]

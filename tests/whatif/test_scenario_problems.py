@@ -13,8 +13,8 @@ FINE = {
     "expectations": {"schedulable": "all"},
 }
 EXPECTATIONS = (
-    "schedulable, maxPending, noPreemption, drainable, upgradable, nodesNeeded, cost, noUnread, onNodes, spread, headroom "
-    "or survives"
+    "schedulable, maxPending, noPreemption, drainable, upgradable, nodesNeeded, cost, noUnread, onNodes, "
+    "spread, headroom or survives"
 )
 
 
