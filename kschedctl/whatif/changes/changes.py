@@ -14,12 +14,14 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import PodDisruptionBudget, PriorityClass, ResourceQuota
 from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLED_KINDS, ignored_fields
+from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.apply import delete_workload, release
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
@@ -130,7 +132,7 @@ class AddNode(Change):
         like: The existing node to copy, by name or label selector.
         template: The node to copy if `like` is empty.
         name: The prefix for the new names. Defaults to the copied node's name.
-        labels: Labels to add or override.
+        labels: Labels to add or override. A zone label brings the other labels of that zone with it.
     """
 
     count: int = 1
@@ -142,15 +144,19 @@ class AddNode(Change):
     def apply(self, world: World) -> None:
         """See `Change.apply`."""
         like = find_nodes(world, self.like)[0] if self.like else None
-        shape = like or self.template
-        if shape is None:
+        add_nodes(world, self.node(like, ClusterLabels(world.all(Node))), self.count, like)
+
+    def node(self, like: Node | None, cluster: ClusterLabels) -> Node:
+        """Return the node to copy. A template also gets the labels of its kubelet and of its zone."""
+        source = like or self.template
+        if source is None:
             raise UsageError("AddNode requires `like` or `template`")
-        model = default_node(shape)
-        if self.name or self.labels:
-            labels = {**model.metadata.labels, **self.labels}
-            metadata = replace(model.metadata, name=self.name or model.name, labels=labels)
-            model = replace(model, metadata=metadata)
-        add_nodes(world, model, self.count, like)
+        labels, zone = source.metadata.labels, self.labels.get(ZONE, "")
+        if like is None:
+            labels, zone = cluster.with_kubelet_labels(labels), zone or labels.get(ZONE, "")
+        labels = {**cluster.in_zone(labels, zone), **self.labels}
+        metadata = replace(source.metadata, name=self.name or source.name, labels=labels)
+        return default_node(replace(source, metadata=metadata))
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,29 +1,23 @@
-"""Read a catalogue of node types with their prices, limits and zones."""
+"""Instance types as a plan sees them: one price each, and a change that adds their nodes."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
-from io import BytesIO
-from pathlib import Path
-from typing import Any, BinaryIO, Final
+from collections.abc import Sequence
+from typing import BinaryIO
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from kschedctl.errors import InputError, KschedError, Place
+from kschedctl.autoscaling.instance_types.catalogue import catalogue_schema
+from kschedctl.autoscaling.instance_types.files import InstanceTypeFile, load_instance_types
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.instance_types.model import Offering
+from kschedctl.autoscaling.instance_types.new_node import build_node, node_name
+from kschedctl.errors import Place
 from kschedctl.objects.node import Node
-from kschedctl.sources.document import Document, load_document, raise_all
-from kschedctl.sources.load import load
-from kschedctl.sources.own_files import packaged_schema, problems_of
-from kschedctl.sources.unknown_fields import unknown_field_text
-from kschedctl.sources.written_nodes import written_nodes
+from kschedctl.objects.well_known import ZONE
 from kschedctl.whatif.changes.changes import AddNode
-from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
-_HEAD: Final = "A catalogue begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Catalogue."
-_SOURCES: Final = ("like", "file", "node")
-
+__all__ = ["Catalogue", "Shape", "catalogue_for", "catalogue_schema", "load_catalogue"]
 
 class Shape(Struct, frozen=True):
     """A node type that can be added.
@@ -46,9 +40,7 @@ class Shape(Struct, frozen=True):
 
     def bought(self, zone: str, count: int) -> AddNode:
         """Return the change that adds nodes of this type. An empty zone keeps the copied node's zone."""
-        name = (f"{self.name}-{zone}" if zone else self.name).lower().replace("_", "-")  # a valid node name
-        labels = dict.fromkeys(ZONE_KEYS[:1], zone) if zone else {}
-        return AddNode(count, like=self.like, template=self.template, name=name, labels=labels)
+        return AddNode(count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {})
 
 
 class Catalogue(Struct, frozen=True):
@@ -72,80 +64,36 @@ def load_catalogue(path: str, stdin: BinaryIO | None = None) -> Catalogue:
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    document = load_document(path, stdin)
-    raise_all(list(problems_of(document, "Catalogue", catalogue_schema(), _HEAD)))
-    listed: Sequence[Mapping[str, Any]] = document.data["shapes"]
-    priced = any("pricePerHour" in shape for shape in listed)
-    problems: list[KschedError] = []
-    shapes = []
-    for at, data in enumerate(listed):
-        try:
-            shapes.append(_shape(document, at, data, Path(path).parent))
-        except KschedError as error:
-            problems.append(error)
-    names = [shape.name for shape in shapes]
-    problems += [
-        InputError(f"duplicate shape name {name}", place=document.place("shapes", at, "name"))
-        for at, name in enumerate(names)
-        if name in names[:at]
-    ]
-    if priced:
-        problems += [
-            InputError(
-                "required because other shapes have a price",
-                place=document.place("shapes", at, "pricePerHour"),
-            )
-            for at, data in enumerate(listed)
-            if "pricePerHour" not in data
-        ]
-    raise_all(problems)
-    places = tuple(
-        document.place("shapes", at, next(name for name in _SOURCES if name in data))
-        for at, data in enumerate(listed)
+    file = load_instance_types(path, stdin)
+    if not (entries := file.entries):
+        return catalogue_for(file, [])
+    return Catalogue(
+        tuple(Shape(e.name, e.like, e.template, 1.0 if e.price is None else e.price, e.limit, e.zones) for e in entries),
+        tuple(entry.place for entry in entries),
+        entries[0].price is not None,
     )
-    return Catalogue(tuple(shapes), places, priced)
 
 
-def catalogue_schema() -> dict[str, Any]:
-    """Return the JSON Schema of a catalogue."""
-    return packaged_schema("kschedctl.whatif.fleet", "catalogue.schema.json")
+def catalogue_for(file: InstanceTypeFile, nodes: Sequence[Node]) -> Catalogue:
+    """Return the node types that a file offers to a cluster.
 
-
-def _shape(document: Document, at: int, data: Mapping[str, Any], directory: Path) -> Shape:
-    given = [name for name in _SOURCES if name in data]
-    if len(given) != 1:
-        raise InputError(
-            "expected exactly one of like, file or node",
-            place=document.place("shapes", at),
+    Raises:
+        InputError: A `like` node was not found.
+        InputErrors: Several were not found.
+    """
+    types, labels = file.resolve(nodes), ClusterLabels(nodes)
+    stated_zones = {entry.name: entry.zones for entry in file.entries}
+    shapes = tuple(
+        Shape(
+            name=machine.name,
+            like=machine.like,
+            template=None if machine.like else build_node(machine, Offering(), labels),
+            price=min((o.price for o in machine.offerings if o.price is not None), default=1.0),
+            limit=machine.limit,
+            zones=stated_zones.get(machine.name, labels.zones),
         )
-    shape = Shape(
-        name=data["name"],
-        price=float(data.get("pricePerHour", 1)),
-        limit=data.get("limit"),
-        zones=tuple(dict.fromkeys(data.get("zones") or ())),
+        for machine in types.types
+        if machine.offerings
     )
-    if "like" in data:
-        return replace(shape, like=data["like"])
-    if "file" in data:
-        nodes = written_nodes(str(directory / data["file"]))
-    else:
-        unknown = unknown_field_text(data["node"], Node)
-        if unknown is not None:
-            raise InputError(unknown, place=document.place("shapes", at, "node"))
-        try:
-            found = load(["-"], stdin=BytesIO(_manifest(data["node"], shape.name))).objects
-        except KschedError as error:
-            place = document.place("shapes", at, "node")
-            raise InputError(error.message, place=place, hint=error.hint) from error
-        nodes = [obj for obj in found if isinstance(obj, Node)]
-    if len(nodes) != 1:
-        raise InputError(
-            f"expected one Node, found {len(nodes)}", place=document.place("shapes", at, given[0])
-        )
-    return replace(shape, template=nodes[0])
-
-
-def _manifest(node: Mapping[str, Any], name: str) -> bytes:
-    """Return an inline node as a complete manifest."""
-    metadata = {"name": name} | (node.get("metadata") or {})
-    return json.dumps({"apiVersion": "v1", "kind": "Node"} | dict(node) | {"metadata": metadata}).encode()
+    places = tuple(entry.place for entry in file.entries) or (Place(file=file.path),) * len(shapes)
+    return Catalogue(shapes, places, types.priced)

@@ -1,0 +1,161 @@
+"""Compute the capacity and overhead of an EC2 instance type, as Karpenter's AWS provider does."""
+
+from __future__ import annotations
+
+from collections import Counter
+from math import ceil
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.autoscaling.instance_types import aws_labels
+from kschedctl.autoscaling.instance_types.ec2 import Ec2InstanceType
+from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
+from kschedctl.errors import InputError
+from kschedctl.objects.meta import NodeSelectorRequirement, RawQuantity, ResourceList
+from kschedctl.objects.quantity import Quantity, parse
+
+_STORAGE: Final = "ephemeral-storage"
+_VM_MEMORY_OVERHEAD: Final = 0.075
+_GPU_RESOURCES: Final = {"NVIDIA": "nvidia.com/gpu", "AMD": "amd.com/gpu", "Habana": "habana.ai/gaudi"}
+_WINDOWS_BUILDS: Final = {
+    "windows2019": "10.0.17763",
+    "windows2022": "10.0.20348",
+    "windows2025": "10.0.26100",
+}
+_TENANCY: Final = NodeSelectorRequirement(
+    key=f"{aws_labels.PREFIX}tenancy", operator="In", values=("default", "dedicated")
+)
+
+
+class AwsNodeClass(Struct, frozen=True):
+    """The settings of an EC2NodeClass that affect its instance types.
+
+    Attributes:
+        zones: The zones of its subnets. If empty, those of the cluster's nodes.
+        ami_family: The AMI family or alias name, in any case, such as `Bottlerocket` or `windows2022`.
+        max_pods: `kubelet.maxPods`.
+        pods_per_core: `kubelet.podsPerCore`.
+        kube_reserved: `kubelet.kubeReserved`.
+        system_reserved: `kubelet.systemReserved`.
+        eviction_hard: `kubelet.evictionHard`.
+        root_volume_size: The size of the volume that holds the kubelet's data.
+        raid0: Whether `instanceStorePolicy` is `RAID0`.
+    """
+
+    zones: tuple[str, ...] = ()
+    ami_family: str = ""
+    max_pods: int | None = None
+    pods_per_core: int | None = None
+    kube_reserved: ResourceList = {}
+    system_reserved: ResourceList = {}
+    eviction_hard: dict[str, str] = {}
+    root_volume_size: RawQuantity | None = None
+    raid0: bool = False
+
+    @property
+    def windows(self) -> bool:
+        """Whether its nodes run Windows."""
+        return self.ami_family.lower().startswith("windows")
+
+    @property
+    def bottlerocket(self) -> bool:
+        """Whether its nodes run Bottlerocket."""
+        return self.ami_family.lower() == "bottlerocket"
+
+
+def aws_instance_type(
+    info: Ec2InstanceType, node_class: AwsNodeClass, memory: Quantity | None = None
+) -> InstanceType:
+    """Return an instance type, offered without a price in every zone of the node class.
+
+    `memory` is the capacity that running nodes of this type report. It replaces the estimate.
+
+    Raises:
+        InputError: A kubelet setting is neither a quantity nor a percentage.
+    """
+    labels = {ARCH: info.arch, OS: "windows" if node_class.windows else "linux"} | aws_labels.of_ec2_type(
+        info
+    )
+    if build := _WINDOWS_BUILDS.get(node_class.ami_family.lower()):
+        labels["node.kubernetes.io/windows-build"] = build
+    capacity = _capacity(info, node_class)
+    if memory is not None:
+        capacity["memory"] = str(memory)
+    try:
+        overhead = _overhead(info, node_class, capacity)
+    except (ValueError, OverflowError) as error:
+        raise InputError(
+            f"invalid amount in spec.kubelet of an EC2NodeClass: {error}",
+            hint="Use quantities or percentages. CEL expressions are not supported.",
+        ) from error
+    return InstanceType(
+        name=info.instance_type,
+        labels=labels,
+        requirements=(_TENANCY, *aws_labels.absent(labels)),
+        capacity=capacity,
+        overhead=overhead,
+        offerings=tuple(
+            Offering(zone, capacity_type)
+            for zone in node_class.zones or ("",)
+            for capacity_type in (ON_DEMAND, SPOT)
+            if capacity_type in info.supported_usage_classes
+        ),
+    )
+
+
+def _capacity(info: Ec2InstanceType, node_class: AwsNodeClass) -> ResourceList:
+    mib = info.memory_info.mib - (64 if info.arch == "arm64" else 0)
+    storage = node_class.root_volume_size or ("50Gi" if node_class.windows else "20Gi")
+    if node_class.raid0 and info.instance_storage_info.gb:
+        storage = f"{info.instance_storage_info.gb}G"
+    devices = Counter({"vpc.amazonaws.com/efa": info.network_info.efa_info.maximum_efa_interfaces})
+    for gpu in info.gpu_info.gpus:
+        if gpu.manufacturer in _GPU_RESOURCES:
+            devices[_GPU_RESOURCES[gpu.manufacturer]] += gpu.count
+    for device in info.neuron_info.neuron_devices:
+        devices["aws.amazon.com/neuron"] += device.count
+        devices["aws.amazon.com/neuroncore"] += device.count * device.core_info.count
+    return {
+        "cpu": str(info.v_cpu_info.default_v_cpus),
+        "memory": f"{mib - ceil(mib * _VM_MEMORY_OVERHEAD)}Mi",
+        "pods": str(_max_pods(info, node_class)),
+        _STORAGE: storage,
+        **{name: str(count) for name, count in devices.items() if count},
+    }
+
+
+def _eni_limit(info: Ec2InstanceType) -> int:
+    return info.network_info.interfaces * (info.network_info.ipv4_addresses_per_interface - 1) + 2
+
+
+def _max_pods(info: Ec2InstanceType, node_class: AwsNodeClass) -> int:
+    pods = node_class.max_pods
+    if pods is None:
+        pods = 110 if node_class.windows else _eni_limit(info)
+    if node_class.pods_per_core and not node_class.bottlerocket:
+        return min(pods, node_class.pods_per_core * info.v_cpu_info.default_v_cpus)
+    return pods
+
+
+def _overhead(info: Ec2InstanceType, node_class: AwsNodeClass, capacity: ResourceList) -> ResourceList:
+    cpus = info.v_cpu_info.default_v_cpus
+    pods = _max_pods(info, node_class) if node_class.windows or node_class.bottlerocket else _eni_limit(info)
+    kube_reserved: ResourceList = {
+        "cpu": f"{sum((60, 10, 5, 5)[:cpus]) + max(cpus - 4, 0) * 5 // 2}m",
+        "memory": f"{255 + 11 * pods}Mi",
+        _STORAGE: "1Gi",
+    }
+    eviction = {
+        "memory": _threshold(node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]),
+        _STORAGE: _threshold(node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]),
+    }
+    parts = (kube_reserved | node_class.kube_reserved, node_class.system_reserved, eviction)
+    return {name: str(sum((parse(part.get(name, 0)) for part in parts), parse(0))) for name in kube_reserved}
+
+
+def _threshold(signal: str, capacity: RawQuantity) -> RawQuantity:
+    """Return an eviction threshold as an amount. `100%` disables it."""
+    if not signal.endswith("%"):
+        return signal
+    return 0 if signal == "100%" else ceil(parse(capacity).value() / 100 * float(signal[:-1]))

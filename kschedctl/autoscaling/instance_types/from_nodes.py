@@ -1,0 +1,109 @@
+"""Derive instance types from nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types import aws_labels
+from kschedctl.autoscaling.instance_types.labels import zone_of
+from kschedctl.autoscaling.instance_types.model import (
+    ARCH,
+    CAPACITY_TYPE,
+    INSTANCE_TYPE,
+    ON_DEMAND,
+    OS,
+    SPOT,
+    InstanceType,
+    InstanceTypes,
+    Offering,
+)
+from kschedctl.objects.meta import ResourceList
+from kschedctl.objects.node import Node
+from kschedctl.objects.quantity import parse
+from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.well_known import REGION
+
+TYPE_KEYS: Final = (INSTANCE_TYPE, "beta.kubernetes.io/instance-type")
+_MACHINE_KEYS: Final = (OS, ARCH, REGION, "node.kubernetes.io/windows-build", aws_labels.NITRO_SANDBOX)
+_MACHINE_PREFIXES: Final = (aws_labels.PREFIX, "eks.amazonaws.com/instance-", "karpenter.azure.com/sku-")
+_SPOT_LABELS: Final = (
+    (CAPACITY_TYPE, SPOT),
+    ("eks.amazonaws.com/capacityType", "SPOT"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
+)
+
+
+def instance_types_of(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode] = ()) -> InstanceTypes:
+    """Return the instance types and offerings that some nodes reveal, one per name and node class.
+
+    The first node of a type supplies its figures, unless a later one has more kinds of resources: a node
+    reports its GPUs only after the device plugin starts.
+    """
+    csi_node_of = {csi_node.name: csi_node for csi_node in csi_nodes}
+    models: dict[tuple[str, str], Node] = {}
+    offerings: dict[str, set[Offering]] = {}
+    for node in nodes:
+        if (name := node.metadata.first_label(TYPE_KEYS)) and _resource_count(node):
+            key = name, next((v for k, v in node.metadata.labels.items() if k.endswith("nodeclass")), "")
+            models[key] = max(models.get(key, node), node, key=_resource_count)
+            offerings.setdefault(name, set()).add(_offering(node))
+    types = (
+        replace(
+            instance_type_of(name, node, csi_node_of.get(node.name)),
+            offerings=tuple(sorted(offerings[name], key=lambda o: (o.zone, o.capacity_type))),
+            node_class=node_class,
+            like=node.name,
+        )
+        for (name, node_class), node in sorted(models.items())
+    )
+    return InstanceTypes(tuple(types), partial=True)
+
+
+def instance_type_of(name: str, node: Node, csi_node: CsiNode | None = None) -> InstanceType:
+    """Return the machine of one node, without the labels and taints of its pool."""
+    labels = {
+        key: value
+        for key, value in node.metadata.labels.items()
+        if key in _MACHINE_KEYS or key.startswith(_MACHINE_PREFIXES)
+    }
+    capacity, overhead = _capacity_and_overhead(node)
+    return InstanceType(
+        name=name,
+        labels=aws_labels.of_name(node.metadata.first_label(TYPE_KEYS) or name) | labels,
+        # Only a node that Karpenter labeled shows which labels its type lacks.
+        requirements=aws_labels.absent(labels) if f"{aws_labels.PREFIX}family" in labels else (),
+        capacity=capacity,
+        overhead=overhead,
+        offerings=(_offering(node),),
+        volume_limits={
+            driver.name: driver.allocatable.count
+            for driver in (csi_node.spec.drivers if csi_node else ())
+            if driver.allocatable is not None and driver.allocatable.count is not None
+        },
+    )
+
+
+def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
+    """Return the figures for which `InstanceType.allocatable` equals the node's."""
+    usable = {name: parse(raw) for name, raw in (node.status.allocatable or node.status.capacity).items()}
+    for name in usable:
+        if name.startswith("hugepages-") and "memory" in usable:
+            usable["memory"] += max(parse(node.status.capacity.get(name, 0)), usable[name])
+    capacity = {name: max(parse(node.status.capacity.get(name, 0)), usable[name]) for name in usable}
+    return (
+        {name: str(amount) for name, amount in capacity.items()},
+        {name: str(amount - usable[name]) for name, amount in capacity.items() if amount != usable[name]},
+    )
+
+
+def _offering(node: Node) -> Offering:
+    labels = node.metadata.labels
+    return Offering(zone_of(labels), SPOT if any(labels.get(k) == v for k, v in _SPOT_LABELS) else ON_DEMAND)
+
+
+def _resource_count(node: Node) -> int:
+    return sum(not parse(raw).is_zero for raw in (node.status.allocatable or node.status.capacity).values())

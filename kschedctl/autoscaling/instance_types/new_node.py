@@ -1,0 +1,77 @@
+"""Build the objects of a new node from its instance type."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE, InstanceType, Offering
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.node import Node, NodeSpec, Taint
+from kschedctl.objects.storage import CsiNode, CsiNodeDriver, CsiNodeSpec, VolumeNodeResources
+from kschedctl.objects.well_known import HOSTNAME
+
+
+def node_name(type_name: str, zone: str) -> str:
+    """Return a valid node name for an instance type in a zone."""
+    return (f"{type_name}-{zone}" if zone else type_name).lower().replace("_", "-")
+
+
+def build_node(
+    instance_type: InstanceType,
+    offering: Offering,
+    cluster: ClusterLabels,
+    name: str = "",
+    labels: Mapping[str, str] | None = None,
+    taints: Sequence[Taint] = (),
+) -> Node:
+    """Return a node of an instance type, with the labels of its kubelet and of the offering's zone.
+
+    Args:
+        instance_type: The machine.
+        offering: Where it is launched.
+        cluster: The labels of the existing nodes.
+        name: The node's name. Defaults to the type and zone.
+        labels: The labels of its node pool, including any for the capacity type. If None, the node keeps the
+            labels and taints of the type's template.
+        taints: The taints of its node pool. Requires `labels`.
+    """
+    template = instance_type.template or Node(api_version="v1", kind="Node")
+    if labels is not None:
+        template = replace(
+            template, metadata=ObjectMeta(labels=dict(labels)), spec=NodeSpec(taints=tuple(taints))
+        )
+    name = name or node_name(instance_type.name, offering.zone)
+    merged = {
+        INSTANCE_TYPE: instance_type.name,
+        **{r.key: r.values[0] for r in instance_type.requirements if r.operator == "In" and r.values},
+        **instance_type.labels,
+        **template.metadata.labels,
+        HOSTNAME: name,
+    }
+    merged = cluster.in_zone(cluster.with_kubelet_labels(merged), offering.zone)
+    return replace(
+        template,
+        metadata=replace(template.metadata, name=name, labels=merged),
+        status=replace(
+            template.status, capacity=instance_type.capacity, allocatable=instance_type.allocatable()
+        ),
+    )
+
+
+def build_csi_node(instance_type: InstanceType, name: str) -> CsiNode | None:
+    """Return the CSINode of a new node, or None if its type states no volume limits."""
+    drivers = tuple(
+        CsiNodeDriver(name=driver, node_id=name, allocatable=VolumeNodeResources(count=count))
+        for driver, count in instance_type.volume_limits.items()
+    )
+    if not drivers:
+        return None
+    return CsiNode(
+        api_version="storage.k8s.io/v1",
+        kind="CSINode",
+        metadata=ObjectMeta(name=name),
+        spec=CsiNodeSpec(drivers=drivers),
+    )
