@@ -19,6 +19,7 @@ from kschedctl.whatif.changes.changes import AddNode
 
 __all__ = ["Catalogue", "Shape", "catalogue_for", "catalogue_schema", "load_catalogue"]
 
+
 class Shape(Struct, frozen=True):
     """A node type that can be added.
 
@@ -40,7 +41,9 @@ class Shape(Struct, frozen=True):
 
     def bought(self, zone: str, count: int) -> AddNode:
         """Return the change that adds nodes of this type. An empty zone keeps the copied node's zone."""
-        return AddNode(count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {})
+        return AddNode(
+            count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {}
+        )
 
 
 class Catalogue(Struct, frozen=True):
@@ -68,7 +71,10 @@ def load_catalogue(path: str, stdin: BinaryIO | None = None) -> Catalogue:
     if not (entries := file.entries):
         return catalogue_for(file, [])
     return Catalogue(
-        tuple(Shape(e.name, e.like, e.template, 1.0 if e.price is None else e.price, e.limit, e.zones) for e in entries),
+        tuple(
+            Shape(e.name, e.like, e.template, 1.0 if e.price is None else e.price, e.limit, e.zones)
+            for e in entries
+        ),
         tuple(entry.place for entry in entries),
         entries[0].price is not None,
     )
