@@ -101,7 +101,7 @@ def _release_workload(world: World, workload: Workload, rollout: RolloutMode) ->
     if old is not None and old.metadata.uid and not workload.metadata.uid:
         workload = replace(workload, metadata=replace(workload.metadata, uid=old.metadata.uid))
     if isinstance(old, Deployment):
-        old = as_it_runs(old, world.all(ReplicaSet))
+        old = as_it_runs(old, world.replica_sets_of(old))
     workload = _with_live_state(workload, old)
     custom, pods = known_as(workload), _old_pods(world, workload)
     if rollout is RolloutMode.ROLLING and (custom != key_of(workload) or _needs_recreating(workload, old)):

@@ -70,23 +70,25 @@ class DisruptionBudgets:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._budgets = [Budget(pdb, _selector(pdb)) for pdb in world.all(PodDisruptionBudget)]
-        self._by_label: dict[tuple[str, ...], list[Budget]] = {}
+        self._budgets: dict[str, Budget] = {}
         self._selecting: dict[object, list[Budget]] = {}
         self._current: set[Budget] = set()
-        for budget in self._budgets:
-            first = next((r for r in budget.selector.requirements if r.operator == "In"), None)
-            for label in [()] if first is None else {(first.key, value) for value in first.values}:
-                self._by_label.setdefault((budget.source.namespace, *label), []).append(budget)
+        self._loaded_counts: dict[Budget, tuple[bool, tuple[int, int, int]]] = {}
 
     @property
     def all(self) -> list[Budget]:
         """Every PDB."""
-        return [self._updated(budget) for budget in self._budgets]
+        return [self._updated(self._budget(pdb)) for pdb in self._world.all(PodDisruptionBudget)]
 
     def named(self, names: Container[str]) -> list[Budget]:
         """Return the PDBs with the given `namespace/name`s."""
-        return [self._updated(budget) for budget in self._budgets if budget.name in names]
+        pdbs = self._world.all(PodDisruptionBudget)
+        return [self._updated(self._budget(pdb)) for pdb in pdbs if pdb.full_name in names]
+
+    def _budget(self, pdb: PodDisruptionBudget) -> Budget:
+        if (name := pdb.full_name) not in self._budgets:
+            self._budgets[name] = Budget(pdb, _selector(pdb))
+        return self._budgets[name]
 
     def refresh(self) -> None:
         """Let the disruption controller count the pods again."""
@@ -98,7 +100,8 @@ class DisruptionBudgets:
             return []
         labels = pod.metadata.labels.items()
         if (key := (pod.namespace, *labels)) not in self._selecting:
-            near = (b for label in ((), *labels) for b in self._by_label.get((pod.namespace, *label), ()))
+            index = self._world.index(PodDisruptionBudget, _required_label)
+            near = (self._budget(pdb) for label in (None, *labels) for pdb in index[key[0], label].values())
             self._selecting[key] = sorted((b for b in near if b.covers(pod)), key=lambda budget: budget.name)
         return [self._updated(budget) for budget in self._selecting[key]]
 
@@ -129,8 +132,11 @@ class DisruptionBudgets:
         )
         correction = 0
         if loaded is not None:
-            loaded_pods = world.loaded.pods_matching(pdb.namespace, _selector(loaded))
-            before = _counts(world.loaded, loaded, loaded_pods)
+            if budget not in self._loaded_counts:
+                selector = budget.selector if loaded is pdb else _selector(loaded)
+                old = world.loaded.pods_matching(pdb.namespace, selector)
+                self._loaded_counts[budget] = bool(old), _counts(world.loaded, loaded, old)
+            had_pods, before = self._loaded_counts[budget]
             reported = (status.expected_pods, status.desired_healthy, status.current_healthy)
             if any(reported) or status.disruptions_allowed:
                 reported = reported if any(reported) else before
@@ -139,7 +145,7 @@ class DisruptionBudgets:
                 correction = status.disruptions_allowed - (
                     spare if status.disruptions_allowed else max(spare, 0)
                 )
-            elif loaded_pods and loaded.spec == pdb.spec:
+            elif had_pods and loaded.spec == pdb.spec:
                 counts = (0, 0, 0)  # upstream failSafe: the controller cannot sync this PDB
         budget.expected, budget.desired, budget.healthy = counts
         synced = budget.expected > 0 or (loaded is not None and status.disruptions_allowed > 0)
@@ -150,6 +156,11 @@ class DisruptionBudgets:
 def is_healthy(pod: Pod) -> bool:
     """Return whether a pod is bound, ready and not terminating."""
     return bool(pod.spec.node_name) and is_ready(pod)
+
+
+def _required_label(pdb: PodDisruptionBudget) -> tuple[str, tuple[str, str] | None]:
+    labels = pdb.spec.selector.match_labels if pdb.spec.selector else {}
+    return pdb.namespace, max(labels.items(), default=None)
 
 
 def _selector(pdb: PodDisruptionBudget) -> Selector:

@@ -77,7 +77,7 @@ def waits_for_its_first_rollout(world: World, workload: Workload) -> bool:
     """Return whether a Deployment is paused before its first ReplicaSet, and so creates no pods."""
     if not isinstance(workload, Deployment) or not is_paused(workload):
         return False
-    return not any(is_owned(replica_set, workload) for replica_set in world.all(ReplicaSet))
+    return not any(is_owned(replica_set, workload) for replica_set in world.replica_sets_of(workload))
 
 
 def _resized(workload: Workload, replicas: int) -> Workload:
@@ -107,7 +107,7 @@ def _more(world: World, workload: Workload, count: int, most: int | None) -> Exp
     taken = world.names_in(workload.namespace)
     match workload:
         case Deployment():
-            replica_sets = world.all(ReplicaSet)
+            replica_sets = world.replica_sets_of(workload)
             return expand_deployment(as_it_runs(workload, replica_sets), replica_sets, count, taken, most)
         case ReplicaSet() | ReplicationController():
             return expand_replicas(workload, count, taken, most)

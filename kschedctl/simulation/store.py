@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Container, Hashable, Iterable
 from functools import partial
 from operator import attrgetter
-from typing import Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from msgspec import Struct, field
 
@@ -34,6 +34,11 @@ def pod_key(pod: Pod) -> Key:
     return metadata.namespace or "default", metadata.name
 
 
+def _owner_name(obj: TopLevel) -> Key:
+    owner = obj.metadata.controller
+    return obj.namespace, "" if owner is None else owner.name
+
+
 class _ByLabel(Struct, frozen=True):
     label: str
 
@@ -56,7 +61,9 @@ class _Indexes(Struct):
     deleted: set[Key] = field(default_factory=set)
     ownership: Ownership | None = None
     by_owner: PodGroups | None = None
-    pods: dict[Callable[[Pod], Hashable], dict[Hashable, dict[Key, Pod]]] = field(default_factory=dict)
+    by_kind: dict[type, dict[Callable[[Any], Hashable], dict[Hashable, dict[Key, Any]]]] = field(
+        default_factory=dict
+    )
 
 
 class Store:
@@ -122,13 +129,13 @@ class Store:
 
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Return the pods of some nodes in list order. The empty name selects unbound pods."""
-        index = self._index(_BY_NODE)
+        index = self.index(Pod, _BY_NODE)
         pods = [pod for name in dict.fromkeys(nodes) for pod in index[name].values()]
         return sorted(pods if finished else _unfinished(pods), key=_FULL_NAME)
 
     def pods_in(self, namespace: str) -> list[Pod]:
         """Return the pods of a namespace, in no particular order."""
-        return _unfinished(self._index(_BY_NAMESPACE)[namespace].values())
+        return _unfinished(self.index(Pod, _BY_NAMESPACE)[namespace].values())
 
     def pods_matching(self, namespace: str, selector: Selector) -> list[Pod]:
         """Return the pods that a label selector matches, in no particular order."""
@@ -136,7 +143,7 @@ class Store:
         if first is None:
             pods = self.pods_in(namespace)
         else:
-            index = self._index(_ByLabel(first.key))
+            index = self.index(Pod, _ByLabel(first.key))
             pods = _unfinished(
                 p for value in dict.fromkeys(first.values) for p in index[namespace, value].values()
             )
@@ -151,6 +158,11 @@ class Store:
     def pods_under(self, key: WorkloadKey) -> list[Pod]:
         """Return the pods that have an object in their chain of owners, sorted by name."""
         return _unfinished(self._by_owner().under(key))
+
+    def replica_sets_of(self, workload: Workload) -> list[ReplicaSet]:
+        """Return the ReplicaSets whose controller has the name of a workload, sorted by name."""
+        owned = self.index(ReplicaSet, _owner_name)[workload.namespace, workload.name]
+        return [owned[key] for key in sorted(owned)]
 
     def names_in(self, namespace: str) -> Container[str]:
         """Return a live view of the pod names in a namespace."""
@@ -183,6 +195,11 @@ class Store:
         old = stored.pop(key, None) if obj is None else stored.get(key)
         if obj is not None:
             stored[key] = obj
+        for value_of, index in self._indexes.by_kind.get(kind, {}).items():
+            if old is not None:
+                del index[value_of(old)][key]
+            if obj is not None:
+                index[value_of(obj)][key] = obj
         if kind is Pod:
             self._reindex_pod(key, old, obj)  # type: ignore[arg-type]
         elif isinstance(workload := obj or old, WORKLOADS):
@@ -193,11 +210,6 @@ class Store:
         indexes = self._indexes
         if new is None and indexes.more_pods is not None:
             indexes.deleted.add(key)
-        for value_of, index in indexes.pods.items():
-            if old is not None:
-                del index[value_of(old)][key]
-            if new is not None:
-                index[value_of(new)][key] = new
         if indexes.by_owner is not None:
             if old is not None:
                 indexes.by_owner.drop(old)
@@ -224,12 +236,13 @@ class Store:
                 self._pods.setdefault(key, pod)
         return self._pods
 
-    def _index(self, value_of: Callable[[Pod], Hashable]) -> dict[Hashable, dict[Key, Pod]]:
-        index = self._indexes.pods.get(value_of)
-        if index is None:
-            index = self._indexes.pods[value_of] = defaultdict(dict)
-            for key, pod in self._all_pods().items():
-                index[value_of(pod)][key] = pod
+    def index(self, kind: type[T], value_of: Callable[[T], Hashable]) -> dict[Hashable, dict[Key, T]]:
+        """Return the objects of a kind grouped by a picklable function. Writes keep the result up to date."""
+        indexes = self._indexes.by_kind.setdefault(kind, {})
+        if (index := indexes.get(value_of)) is None:
+            index = indexes[value_of] = defaultdict(dict)
+            for key, obj in (self._all_pods() if kind is Pod else self._kinds[kind]).items():
+                index[value_of(obj)][key] = obj  # type: ignore[arg-type]
         return index
 
     def _by_owner(self) -> PodGroups:

@@ -24,6 +24,7 @@ class Ownership:
         self._known: dict[WorkloadKey, Workload] = {
             key_of(obj): obj for obj in objects if isinstance(obj, WORKLOADS)
         }
+        self._chains: dict[object, tuple[WorkloadKey, ...]] = {}
 
     def workload(self, key: WorkloadKey) -> Workload | None:
         """Look up a workload by key."""
@@ -35,7 +36,11 @@ class Ownership:
 
     def chain(self, pod: Pod) -> tuple[WorkloadKey, ...]:
         """Return the pod's controllers, nearest first, or only the pod's own key if it has none."""
-        owner = pod.metadata.controller
+        metadata = pod.metadata
+        key = metadata.namespace, metadata.owner_references, metadata.labels.get(HASH_LABEL)
+        if (chain := self._chains.get(key)) is not None:
+            return chain
+        owner = metadata.controller
         if owner is None:
             return (WorkloadKey("Pod", pod.namespace, pod.name),)
         links = [WorkloadKey(owner.kind, pod.namespace, owner.name)]
@@ -44,7 +49,7 @@ class Ownership:
             if above is None:
                 break
             links.append(above)
-        return tuple(links)
+        return self._chains.setdefault(key, tuple(links))
 
     def _above(self, key: WorkloadKey, pod: Pod) -> WorkloadKey | None:
         known = self._known.get(key)
@@ -70,10 +75,12 @@ class Ownership:
     def put(self, workload: Workload) -> None:
         """Add or update a workload."""
         self._known[key_of(workload)] = workload
+        self._chains.clear()
 
     def drop(self, workload: Workload) -> None:
         """Forget a workload."""
         self._known.pop(key_of(workload), None)
+        self._chains.clear()
 
 
 class PodGroups:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, ReplicaSet, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.controllers.controller import Controller
@@ -96,7 +96,7 @@ def _expansion(world: World, workload: Workload, applied: Deployed, old: Sequenc
     nodes, taken = world.nodes if isinstance(workload, DaemonSet) else (), world.names_in(workload.namespace)
     # A rollout needs a new ReplicaSet, even if the running one differs only in fields that are not kept.
     running = {owner.name for pod in old if (owner := pod.metadata.controller)}
-    replica_sets = [known for known in world.all(ReplicaSet) if known.metadata.name not in running]
+    replica_sets = [known for known in world.replica_sets_of(workload) if known.metadata.name not in running]
     return expand(workload, nodes=nodes, replica_sets=replica_sets, taken=taken, most=limit)
 
 
