@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from enum import Flag, StrEnum, auto
 from typing import TYPE_CHECKING, Any
 
@@ -108,11 +108,14 @@ class Interest(Struct, frozen=True):
         resource: The kind of object.
         actions: The types of change.
         hint: Decides whether to requeue a given pod. None always requeues.
+        labels: For a pending pod, returns labels of which an assigned pod needs one for `hint` to be true, or None
+            if any pod may matter. This lets the queue skip unrelated pods.
     """
 
     resource: Resource
     actions: Action
     hint: Hint | None = None
+    labels: Callable[[PodRecord], Collection[tuple[str, str]] | None] | None = None
 
     def covers(self, event: ClusterEvent) -> bool:
         """Return whether the event matches. A plain UPDATE matches only an interest in all updates."""

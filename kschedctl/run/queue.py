@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Hashable, Iterable
+from itertools import product
 from typing import Any, Final, Protocol
 
 from msgspec import Struct, field
@@ -83,6 +84,7 @@ class SchedulingQueue:
         wakes: The queueing hints.
         sort: Returns a pod's sort key.
         listener: Observes every move.
+        labels_of: Returns the labels of the assigned pods that can make a plugin requeue a pod, or None for any.
     """
 
     def __init__(
@@ -93,7 +95,9 @@ class SchedulingQueue:
         wakes: Wakes,
         sort: QueueSort,
         listener: Listener,
+        labels_of: Callable[[QueuedPod, str], Iterable[Hashable] | None] = lambda _pod, _plugin: None,
     ) -> None:
+        self._labels_of = labels_of
         self._clock = clock
         self._backoff = backoff
         self._gate = gate
@@ -279,7 +283,7 @@ class SchedulingQueue:
     def move(self, event: ClusterEvent, among: Callable[[PodRecord], bool] | None = None) -> None:
         """Requeue the pods that an event may make schedulable, optionally only those that `among` accepts."""
         self._stirs += 1
-        for pod in self._helped(event):
+        for pod in self._helped(event) if self._unschedulable else ():
             if among is None or among(pod.record):
                 self._requeue(pod, event.name)
         if self._in_flight:
@@ -294,7 +298,10 @@ class SchedulingQueue:
             other = next((pod for key, pod in kind.pods.items() if key not in subjects), None)
             return other is not None and self._may_help(other, event, listeners)
 
-        rejectors = None if event.resource is Resource.ANYTHING else listeners
+        rejectors: Iterable[Hashable] | None = None if event.resource is Resource.ANYTHING else listeners
+        if event.resource is Resource.ASSIGNED_POD:
+            labels = [label for pod in (event.old, event.new) if pod for label in pod.pod.labels.items()]
+            rejectors = product(listeners, (None, *labels))
         known = None if subjects else self._wakes.answers(event)
         kinds = self._unschedulable.helped(helps, rejectors, known or HelpedKinds())
         found = [pod for kind in kinds for key, pod in kind.pods.items() if key not in subjects]
@@ -373,7 +380,10 @@ class SchedulingQueue:
 
     def _to_unschedulable(self, pod: QueuedPod) -> None:
         self._enter(pod, Pool.UNSCHEDULABLE)
-        self._unschedulable.add(pod, (pod.gate, self._wakes.kind_of(pod)))
+        topics = (
+            (plugin, label) for plugin in pod.rejectors for label in self._labels_of(pod, plugin) or [None]
+        )
+        self._unschedulable.add(pod, (pod.gate, self._wakes.kind_of(pod)), topics)
 
     def _is_gated(self, pod: QueuedPod) -> bool:
         """Run the PreEnqueue plugins. A plugin that gates the pod is added to its rejectors."""

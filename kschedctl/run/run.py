@@ -132,6 +132,7 @@ class Run:
             wakes,
             lambda pod: scheduler.queue_order(pod, cluster),
             self,
+            wakes.labels_of,
         )
         self._delivery = Delivery(
             self.api,

@@ -16,11 +16,13 @@ class WaitingKind(Struct, eq=False):
         number: A serial number, starting at 1.
         rejectors: The plugins that rejected them.
         pods: The pods by key. Once it is empty, later pods start a new kind with a new number.
+        topics: The keys under which events find it.
     """
 
     number: int
     rejectors: frozenset[str]
     pods: dict[str, QueuedPod] = field(default_factory=dict)
+    topics: tuple[Hashable, ...] = ()
 
 
 class HelpedKinds(Struct):
@@ -42,7 +44,7 @@ class UnschedulablePods:
         self._kind_of: dict[str, Hashable] = {}
         self._kinds: dict[Hashable, WaitingKind] = {}
         self._numbered = 0
-        self._rejected_by: dict[str, dict[Hashable, WaitingKind]] = {}
+        self._rejected_by: dict[Hashable, dict[Hashable, WaitingKind]] = {}
 
     def __len__(self) -> int:
         return len(self._kind_of)
@@ -52,14 +54,15 @@ class UnschedulablePods:
         found = [pod for kind in self._kinds.values() for pod in kind.pods.values()]
         return iter(sorted(found, key=lambda pod: pod.key))
 
-    def add(self, pod: QueuedPod, kind: Hashable) -> None:
-        """Add a pod. Pods with the same `kind` must be requeued by the same events."""
+    def add(self, pod: QueuedPod, kind: Hashable, topics: Iterable[Hashable] = ()) -> None:
+        """Add a pod under its rejectors and `topics`. The same events must requeue all pods of one `kind`."""
         known = self._kinds.get(kind)
         if known is None:
             self._numbered += 1
             known = self._kinds[kind] = WaitingKind(self._numbered, pod.rejectors)
-            for plugin in pod.rejectors:
-                self._rejected_by.setdefault(plugin, {})[kind] = known
+            known.topics = (*pod.rejectors, *dict.fromkeys(topics))
+            for topic in known.topics:
+                self._rejected_by.setdefault(topic, {})[kind] = known
         known.pods[pod.key] = pod
         self._kind_of[pod.key] = kind
 
@@ -70,17 +73,17 @@ class UnschedulablePods:
         del known.pods[key]
         if not known.pods:
             del self._kinds[kind]
-            for plugin in known.rejectors:
-                del self._rejected_by[plugin][kind]
+            for topic in known.topics:
+                del self._rejected_by[topic][kind]
 
     def helped(
-        self, helps: Callable[[WaitingKind], bool], rejectors: Iterable[str] | None, answers: HelpedKinds
+        self, helps: Callable[[WaitingKind], bool], rejectors: Iterable[Hashable] | None, answers: HelpedKinds
     ) -> list[WaitingKind]:
         """Return the kinds that an event requeues, evaluating only those that are not cached yet.
 
         Args:
             helps: Evaluates the hints for one kind.
-            rejectors: Consider only kinds that one of these plugins rejected, or all if None.
+            rejectors: Consider only kinds with one of these rejectors or topics, or all if None.
             answers: The cache for equivalent events. It is updated.
         """
         if answers.asked < self._numbered:
@@ -91,8 +94,9 @@ class UnschedulablePods:
             answers.helped = [kind for kind in answers.helped if kind.pods]
         return answers.helped
 
-    def _rejected(self, rejectors: Iterable[str]) -> Iterable[WaitingKind]:
+    def _rejected(self, rejectors: Iterable[Hashable]) -> Iterable[WaitingKind]:
         found: dict[Hashable, WaitingKind] = {}
         for plugin in rejectors:
-            found |= self._rejected_by.get(plugin, {})
+            if plugin in self._rejected_by:
+                found |= self._rejected_by[plugin]
         return found.values()

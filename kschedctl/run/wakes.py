@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Mapping
+from functools import cached_property
 
 from kschedctl.cluster.state import ClusterState
 from kschedctl.extenders.chain import EXTENDER
@@ -33,11 +34,7 @@ class PluginWakes:
         taints_wake_whom_nodes_wake: bool,
     ) -> None:
         self._cluster = cluster
-        self._interests = {
-            (name, plugin.name): _interests(plugin.interests(), taints_wake_whom_nodes_wake)
-            for name, framework in frameworks.items()
-            for plugin in framework.plugins
-        }
+        self._frameworks, self._watches_taints = frameworks, taints_wake_whom_nodes_wake
         self._listeners: dict[tuple[Resource, Action], tuple[str, ...]] = {}
         self._hints: dict[tuple[Resource, Action], _Hints] = {}
         self._latest: tuple[Resource | None, Action | None, _Hints] = (None, None, {})
@@ -45,6 +42,22 @@ class PluginWakes:
         self._objects = cluster.objects
         self._answers: dict[Hashable, HelpedKinds] = {}
         self._alike = {name for name, framework in frameworks.items() if framework.equal_pods_fail_alike}
+
+    @cached_property
+    def _interests(self) -> dict[tuple[str, str], tuple[Interest, ...]]:
+        return {
+            (name, plugin.name): _interests(plugin.interests(), self._watches_taints)
+            for name, framework in self._frameworks.items()
+            for plugin in framework.plugins
+        }
+
+    def labels_of(self, pod: QueuedPod, plugin: str) -> Collection[tuple[str, str]] | None:
+        """Return the labels of the assigned pods that can make a plugin requeue a pod, or None for any."""
+        interests = self._interests.get((pod.record.pod.spec.scheduler_name, plugin), ())
+        match [interest.labels for interest in interests if interest.resource is Resource.ASSIGNED_POD]:
+            case [labels] if labels is not None:
+                return labels(pod.record)
+        return None
 
     def helps(self, pod: QueuedPod, event: ClusterEvent) -> bool:
         """Return whether a plugin that rejected a pod wants it requeued for an event.

@@ -35,7 +35,7 @@ class SpreadHints:
         own = Action.UPDATE_POD_LABEL | Action.UPDATE_POD_TOLERATION
         nodes = Action.ADD | Action.DELETE | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_TAINT
         return (
-            Interest(Resource.ASSIGNED_POD, pods, self._pod_counts),
+            Interest(Resource.ASSIGNED_POD, pods, self._pod_counts, _counted_labels),
             Interest(Resource.TARGET_POD, own, self._own_change),
             Interest(Resource.NODE, nodes, self._node_counts),
         )
@@ -82,6 +82,15 @@ class SpreadHints:
         before, after = old.metadata.labels, new.metadata.labels
         moved = any(before.get(key) != after.get(key) for key in keys)
         return is_ and (moved or old.spec.taints != new.spec.taints)
+
+
+def _counted_labels(pod: PodRecord) -> list[tuple[str, str]] | None:
+    """Return one required label for each of the pod's own constraints, or None if that is not possible."""
+    selectors = [constraint.label_selector for constraint in pod.pod.spec.topology_spread_constraints]
+    labels = [
+        max(selector.match_labels.items()) for selector in selectors if selector and selector.match_labels
+    ]
+    return labels if 0 < len(labels) == len(selectors) else None
 
 
 def _differ(selectors: Sequence[Selector], old: Mapping[str, str], new: Mapping[str, str]) -> bool:
