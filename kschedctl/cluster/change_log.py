@@ -39,23 +39,27 @@ class ChangeLog(Generic[T]):
         self._most = most
         self._kept: list[T] = []
         self._dropped = 0
-
-    @property
-    def end(self) -> int:
+        self.end = 0
         """The total number of changes ever recorded."""
-        return self._dropped + len(self._kept)
 
     def append(self, change: T) -> None:
         """Record a change."""
         self._kept.append(change)
+        self.end += 1
         if len(self._kept) > 2 * self._most:
             self._forget()
 
     def extend(self, changes: Iterable[T]) -> None:
         """Record several changes."""
         self._kept += changes
+        self.end = self._dropped + len(self._kept)
         if len(self._kept) > 2 * self._most:
             self._forget()
+
+    def invalidate(self) -> None:
+        """Make every reader recompute."""
+        self.end += 1
+        self._kept, self._dropped = [], self.end
 
     def _forget(self) -> None:
         dropped = len(self._kept) - self._most

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 import numpy as np
@@ -11,6 +11,7 @@ from msgspec import Struct, field
 
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.change_log import ChangeLog, Follower, PodMove
+from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.domains import domain_sums
 from kschedctl.cluster.labels import LabelColumn
 
@@ -21,10 +22,11 @@ Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
 _MOST: Final = 64 * MIB
-_FEW: Final = 8
+_AMOUNT_BYTES: Final = 64
+_FEW: Final = 16
 """The maximum number of pod classes that a count tracks through per-class logs."""
 _KEPT_OF_CLASS: Final = 128
-_DOMAIN_SUMS: Final = 4
+_DOMAIN_SUMS: Final = 3
 """The number of (label, mask) domain sums cached per count."""
 
 
@@ -38,11 +40,11 @@ class _DomainSum(Struct, eq=False):
     """Bool (N,): nodes whose domain has a positive sum. Computed on first use."""
 
     def add(self, row: int, amount: int) -> None:
-        code = self.column.codes[row]
+        code = self.column.codes.item(row)
         if code < 0 or not (self.among is None or self.among[row]):
             return
-        before, now = self.total[code], self.total[code] + amount
-        self.total[code] = now
+        before = self.total.item(code)
+        self.total[code] = now = before + amount
         if self.met is not None and (now > 0) != (before > 0):
             self.met[self.column.codes == code] = now > 0
 
@@ -51,17 +53,15 @@ class PodCount(Struct):
     """A weighted pod count per node.
 
     Attributes:
-        weights: int64 (C,), the weight of one pod of each class.
+        weights: The weight of one pod of each class.
         by_node: int64 (N,), the sums. Callers must not modify it.
     """
 
-    weights: Ints
+    weights: ClassWeights
     by_node: Ints
     follower: Follower[PodMove]
     """The cursor into the log of all pod moves."""
     _by_domain: list[_DomainSum] = field(default_factory=list)
-    _amounts: dict[int, int] | None = None
-    """Nonzero weights by class index."""
     _moves: MovesByClass | None = None
     _of_classes: list[Follower[PodMove]] | None = None
     """Cursors into `_moves` for the classes with a nonzero weight, or None if there are too many."""
@@ -71,7 +71,7 @@ class PodCount(Struct):
         if self._moves is moves and self._of_classes is not None:
             found: list[PodMove] = []
             for of_class in self._of_classes:
-                fresh = of_class.news()
+                fresh = of_class.news() if of_class.seen < of_class.log.end else ()
                 if fresh is None:
                     self._moves = None
                     break
@@ -85,15 +85,20 @@ class PodCount(Struct):
 
     def listen(self, moves: MovesByClass) -> None:
         """Follow only the classes with a nonzero weight, if there are few enough."""
-        counted = np.flatnonzero(self.weights).tolist()
+        counted = self.weights.amounts
         few = len(counted) <= _FEW
         self._moves, self._of_classes = moves, [moves.of(i).follow() for i in counted] if few else None
 
     def weigh(self, weights: Ints) -> None:
-        """Extend the weights to new classes. The next `news` call includes their earlier moves."""
-        known = len(self.weights)
-        fresh = (np.flatnonzero(weights[known:]) + known).tolist()
-        self.weights, self._amounts = weights, None
+        """Like `extend`, but take the weights of all classes, int64 (C,)."""
+        self.extend(_sparse(weights, self.weights.size), len(weights))
+
+    def extend(self, fresh: Mapping[int, int], classes: int) -> None:
+        """Add the nonzero weights of new classes. The next `news` call includes their earlier moves."""
+        self.weights.size = classes
+        if not fresh:
+            return
+        self.weights.amounts.update(fresh)
         if self._moves is None or self._of_classes is None or len(self._of_classes) + len(fresh) > _FEW:
             self._moves = None
         else:
@@ -101,10 +106,12 @@ class PodCount(Struct):
 
     def amounts(self) -> dict[int, int]:
         """Return the nonzero weights by class index."""
-        if self._amounts is None:
-            counted = np.flatnonzero(self.weights)
-            self._amounts = dict(zip(counted.tolist(), self.weights[counted].tolist(), strict=True))
-        return self._amounts
+        return self.weights.amounts
+
+    @property
+    def nbytes(self) -> int:
+        """Its approximate size, including one sum by hostname."""
+        return 2 * self.by_node.nbytes + _AMOUNT_BYTES * len(self.weights.amounts)
 
     def by_domain(self, column: LabelColumn, among: Mask | None = None) -> Ints:
         """Return the sum for each topology domain, int64 (D,).
@@ -128,7 +135,7 @@ class PodCount(Struct):
         for kept in self._by_domain:
             if kept.column is column and kept.among is among:
                 return kept
-        counted = self.by_node if among is None else np.where(among, self.by_node, 0)
+        counted = self.by_node if among is None else self.by_node * among
         made = _DomainSum(column, among, domain_sums(column, counted))
         self._by_domain = [*self._by_domain[-_DOMAIN_SUMS + 1 :], made]
         return made
@@ -149,6 +156,8 @@ class MovesByClass:
 
     def catch_up(self, changes: ChangeLog[PodMove]) -> bool:
         """Distribute new moves to the per-class logs. Return False if moves were missed."""
+        if self._follower.log is changes and self._follower.seen == changes.end:
+            return True
         moves = self._follower.news() if self._follower.log is changes else None
         for move in moves or ():
             self.of(move.pod.pod_class.index).append(move)
@@ -171,32 +180,38 @@ class PodSums:
         self._by_class = MovesByClass(cluster.changes)
 
     def get(self, key: Hashable, weights: Callable[[], Ints], *, live_only: bool = False) -> PodCount:
+        """Like `count`, but `weights` returns the weights of all classes, int64 (C,)."""
+        return self.count(key, lambda start: _sparse(weights(), start), live_only=live_only)
+
+    def count(
+        self, key: Hashable, weigh: Callable[[int], Mapping[int, int]], *, live_only: bool = False
+    ) -> PodCount:
         """Return the up-to-date count for `key`.
 
         Args:
             key: Equal keys must imply equal weights and the same `live_only`.
-            weights: Returns int64 (C,) for all current classes. Called for a new key and after classes are
-                added.
+            weigh: Returns the nonzero weights of the classes from a given index on.
             live_only: Exclude terminating pods.
         """
         cluster = self._cluster
         if not self._by_class.catch_up(cluster.changes):
             self._by_class = MovesByClass(cluster.changes)
-        kept, changes = self._kept.get(key), None
+        kept, classes = self._kept.get(key), len(cluster.pods.classes)
+        if kept is not None and kept.weights.size < classes:
+            kept.extend(fresh := weigh(kept.weights.size), classes)
+            if fresh:
+                self._kept.put(key, kept, kept.nbytes)
         if kept is not None and kept.follower.log is cluster.changes:
-            if len(kept.weights) < len(cluster.pods.classes):
-                kept.weigh(weights())
-                self._kept.put(key, kept, kept.weights.nbytes + kept.by_node.nbytes)
             changes = kept.news(self._by_class)
-        if kept is None or changes is None:
-            own = weights()
-            by_node = cluster.pods.sum_by_node(own, cluster.nodes.count, live_only=live_only)
-            kept = PodCount(own, by_node, cluster.changes.follow())
-            kept.listen(self._by_class)
-            self._kept.put(key, kept, own.nbytes + by_node.nbytes)
-            return kept
-        if changes:
-            self._advance(kept, changes, live_only)
+            if changes:
+                self._advance(kept, changes, live_only)
+            if changes is not None:
+                return kept
+        weights = ClassWeights(weigh(0), classes) if kept is None else kept.weights
+        by_node = cluster.pods.sum_by_node(weights, cluster.nodes.count, live_only=live_only)
+        kept = PodCount(weights, by_node, cluster.changes.follow())
+        kept.listen(self._by_class)
+        self._kept.put(key, kept, kept.nbytes)
         return kept
 
     def _advance(self, kept: PodCount, changes: Sequence[PodMove], live_only: bool) -> None:
@@ -209,3 +224,7 @@ class PodSums:
         for row, amount in net.items():
             if amount:
                 kept.add(row, amount)
+
+
+def _sparse(weights: Ints, start: int) -> dict[int, int]:
+    return {start + index: weight for index, weight in ClassWeights.of(weights[start:]).amounts.items()}

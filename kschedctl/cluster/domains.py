@@ -12,14 +12,16 @@ Ints = npt.NDArray[np.int64]
 
 def domain_sums(column: LabelColumn, per_node: Ints) -> Ints:
     """Sum a per-node value, int64 (N,), over each topology domain, giving int64 (D,)."""
-    has = column.codes >= 0
-    total = np.zeros(len(column.values), np.int64)
-    np.add.at(total, column.codes[has], per_node[has])
-    return total
+    rows = per_node.nonzero()[0]
+    total = np.zeros(len(column.values) + 1, np.int64)  # the last entry is for nodes without the label
+    np.add.at(total, column.codes[rows], per_node[rows])
+    return total[:-1]
 
 
 def spread_over(column: LabelColumn, per_domain: Ints) -> Ints:
     """Return the value of each node's domain, int64 (N,), or 0 for nodes without the label."""
+    if column.complete:
+        return per_domain[column.codes]
     padded = np.zeros(len(per_domain) + 1, per_domain.dtype)
     padded[:-1] = per_domain
     return padded[column.codes]

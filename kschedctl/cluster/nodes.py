@@ -8,6 +8,7 @@ from functools import cached_property
 
 import numpy as np
 import numpy.typing as npt
+from msgspec.structs import replace
 
 from kschedctl.cluster.images import ImageSpread, image_table
 from kschedctl.cluster.labels import LabelColumn, Mask, NodeLabels
@@ -35,6 +36,7 @@ class NodeTable:
         taints: All distinct taints. After a patch, some may no longer be on any node.
         taint_counts: int64 (N, T), how many times each node has each taint.
         label_columns: The node labels as columns.
+        generation: A token shared by tables that differ only in taints and cordons.
     """
 
     def __init__(
@@ -67,6 +69,9 @@ class NodeTable:
         self.label_columns = NodeLabels(self.names, [node.metadata.labels for node in self.objects])
         self.taints: tuple[Taint, ...] = tuple(dict.fromkeys(t for n in self.objects for t in n.spec.taints))
         self.taint_counts = _taint_counts(self.objects, self.taints)
+        self.generation = object()
+        self._image_table: list[dict[str, ImageSpread]] = []
+        """Built on first use, and shared with patched tables that have the same images."""
         self._patches: dict[int, Node] = {}
         self._seen_images: Mapping[str, ImageSpread] = {}
         self._image_sizes = {} if before is None else before._sizes_known_to(self)
@@ -104,6 +109,8 @@ class NodeTable:
             objects[row] = node
         twin.objects = tuple(objects)
         twin._patches = {**self._patches, **nodes}
+        if differs(lambda node: replace(node, spec=replace(node.spec, taints=(), unschedulable=False))):
+            twin.generation = object()
         if differs(lambda node: node.spec.unschedulable):
             twin.unschedulable = self.unschedulable.copy()
             twin.unschedulable[list(nodes)] = [node.spec.unschedulable for node in nodes.values()]
@@ -122,7 +129,7 @@ class NodeTable:
             twin.taint_counts = widened(self.taint_counts, len(twin.taints)).copy()
             twin.taint_counts[list(nodes)] = _taint_counts(list(nodes.values()), twin.taints)
         if differs(lambda node: node.status.images):
-            vars(twin).pop("own_images", None)
+            twin._image_table = []
             twin._image_sizes = self._sizes_known_to(twin)
         return twin
 
@@ -177,10 +184,12 @@ class NodeTable:
         number = {key: i for i, key in enumerate(dict.fromkeys(keys))}
         return np.fromiter(map(number.__getitem__, keys), np.int64, self.count)
 
-    @cached_property
+    @property
     def own_images(self) -> dict[str, ImageSpread]:
         """Images by name, as the nodes report them."""
-        return image_table(self.objects, self.addition, self._image_sizes)
+        if not self._image_table:
+            self._image_table.append(image_table(self.objects, self.addition, self._image_sizes))
+        return self._image_table[0]
 
     @property
     def images(self) -> Mapping[str, ImageSpread]:
@@ -190,7 +199,7 @@ class NodeTable:
     def seeing(self, images: Mapping[str, ImageSpread]) -> NodeTable:
         """Return a table in which `images` overrides what the nodes report."""
         twin = copy(self)
-        twin._seen_images = images
+        twin._seen_images, twin.generation = images, object()
         return twin
 
     def labels(self, row: int) -> Mapping[str, str]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Container
 from operator import attrgetter
 from typing import Final
 
@@ -17,11 +19,14 @@ from kschedctl.cluster.resources import ResourceIndex, widened
 from kschedctl.objects.go import wrap_int64
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.objects.pod_requests import ResizeRules
+from kschedctl.objects.selectors import Selector
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
 
+_MAX_LOOP: Final = 64
+"""Up to this many classes, a Python loop is faster than array operations."""
 _EACH_CONTAINER: Final = ResizeRules()
 _class_metadata: Final = attrgetter("namespace", "labels", "owner_references")
 _class_status: Final = attrgetter(*(name for name in PodStatus.__struct_fields__ if name != "start_time"))
@@ -69,6 +74,10 @@ class PodClasses:
         self._template: Ints = np.zeros(0, np.int64)
         self._priority: Ints = np.zeros(0, np.int64)
         self._has_ports = np.zeros(0, bool)
+        self._tabulated = 0
+        """The number of classes in the columns, which have spare rows."""
+        self._by_label: dict[str, tuple[int, dict[str | None, list[int]]]] = {}
+        """By label key: the number of indexed classes, and their indexes by value."""
         self._with_affinity: list[PodClass] = []
         self._templates_with_affinity: set[int] = set()
 
@@ -94,9 +103,9 @@ class PodClasses:
 
     def relabelled(self, pod_class: PodClass, pod: AdmittedPod) -> PodClass:
         """Return the class of a pod that belonged to `pod_class` before its labels changed."""
-        return self._of(pod_class.template, pod)
+        return self._of(pod_class.template, pod, pod_class)
 
-    def _of(self, template: int, pod: AdmittedPod) -> PodClass:
+    def _of(self, template: int, pod: AdmittedPod, like: PodClass | None = None) -> PodClass:
         labels = tuple(sorted(pod.labels.items()))
         key = (template, labels)
         pod_class = self._by_key.get(key)
@@ -104,7 +113,10 @@ class PodClasses:
             group = self._group_of.setdefault((pod.namespace, labels), len(self.groups))
             if group == len(self.groups):
                 self.groups.add(pod.namespace, pod.labels)
-            pod_class = PodClass(len(self._classes), template, group, pod, self._demands.of(pod))
+            demand = self._demands.of(pod) if like is None else like.demand
+            pod_class = PodClass(len(self._classes), template, group, pod, demand)
+            if like is not None:
+                vars(pod_class)["terms"] = like.terms
             self._by_key[key] = pod_class
             self._classes.append(pod_class)
         return pod_class
@@ -115,37 +127,37 @@ class PodClasses:
         self._complete()
         if self._requests.shape[1] < len(self.resources):
             self._requests = widened(self._requests, len(self.resources))
-        return self._requests
+        return self._requests[: self._tabulated]
 
     @property
     def non_zero(self) -> Ints:
         """int64 (C, 2): milli cpu and bytes of memory, defaults included."""
         self._complete()
-        return self._non_zero
+        return self._non_zero[: self._tabulated]
 
     @property
     def group(self) -> Ints:
         """int64 (C,): index of the label group of each class."""
         self._complete()
-        return self._group
+        return self._group[: self._tabulated]
 
     @property
     def template(self) -> Ints:
         """int64 (C,): index of the template of each class."""
         self._complete()
-        return self._template
+        return self._template[: self._tabulated]
 
     @property
     def priority(self) -> Ints:
         """int64 (C,): priority of each class."""
         self._complete()
-        return self._priority
+        return self._priority[: self._tabulated]
 
     @property
     def has_ports(self) -> Mask:
         """Bool (C,): whether pods of each class hold host ports."""
         self._complete()
-        return self._has_ports
+        return self._has_ports[: self._tabulated]
 
     @property
     def with_affinity(self) -> list[PodClass]:
@@ -163,31 +175,54 @@ class PodClasses:
         """Return the classes whose group is in a mask bool (G,): bool (C,)."""
         return groups[self.group]
 
+    def selected(self, selector: Selector, namespaces: Container[str], start: int = 0) -> list[int]:
+        """Return the indexes, from `start` on, of the classes that a selector matches in some namespaces."""
+        candidates: range | list[int] = range(start, len(self._classes))
+        for requirement in selector.requirements:
+            if requirement.operator == "In" and len(requirement.values) == 1 and len(candidates) > 1:
+                labeled = self._labeled(requirement.key, requirement.values[0])
+                if len(labeled) - (first := bisect_left(labeled, start)) < len(candidates):
+                    candidates = labeled[first:]
+        if len(candidates) > _MAX_LOOP:
+            groups = self.groups.matching(selector) & self.groups.in_namespaces(namespaces.__contains__)
+            return list((np.flatnonzero(groups[self.group[start:]]) + start).tolist())
+        return [
+            index
+            for index in candidates
+            if (pod := self._classes[index].pod).namespace in namespaces and selector.matches(pod.labels)
+        ]
+
+    def _labeled(self, key: str, value: str) -> list[int]:
+        indexed, by_value = self._by_label.get(key) or (0, {})
+        if indexed < len(self._classes):
+            for pod_class in self._classes[indexed:]:
+                by_value.setdefault(pod_class.pod.labels.get(key), []).append(pod_class.index)
+            self._by_label[key] = len(self._classes), by_value
+        return by_value.get(value) or []
+
     def _complete(self) -> None:
         """Bring the columns up to date."""
-        known = len(self._requests)
-        if known < len(self._classes):
-            fresh = self.since(known)
-            having = [pod_class for pod_class in fresh if pod_class.terms.has_affinity]
-            self._with_affinity += having
-            self._templates_with_affinity.update(pod_class.template for pod_class in having)
-            block = self._requests_of(fresh)
-            self._requests = np.vstack([widened(self._requests, block.shape[1]), block])
-            non_zero = [[wrap_int64(amount) for amount in pod_class.demand.non_zero] for pod_class in fresh]
-            self._non_zero = np.vstack([self._non_zero, np.array(non_zero, np.int64)])
-            self._group = np.append(self._group, [k.group for k in fresh])
-            self._template = np.append(self._template, [k.template for k in fresh])
-            self._priority = np.append(self._priority, [k.priority for k in fresh])
-            self._has_ports = np.append(self._has_ports, [bool(k.ports) for k in fresh])
-
-    def _requests_of(self, classes: list[PodClass]) -> Ints:
-        """Return the requests of some classes, int64 (len(classes), resources)."""
-        places = {
-            demand: i for i, demand in enumerate(dict.fromkeys(pod_class.demand for pod_class in classes))
-        }
-        vectors = [self.resources.vector(demand.requests) for demand in places]
-        table = np.array([widened(vector[None], len(self.resources))[0] for vector in vectors])
-        return table[[places[pod_class.demand] for pod_class in classes]]
+        if self._tabulated == (count := len(self._classes)):
+            return
+        if count > len(self._group):
+            for name in ("_requests", "_non_zero", "_group", "_template", "_priority", "_has_ports"):
+                column = getattr(self, name)
+                setattr(
+                    self, name, np.concatenate([column, np.zeros((count, *column.shape[1:]), column.dtype)])
+                )
+        for pod_class in self.since(self._tabulated):
+            index, demand = pod_class.index, pod_class.demand
+            if pod_class.terms.has_affinity:
+                self._with_affinity.append(pod_class)
+                self._templates_with_affinity.add(pod_class.template)
+            for name, amount in demand.requests.items():
+                if (resource := self.resources.column(name)) is not None:
+                    self._requests = widened(self._requests, resource + 1)
+                    self._requests[index, resource] = wrap_int64(amount)
+            self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero)
+            self._group[index], self._template[index] = pod_class.group, pod_class.template
+            self._priority[index], self._has_ports[index] = pod_class.priority, bool(demand.ports)
+        self._tabulated = count
 
 
 def _status_key(pod: AdmittedPod) -> bytes:

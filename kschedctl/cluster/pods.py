@@ -9,11 +9,15 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.pod_classes import PodClasses
 from kschedctl.cluster.pods_by_template import PodsByTemplate
 
 Ints = npt.NDArray[np.int64]
+
+_MAX_LOOP = 64
+"""Up to this many pods, a Python loop is faster than array operations."""
 
 
 class PodRecord(Struct, frozen=True):
@@ -134,7 +138,7 @@ class PodTable:
 
     def drop_last(self, count: int = 1) -> None:
         """Undo `add` for the last `count` pods, which must be unassigned. Only `ClusterState` may call this."""
-        assert (self.node[-count:] < 0).all(), "a pod is on a node"
+        assert max(self.node[-count:].tolist()) < 0, "a pod is on a node"
         del self.records[-count:]
         self._by_template.keep(len(self.records))
 
@@ -174,7 +178,7 @@ class PodTable:
         """Bool (P,): deletion has begun."""
         return self._terminating[: len(self.records)]
 
-    def sum_by_node(self, weights: Ints, nodes: int, *, live_only: bool = False) -> Ints:
+    def sum_by_node(self, weights: Ints | ClassWeights, nodes: int, *, live_only: bool = False) -> Ints:
         """Return the sum of class weights over the pods of each node.
 
         Args:
@@ -185,13 +189,16 @@ class PodTable:
         Returns:
             int64 (N,).
         """
-        templates = self.classes.template
-        wanted = sorted(set(templates[np.flatnonzero(weights)].tolist()))
-        pods = self._by_template.of(wanted, templates, self.pod_class)
-        chosen = (weights[self.pod_class[pods]] != 0) & (self.node[pods] >= 0)
-        if live_only:
-            chosen &= ~self.terminating[pods]
-        pods = pods[chosen]
+        sparse = weights if isinstance(weights, ClassWeights) else ClassWeights.of(weights)
+        wanted = list({self.classes[index].template for index in sparse.amounts})
+        pods = self._by_template.of(wanted, self.classes.template, self.pod_class)
         total = np.zeros(nodes, np.int64)
-        np.add.at(total, self.node[pods], weights[self.pod_class[pods]])
+        if len(pods) <= _MAX_LOOP:
+            for pod, row in zip(pods.tolist(), self._node[pods].tolist(), strict=True):
+                if row >= 0 and not (live_only and self._terminating[pod]):
+                    total[row] += sparse.amounts.get(self.records[pod].pod_class.index, 0)
+            return total
+        chosen = self._node[pods] >= 0
+        pods = pods[chosen & ~self._terminating[pods] if live_only else chosen]
+        np.add.at(total, self._node[pods], weights[self._klass[pods]])
         return total

@@ -15,12 +15,13 @@ _MANY: Final = 64
 
 
 class PodsByTemplate:
-    """Pod ids sorted by template, plus a short unsorted list of recently added or changed pods."""
+    """Pod ids sorted by template, plus a small index of recently added or changed pods."""
 
     def __init__(self) -> None:
         self._order: Ints = np.zeros(0, np.int64)
         self._begins: Ints = np.zeros(1, np.int64)
-        self._sorted = 0
+        self._indexed = self._late_count = 0
+        self._late: dict[int, set[int]] = {}
         self._changed: list[int] = []
 
     def change(self, pod: int) -> None:
@@ -29,7 +30,7 @@ class PodsByTemplate:
 
     def keep(self, pods: int) -> None:
         """Truncate the index to the first `pods` pods."""
-        self._sorted = min(self._sorted, pods)
+        self._indexed = min(self._indexed, pods)
 
     def of(self, templates: Sequence[int], template: Ints, pod_class: Ints) -> Ints:
         """Return a superset of the pods with these templates, as distinct ids, int64 (k,).
@@ -41,16 +42,25 @@ class PodsByTemplate:
         """
         if len(templates) > _MANY:
             return np.arange(len(pod_class))
-        if len(pod_class) - self._sorted + len(self._changed) > _MOST_LATE:
+        size = len(pod_class)
+        self._late_count += size - self._indexed + len(self._changed)
+        if self._late_count > _MOST_LATE:
             self._sort(template[pod_class])
-        known = [t for t in templates if t < len(self._begins) - 1]
-        found = [self._order[self._begins[t] : self._begins[t + 1]] for t in known]
-        if self._changed:
-            found = [np.unique(np.concatenate([*found, self._changed]))]
-        late = np.arange(self._sorted, len(pod_class))
-        return np.concatenate([*(pods[pods < self._sorted] for pods in found), late])
+        for pod in (*self._changed, *range(self._indexed, size)):
+            if pod < size:
+                self._late.setdefault(template.item(pod_class.item(pod)), set()).add(pod)
+        self._indexed, self._changed = size, []
+        pods: set[int] = set()
+        for wanted in templates:
+            if wanted < len(self._begins) - 1:
+                begin, end = self._begins[wanted : wanted + 2].tolist()
+                if end - begin > _MANY + size // _MANY:  # one array operation over all pods is faster
+                    return np.arange(size)
+                pods.update(self._order[begin:end].tolist())
+            pods.update(self._late.get(wanted, ()))
+        return np.array([pod for pod in pods if pod < size], np.int64)
 
     def _sort(self, template: Ints) -> None:
         self._order = np.argsort(template, kind="stable")
         self._begins = np.append(0, np.cumsum(np.bincount(template)))
-        self._sorted, self._changed = len(template), []
+        self._indexed, self._changed, self._late, self._late_count = len(template), [], {}, 0

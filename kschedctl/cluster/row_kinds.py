@@ -89,7 +89,7 @@ class RowKinds:
     def numbers(self, rows: Ints) -> Ints:
         """Return the kind numbers of `rows`, int64 (R,), which must not be empty."""
         found = self._number[rows]
-        if int(found.min()) < 0:
+        if found[found.argmin()] < 0:
             nodes, usage = self._cluster.nodes, self._cluster.usage
             allocatable, requested = nodes.allocatable, usage.requested
             for at in np.flatnonzero(found < 0).tolist():

@@ -12,7 +12,12 @@ def truncated_divide(dividend: Ints, divisor: Ints | int) -> Ints:
     """Divide like Go's int64, toward zero. Shapes broadcast, and no divisor may be 0."""
     quotient: Ints = dividend // divisor
     signs = dividend ^ divisor
-    if int(signs.min(initial=0)) >= 0:
+    if not signs.size or signs.item(signs.argmin()) >= 0:
         return quotient
     inexact = quotient * divisor != dividend
     return np.asarray(quotient + (inexact & (signs < 0)))
+
+
+def extremes(values: Ints) -> tuple[int, int]:
+    """Return the minimum and maximum of a non-empty array, with less overhead than `min` and `max`."""
+    return values.item(values.argmin()), values.item(values.argmax())

@@ -55,6 +55,8 @@ class PluginSpec(Struct, frozen=True, kw_only=True):
         score_title: The heading of its score column. Defaults to `name`.
         annotations: The annotation keys that a custom plugin reads on cluster objects (`*` is a wildcard).
             None means any, so a snapshot that dropped annotations gets a caveat.
+        reads_only_taints: Whether it reads only tolerations, taints and `spec.unschedulable`, and never skips.
+            Pods with equal tolerations share its results.
     """
 
     name: str
@@ -70,6 +72,7 @@ class PluginSpec(Struct, frozen=True, kw_only=True):
     score_state_missing: str | None = None
     score_title: str = ""
     annotations: tuple[str, ...] | None = None
+    reads_only_taints: bool = False
 
     @property
     def refuses_for_pods(self) -> bool:

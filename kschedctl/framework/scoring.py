@@ -70,7 +70,8 @@ class ScorePhase(Struct, frozen=True, dict=True):
     @cached_property
     def best(self) -> Ints:
         """Positions of the nodes with the highest total, int64 (T,)."""
-        return np.flatnonzero(self.totals == self.totals.max())
+        is_best: npt.NDArray[np.bool_] = self.totals == self.totals[self.totals.argmax()]
+        return is_best.nonzero()[0]
 
     def with_columns(self, columns: Sequence[ScoreColumn]) -> ScorePhase:
         """Return the table with more columns, which count in the totals."""

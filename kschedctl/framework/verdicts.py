@@ -33,7 +33,7 @@ class Verdicts:
     @classmethod
     def reject(cls, mask: Mask, code: Code, reason: Reason) -> Verdicts:
         """Reject the rows of `mask` (bool (R,)) for one reason; the others pass."""
-        if not mask.any():
+        if not np.count_nonzero(mask):
             return PASS
         return cls(mask.view(np.uint8) * np.uint8(code), ((mask, reason),))
 

@@ -9,6 +9,7 @@ import numpy.typing as npt
 from msgspec import Struct, field
 
 from kschedctl.cluster.affinity_terms import AffinityTerms
+from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.counts import PodCount
 from kschedctl.cluster.domains import spread_over
 from kschedctl.cluster.labels import LabelColumn
@@ -31,14 +32,14 @@ class TermCounter(Struct, frozen=True):
     Attributes:
         key: The topology key.
         column: That label's column.
-        weights: int64 (C,), the weight of one pod of each class.
+        weights: The weight of one pod of each class.
         counts: int64 (D,), the sum for each domain.
         met: bool (N,), nodes whose domain has at least one match. None unless requested.
     """
 
     key: str
     column: LabelColumn
-    weights: Ints
+    weights: ClassWeights
     counts: Ints
     met: Mask | None = None
     _examples: dict[int, int] = field(default_factory=dict)
@@ -69,7 +70,7 @@ class TermCounter(Struct, frozen=True):
         """Return the first matching pod in a domain, for reports. The first call indexes all domains."""
         if not self._examples:
             table = cluster.pods
-            there = np.flatnonzero((table.node >= 0) & (self.weights != 0)[table.pod_class])[::-1]
+            there = np.flatnonzero((table.node >= 0) & (self.weights.dense() != 0)[table.pod_class])[::-1]
             codes = self.column.codes[table.node[there]]
             self._examples.update(zip(codes.tolist(), there.tolist(), strict=True))
         return self._examples.get(code)

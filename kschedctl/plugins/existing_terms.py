@@ -1,11 +1,12 @@
 """Affinity terms of existing pods that match the incoming pod, computed once per label group.
 
 Distinct terms are indexed by a label value that they require, so the incoming pod is checked only against
-terms that name one of its labels. A table of (class, term) pairs records which pods own each term.
+terms that name one of its labels. Each term lists the pod classes that have it.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import TypeAlias
@@ -44,24 +45,6 @@ class Relation(StrEnum):
         return terms.preferred_anti
 
 
-class _Owners:
-    """Which classes have which terms, for one relation: a pair per class and term."""
-
-    def __init__(self) -> None:
-        self._pairs: list[tuple[int, int, int]] = []
-        self._table: Ints = np.zeros((0, 3), np.int64)
-
-    def add(self, pod_class: int, term: int, weight: int) -> None:
-        self._pairs.append((pod_class, term, weight))
-
-    @property
-    def table(self) -> Ints:
-        """int64 (pairs, 3): class, term, weight of the term."""
-        if len(self._table) < len(self._pairs):
-            self._table = np.array(self._pairs, np.int64)
-        return self._table
-
-
 class ExistingTerms:
     """An index of the distinct affinity terms of all pod classes."""
 
@@ -69,8 +52,8 @@ class ExistingTerms:
         self._cluster = cluster
         self.terms: list[AffinityTerm] = []
         """The distinct terms, in order of appearance."""
-        self.owners = {relation: _Owners() for relation in Relation}
-        """The classes that own each term."""
+        self.owners: dict[Relation, dict[int, list[int]]] = {relation: {} for relation in Relation}
+        """The classes that own each term, in ascending order, once per occurrence."""
         self._index: dict[AffinityTerm, int] = {}
         self._by_label: dict[tuple[str, str], list[int]] = {}
         self._for_anyone: list[int] = []
@@ -99,7 +82,7 @@ class ExistingTerms:
         for pod_class in classes[self.seen :]:
             for relation, owners in self.owners.items():
                 for term in relation.terms(pod_class.terms):
-                    owners.add(pod_class.index, self._enter(term), term.weight)
+                    owners.setdefault(self._enter(term), []).append(pod_class.index)
         self.seen = len(classes)
 
     def _enter(self, term: AffinityTerm) -> int:
@@ -128,7 +111,6 @@ class TermsTowards:
         self._namespace_labels: Mapping[str, str] = namespace.metadata.labels if namespace else {}
         self._decided = 0
         self._meant: dict[str, list[int]] = {}
-        self._kept: dict[tuple[str, Relation], tuple[int, Ints]] = {}
         self._keys_of: dict[tuple[Relation, ...], tuple[int, list[str]]] = {}
 
     def catch_up(self) -> None:
@@ -163,8 +145,8 @@ class TermsTowards:
 
     def anti_terms(self, key: str) -> list[AffinityTerm]:
         """Return the distinct matching required anti-affinity terms."""
-        pairs = self._pairs(key, Relation.REQUIRED_ANTI)
-        return [self._existing.terms[term] for term in np.unique(pairs[:, 1]).tolist()]
+        owners = self._existing.owners[Relation.REQUIRED_ANTI]
+        return [self._existing.terms[term] for term in sorted(self._meant.get(key, ())) if term in owners]
 
     def preferred_keys(self, hard_weight: int) -> list[str]:
         """Return the topology keys of terms that count in the score."""
@@ -203,36 +185,31 @@ class TermsTowards:
             return found
         table, by_node = self._cluster.pods, found.by_node.copy()
         for pod in overlooked:
-            by_node[table.node[pod]] -= found.weights[table.pod_class[pod]]
+            by_node[table.node[pod]] -= found.weights.amounts.get(table.pod_class[pod], 0)
         return PodCount(found.weights, by_node, found.follower)
 
     def _keys(self, *relations: Relation) -> list[str]:
         """Return the topology keys of the matching terms of these types."""
+        if not self._meant:
+            return []
         seen, keys = self._keys_of.get(relations, (-1, []))
         if seen != self._existing.seen:
-            keys = [key for key in self._meant if any(self._pairs(key, r).size for r in relations)]
+            owned = [self._existing.owners[relation].keys() for relation in relations]
+            keys = [key for key, terms in self._meant.items() if not all(o.isdisjoint(terms) for o in owned)]
             self._keys_of[relations] = (self._existing.seen, keys)
         return keys
-
-    def _pairs(self, key: str, relation: Relation) -> Ints:
-        """Return `(class, term, weight)` for each matching term with this key, int64 (pairs, 3)."""
-        table = self._existing.owners[relation].table
-        size, pairs = self._kept.get((key, relation), (0, table[:0]))
-        if size < len(table):  # a new term always adds an owner row
-            meant = np.zeros(len(self._existing.terms), bool)
-            meant[self._meant.get(key, [])] = True
-            pairs = table[meant[table[:, 1]]]
-            self._kept[key, relation] = (len(table), pairs)
-        return pairs
 
     def _count(self, what: str, key: str, *sums: tuple[Relation, bool, int]) -> PodCount:
         """Sum matching terms per node. Each entry of `sums` is `(relation, use term weights, factor)`."""
 
-        def weights() -> Ints:
-            total = np.zeros(len(self._cluster.pods.classes), np.int64)
+        def weigh(start: int) -> dict[int, int]:
+            total: dict[int, int] = {}
             for relation, weighted, factor in sums:
-                pairs = self._pairs(key, relation)
-                np.add.at(total, pairs[:, 0], factor * pairs[:, 2] if weighted else factor)
-            return total
+                for term in self._meant.get(key, ()):
+                    owners = self._existing.owners[relation].get(term, ())
+                    for owner in owners[bisect_left(owners, start) :]:
+                        weight = self._existing.terms[term].weight if weighted else 1
+                        total[owner] = total.get(owner, 0) + factor * weight
+            return total and {owner: weight for owner, weight in total.items() if weight}
 
-        return self._cluster.counts.get(("existing", what, self._group, key), weights)
+        return self._cluster.counts.count(("existing", what, self._group, key), weigh)

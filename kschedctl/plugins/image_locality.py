@@ -53,9 +53,9 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         if volumes is ImageVolumes.COUNTED:
             holders += len(image_volumes(spec))
         high = _HIGH_PER_CONTAINER * holders
-        clamped = np.clip(present, _LOW, max(high, _LOW))
-        if high <= _LOW:
-            return PreScoreResult(np.zeros(nodes.count, np.int64))
+        if high <= _LOW or not np.count_nonzero(present > _LOW):
+            return PreScoreResult(np.zeros(nodes.count, np.int64), counts_nodes=met)
+        clamped = np.minimum(np.maximum(present, _LOW), high)
         return PreScoreResult(MAX_SCORE * (clamped - _LOW) // (high - _LOW), counts_nodes=met)
 
     def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:

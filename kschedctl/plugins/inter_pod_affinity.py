@@ -11,6 +11,7 @@ from kschedctl.cluster.domains import spread_over
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
 from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.arithmetic import extremes
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.configuration.args import InterPodAffinityArgs
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -161,13 +162,14 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
         met = False
         by_key: dict[str, Ints] = {}
         for sign, term, counter in _wishes(terms, cluster, self.context.facts):
-            met = met or bool(counter.counts.any())
+            met = met or bool(np.count_nonzero(counter.counts))
             by_key[term.key] = by_key.get(term.key, 0) + sign * term.weight * counter.counts
         for key in keys:
             score = TermCounter.of(key, towards.score(key, hard, everywhere=wishes), cluster)
             by_key[key] = by_key.get(key, 0) + score.counts
-            touched = TermCounter.of(key, towards.touched(key, hard, everywhere=wishes), cluster)
-            met = met or bool(touched.counts.any())
+            if not met:
+                touched = TermCounter.of(key, towards.touched(key, hard, everywhere=wishes), cluster)
+                met = bool(np.count_nonzero(touched.counts))
         raw = np.zeros(cluster.nodes.count, np.int64)
         for key, sums in by_key.items():
             raw += spread_over(cluster.nodes.column(key), sums)
@@ -179,7 +181,7 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
 
     def normalize(self, state: Ints, scores: Scores, feasible: Ints) -> Scores:
         """Scale linearly from worst to best, or to 0 if all are equal. Divide first, as upstream does."""
-        lowest, highest = int(scores.min()), int(scores.max())
+        lowest, highest = extremes(scores)
         if lowest == highest:
             return np.zeros(len(scores), np.int64)
         share = (scores - lowest).astype(np.float64) / float(highest - lowest)
@@ -229,18 +231,14 @@ def _wishes(
 def _pods_meant(terms: tuple[AffinityTerm, ...], cluster: ClusterState, keeps: bool) -> PodCount:
     """Count the pods on each node that match all `terms`."""
 
-    def weights() -> Ints:
-        meant = np.logical_and.reduce([_means(term, cluster, keeps) for term in terms])
-        return np.asarray(meant).astype(np.int64)
+    def weigh(start: int) -> dict[int, int]:
+        reached, classes = TermNamespaces.of(cluster).reached, cluster.pods.classes
+        first, *others = [
+            classes.selected(t.selector, reached(t, keeps_selector=keeps), start) for t in terms
+        ]
+        return dict.fromkeys(set(first).intersection(*others), 1)
 
-    return cluster.counts.get(("meant", terms, keeps), weights)
-
-
-def _means(term: AffinityTerm, cluster: ClusterState, keeps: bool) -> Mask:
-    """Return the classes of existing pods that an incoming pod's term matches, bool (C,)."""
-    groups = cluster.pods.classes.groups
-    here = groups.in_namespaces(TermNamespaces.of(cluster).reached(term, keeps_selector=keeps).__contains__)
-    return cluster.pods.classes.matching(groups.matching(term.selector) & here)
+    return cluster.counts.count(("meant", terms, keeps), weigh)
 
 
 def _means_pod(term: AffinityTerm, pod: PodRecord, cluster: ClusterState, keeps: bool) -> bool:

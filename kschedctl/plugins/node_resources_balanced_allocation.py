@@ -67,54 +67,54 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[Packing, ...]]):
         if not any(packing.added for packing in state):
             return np.zeros(len(rows), np.int64)
         if not self.context.facts.balance_is_relative:
-            return np.asarray(_balance(state, rows, (True,))[0])
+            return _balance(state, rows, (True,))[0]
         after, before = _balance(state, rows, (True, False))
         return 50 + truncated_divide(50 + after - before, 2)
 
 
-def _balance(state: Sequence[Packing], rows: Rows, worlds: Sequence[bool]) -> Ints:
-    """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (worlds, R).
+def _balance(state: Sequence[Packing], rows: Rows, worlds: Sequence[bool]) -> list[Ints]:
+    """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (R,) for each world.
 
     Each entry of `worlds` says whether to include the incoming pod.
     """
-    counting = [packing for packing in state if packing.counts]
-    if not counting:
-        return np.full((len(worlds), len(rows)), 100)
-    amounts = np.array([packing.amounts(rows, rows.requested) for packing in counting])
-    total, used = amounts[:, 0], amounts[:, 1]
-    added = np.array([[[packing.added if there else 0] for packing in counting] for there in worlds])
-    has = total != 0
-    if np.count_nonzero(has) == has.size:  # the usual case
-        fractions = np.minimum((used + added) / total, 1.0)
-    else:
-        fractions = np.where(has, np.minimum((used + added) / np.where(has, total, 1), 1.0), 0.0)
-    # Out-of-range values become the smallest int64, as on amd64.
-    balance = np.maximum((1.0 - _deviation(fractions, has)) * 100.0, float(INT64_MIN))
-    return np.asarray(balance.astype(np.int64))
+    amounts, masks = [], []
+    for packing in state:
+        if packing.counts:
+            total, used = packing.amounts(rows, rows.requested)
+            has = None if np.count_nonzero(total) == len(total) else total != 0
+            divisor = total.astype(np.float64) if has is None else np.where(has, total, np.inf)
+            amounts.append((divisor, used, packing.added))
+            masks.append(has)
+    balances = []
+    for with_pod in worlds:
+        fractions = [
+            np.minimum((used + added if with_pod else used) / total, 1.0) for total, used, added in amounts
+        ]
+        balance = (1.0 - _deviation(fractions, masks, len(rows))) * 100.0
+        # Out-of-range values become the smallest int64, as on amd64.
+        balances.append(np.maximum(balance, float(INT64_MIN)).astype(np.int64))
+    return balances
 
 
-def _deviation(fractions: Floats, has: Mask) -> Floats:
-    """Return the standard deviation of the fractions, float64 (worlds, R), with a shortcut for two.
+def _deviation(fractions: Sequence[Floats], masks: Sequence[Mask | None], rows: int) -> Floats:
+    """Return the standard deviation of the fractions, float64 (R,), with a shortcut for two.
 
     Sums follow the configured order, which determines the last bit. Adding 0.0 for excluded resources is
     exact.
 
     Args:
-        fractions: float64 (worlds, resources, R), with 0.0 for excluded resources.
-        has: bool (resources, R), whether each resource is included.
+        fractions: float64 (R,) for each resource, with 0.0 on rows that lack it.
+        masks: bool (R,) for each resource, the rows that have it, or None if all do.
+        rows: R.
     """
-    worlds, resources, rows = fractions.shape
-    if resources == 2 and np.count_nonzero(has) == has.size:  # the usual case, a tenth of the work
-        return np.abs((fractions[:, 0] - fractions[:, 1]) / 2)
-    count = has.sum(axis=0)
+    if len(masks) == 2 and masks[0] is None and masks[1] is None:  # the usual case, a tenth of the work
+        return np.abs((fractions[0] - fractions[1]) * 0.5)
+    has = [np.ones(rows, bool) if mask is None else mask for mask in masks]
+    count = sum(has, np.zeros(rows, np.int64))
     safe = np.maximum(count, 1)
-    total, squares, difference = (np.zeros((worlds, rows)) for _ in range(3))
-    for at in range(resources):
-        total += fractions[:, at]
-    mean = total / safe
-    seen = np.zeros(rows, np.int64)
-    for at, counts in enumerate(has):
-        fraction = fractions[:, at]
+    mean = sum(fractions, np.zeros(rows)) / safe
+    squares, difference, seen = np.zeros(rows), np.zeros(rows), np.zeros(rows, np.int64)
+    for fraction, counts in zip(fractions, has, strict=True):
         squares += np.where(counts, (fraction - mean) * (fraction - mean), 0.0)
         difference += np.where(counts, np.where(seen == 0, fraction, -fraction), 0.0)
         seen += counts

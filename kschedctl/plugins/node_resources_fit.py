@@ -37,6 +37,7 @@ from kschedctl.plugins.placement_packing import placement_score
 from kschedctl.plugins.signatures import Fragments, of_requests
 
 TOO_MANY_PODS = "Too many pods"
+_UNSCHEDULABLE, _UNRESOLVABLE = np.uint8(Code.UNSCHEDULABLE), np.uint8(Code.UNRESOLVABLE)
 
 
 class _Need(Struct, frozen=True):
@@ -131,21 +132,23 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
 
     def filter(self, state: tuple[_Need, ...], rows: Rows) -> Verdicts:
         """Reject rows that are at their pod limit or short of any resource."""
-        full = rows.pod_count + 1 > rows.allowed_pods
-        reasons: list[tuple[Mask, str]] = [(full, TOO_MANY_PODS)] if full.any() else []
-        hopeless = np.zeros(len(rows), bool)
+        full = rows.pod_count >= rows.allowed_pods
+        reasons: list[tuple[Mask, str]] = [(full, TOO_MANY_PODS)] if np.count_nonzero(full) else []
+        failed, hopeless = full, []
         allocatable, requested = rows.allocatable, rows.requested
         for need in state:
             total = allocatable[:, need.column]
             short = self._is_short(need, total, requested[:, need.column], rows.cluster, rows.index)
-            if short.any():
+            if np.count_nonzero(short):
                 reasons.append((short, f"Insufficient {need.name}"))
-                hopeless |= short & (need.amount > total)
+                failed = failed | short
+                hopeless.append(short & (need.amount > total))
         if not reasons:
             return PASS
-        failed = np.logical_or.reduce([mask for mask, _ in reasons])
-        codes = np.where(hopeless, Code.UNRESOLVABLE, np.where(failed, Code.UNSCHEDULABLE, 0))
-        return Verdicts(codes.astype(np.uint8), tuple(reasons))
+        codes = failed.view(np.uint8) * _UNSCHEDULABLE
+        for too_small in hopeless:
+            codes[too_small] = _UNRESOLVABLE
+        return Verdicts(codes, tuple(reasons))
 
     def _is_short(
         self,

@@ -31,6 +31,7 @@ class NodeUnschedulable(Plugin[bool, None]):
         name="NodeUnschedulable",
         points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}),
         reads=Reads.NODES,
+        reads_only_taints=True,
     )
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:

@@ -99,26 +99,31 @@ class Usable(Struct, frozen=True):
 
 def least_allocated(state: Sequence[Packing], rows: Rows, strategy: ScoringStrategy) -> Ints:
     """Score emptier nodes higher, int64 (R,)."""
-    usable = Usable.of(state, rows)
-    total, used = usable.total, usable.used
-    free = truncated_divide((total - used) * MAX_SCORE, total)
-    return _weighted_mean(usable, np.where(used > total, 0, free))
+    return _mean_share(state, rows, free=True)
 
 
 def most_allocated(state: Sequence[Packing], rows: Rows, strategy: ScoringStrategy) -> Ints:
     """Score fuller nodes higher, int64 (R,)."""
-    usable = Usable.of(state, rows)
-    share = truncated_divide(np.minimum(usable.used, usable.total) * MAX_SCORE, usable.total)
-    return _weighted_mean(usable, share)
+    return _mean_share(state, rows, free=False)
 
 
-def _weighted_mean(usable: Usable, scores: Ints) -> Ints:
-    """Return the mean of scores, int64 (K, R), over the resources that each row has."""
-    weight = int(usable.weights.sum())
-    if usable.everywhere and weight:  # the usual case, half of the work
-        return truncated_divide((scores * usable.weights).sum(axis=0), weight)
-    total, weights = usable.sums(scores, usable.has)
-    return np.where(weights == 0, 0, truncated_divide(total, np.where(weights == 0, 1, weights)))
+def _mean_share(state: Sequence[Packing], rows: Rows, *, free: bool) -> Ints:
+    """Return the weighted mean of the free or used percentages, over the resources that each row has."""
+    scores = np.zeros(len(rows), np.int64)
+    weights: Ints | int = 0
+    for packing in state:
+        if not packing.counts:
+            continue
+        total, used = packing.amounts(
+            rows, rows.non_zero if packing.column in (CPU, MEMORY) else rows.requested
+        )
+        weight: Ints | int = packing.weight
+        if np.count_nonzero(total) < len(total):
+            weight, total = np.where(total, weight, 0), np.where(total, total, 1)
+        used = np.minimum(used + packing.added, total)
+        scores += truncated_divide((total - used if free else used) * MAX_SCORE, total) * weight
+        weights = weights + weight
+    return truncated_divide(scores, weights + (weights == 0))
 
 
 def requested_to_capacity_ratio(state: Sequence[Packing], rows: Rows, strategy: ScoringStrategy) -> Ints:

@@ -11,6 +11,7 @@ from kschedctl.cluster.domains import spread_over
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
 from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.arithmetic import extremes
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.configuration.args import PodTopologySpreadArgs
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -106,9 +107,10 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
         row_counts: SpreadRowCounts | None = rows.row_states.get(self.name)
         steps: list[Verdicts] = []
         for i, hard in enumerate(state):
-            missing = rows.column(hard.constraint.column.codes) < 0
+            if not hard.constraint.column.complete:
+                missing = rows.column(hard.constraint.column.codes) < 0
+                steps.append(Verdicts.reject(missing, Code.UNRESOLVABLE, REASON_LABEL))
             skewed = hard.is_skewed(rows, None if row_counts is None else row_counts.deltas[:, i])
-            steps.append(Verdicts.reject(missing, Code.UNRESOLVABLE, REASON_LABEL))
             steps.append(Verdicts.reject(skewed, Code.UNSCHEDULABLE, REASON_SKEW))
         return first_of(*steps)
 
@@ -164,8 +166,8 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
         counted = scores[~ignored] if state.ignores else scores
         if not len(counted):
             return np.zeros(len(scores), np.int64)
-        lowest, highest = int(counted.min()), int(counted.max(initial=0))
-        if highest == 0:
+        lowest, highest = extremes(counted)
+        if highest <= 0:
             return np.where(ignored, 0, MAX_SCORE)
         normalized: Scores = MAX_SCORE * (highest + lowest - scores) // highest
         return np.where(ignored, 0, normalized) if state.ignores else normalized

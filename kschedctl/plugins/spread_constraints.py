@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
-from functools import partial
+from collections.abc import Hashable, Mapping, Sequence
 from typing import Final
 
 import numpy as np
 import numpy.typing as npt
-from msgspec import Struct
+from msgspec import Struct, field
+from msgspec.structs import replace
 
+from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.counts import PodCount
 from kschedctl.cluster.domains import domain_sums
 from kschedctl.cluster.labels import LabelColumn
@@ -20,13 +21,11 @@ from kschedctl.cluster.present_nodes import PresentNodes
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.configuration.args import SYSTEM_DEFAULTING, PodTopologySpreadArgs
 from kschedctl.framework.plugin import PluginContext
-from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.constraints import TopologySpreadConstraint
-from kschedctl.objects.core import Service
-from kschedctl.objects.meta import LabelSelector
-from kschedctl.objects.selectors import Requirement, Selector, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import Requirement, Selector, parse_label_selector
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.plugins.default_selector import default_selector
 from kschedctl.plugins.node_affinity import required_node_mask
 
 Mask = npt.NDArray[np.bool_]
@@ -35,6 +34,7 @@ Ints = npt.NDArray[np.int64]
 HARD: Final = "DoNotSchedule"
 SOFT: Final = "ScheduleAnyway"
 
+_MAX_BYTES: Final = 16 * MIB
 _SYSTEM_DEFAULTS: Final = (
     TopologySpreadConstraint(max_skew=3, topology_key=HOSTNAME, when_unsatisfiable=SOFT),
     TopologySpreadConstraint(max_skew=5, topology_key=ZONE, when_unsatisfiable=SOFT),
@@ -69,15 +69,12 @@ class SpreadConstraint(Struct, frozen=True):
 
     def pods(self, pod: PodRecord, cluster: ClusterState) -> PodCount:
         """Return the pods of the candidate's namespace that the selector matches and that are not terminating."""
-        key = ("spread", pod.namespace, self.selector)
-        return cluster.counts.get(key, partial(self._weights, pod, cluster), live_only=True)
+        namespace, selector = pod.namespace, self.selector
 
-    def _weights(self, pod: PodRecord, cluster: ClusterState) -> Ints:
-        """Return 1 for each pod class that matches by namespace and labels, int64 (C,)."""
-        groups = cluster.pods.classes.groups
-        return cluster.pods.classes.matching(groups.matching_in(pod.namespace, self.selector)).astype(
-            np.int64
-        )
+        def weigh(start: int) -> dict[int, int]:
+            return dict.fromkeys(cluster.pods.classes.selected(selector, (namespace,), start), 1)
+
+        return cluster.counts.count(("spread", namespace, selector), weigh, live_only=True)
 
 
 class Ground(Struct, frozen=True, eq=False):
@@ -123,8 +120,7 @@ class ScoringGround(Struct, eq=False):
     ignored: Mask
     ignores: bool
     counted: tuple[Mask, ...]
-    _feasible: Ints | None = None
-    _weights: tuple[float, ...] = ()
+    _weights: dict[bytes, tuple[float, ...]] = field(default_factory=dict)
 
     @classmethod
     def of(cls, constraints: tuple[SpreadConstraint, ...], nodes: int, *, strict: bool) -> ScoringGround:
@@ -135,11 +131,11 @@ class ScoringGround(Struct, eq=False):
 
     def weights(self, feasible: Ints) -> tuple[float, ...]:
         """Weight each constraint by its domain count among `feasible`, int64 (F,). The last result is cached."""
-        if self._feasible is None or self._feasible.tobytes() != feasible.tobytes():
+        if (key := feasible.tobytes()) not in self._weights:
             scored = feasible[~self.ignored[feasible]] if self.ignores else feasible
-            self._weights = tuple(math.log(_domains(c, scored) + 2) for c in self.constraints)
-            self._feasible = feasible
-        return self._weights
+            self._weights.clear()
+            self._weights[key] = tuple(math.log(_domains(c, scored) + 2) for c in self.constraints)
+        return self._weights[key]
 
 
 def _domains(constraint: SpreadConstraint, rows: Ints) -> int:
@@ -154,7 +150,7 @@ def _domains(constraint: SpreadConstraint, rows: Ints) -> int:
     if seen[-1]:  # a missing label reads as the empty value, which may be a domain of its own
         seen[column.code_of.get("", -1)] = True
         seen[-1] = "" not in column.code_of
-    return int(seen.sum())
+    return int(np.count_nonzero(seen))
 
 
 def carry_all(constraints: Sequence[SpreadConstraint], nodes: int) -> Mask:
@@ -165,37 +161,47 @@ def carry_all(constraints: Sequence[SpreadConstraint], nodes: int) -> Mask:
     return labelled
 
 
-class _Kept:
-    """Cached constraints, valid until node labels or taints change.
+class _ResolvedConstraints(Struct, frozen=True):
+    """A pod's constraints.
 
     Attributes:
-        grounds: `Ground` by `(builder, pod class)`.
-        scoring: `ScoringGround` by `(builder, pod class)`.
+        constraints: The constraints.
+        topology: A key shared by constraints with the same topology keys and included nodes.
+        taints: The taint column that they were built from, or None if they ignore taints.
+    """
+
+    constraints: tuple[SpreadConstraint, ...]
+    topology: Hashable
+    taints: object
+
+
+class _Kept:
+    """Cached constraints, valid until node labels change.
+
+    Attributes:
         by_class: Constraints by `(builder, pod class, action)`.
-        by_selectors: The same, shared by pods that differ only in labels and have equal selectors.
+        included: Interned masks of included nodes, with their bytes.
+        grounds: The latest `Ground` or `ScoringGround` of each topology. Most workloads share a few.
     """
 
     def __init__(self, cluster: ClusterState) -> None:
-        self._read = _columns_read(cluster.nodes)
-        self.grounds: dict[tuple[ConstraintBuilder, int], Ground] = {}
-        self.scoring: dict[tuple[ConstraintBuilder, int], ScoringGround] = {}
-        self.by_class: dict[tuple[ConstraintBuilder, int, str], tuple[SpreadConstraint, ...]] = {}
-        self.by_selectors: dict[
-            tuple[ConstraintBuilder, int, str, tuple[Selector, ...]], tuple[SpreadConstraint, ...]
-        ] = {}
+        self._labels = cluster.nodes.label_columns
+        self.by_class: dict[tuple[ConstraintBuilder, int, str], _ResolvedConstraints] = {}
+        self.included: BoundedCache[bytes, tuple[bytes, Mask]] = BoundedCache(_MAX_BYTES)
+        self.grounds: BoundedCache[Hashable, Ground | ScoringGround] = BoundedCache(_MAX_BYTES)
 
     def of(self, nodes: NodeTable) -> _Kept:
-        """Return this cache, cleared if node labels or taints have changed."""
-        read = _columns_read(nodes)
-        if any(now is not before for now, before in zip(read, self._read, strict=True)):
-            self._read, self.by_class, self.by_selectors = read, {}, {}
-            self.grounds, self.scoring = {}, {}
+        """Return this cache, cleared if node labels have changed."""
+        if nodes.label_columns is not self._labels:
+            self._labels, self.by_class = nodes.label_columns, {}
+            self.grounds.clear()
         return self
 
-
-def _columns_read(nodes: NodeTable) -> tuple[object, ...]:
-    """Return the node columns that constraints depend on."""
-    return nodes.label_columns, nodes.taint_counts
+    def intern(self, mask: Mask) -> tuple[bytes, Mask]:
+        key = mask.tobytes()
+        if (known := self.included.get(key)) is None:
+            self.included.put(key, known := (key, mask), 2 * len(key))
+        return known
 
 
 class ConstraintBuilder:
@@ -220,16 +226,14 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
+        return self._resolved(pod, cluster, action).constraints
+
+    def _resolved(self, pod: PodRecord, cluster: ClusterState, action: str) -> _ResolvedConstraints:
         kept = cluster.extension(_Kept, _Kept).of(cluster.nodes)
         key = (self, pod.pod_class.index, action)
         known = kept.by_class.get(key)
-        if known is None:
-            wanted, selectors = self.applying(pod, cluster, action)
-            alike = (self, pod.pod_class.template, action, selectors)
-            known = kept.by_selectors.get(alike)
-            if known is None:
-                known = kept.by_selectors[alike] = self._over_nodes(pod, cluster, wanted, selectors)
-            kept.by_class[key] = known
+        if known is None or not (known.taints is None or known.taints is cluster.nodes.taint_counts):
+            known = kept.by_class[key] = self._over_nodes(pod, cluster, *self.applying(pod, cluster, action))
         return known
 
     def ground(self, pod: PodRecord, cluster: ClusterState) -> Ground | None:
@@ -238,15 +242,15 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        constraints = self.build(pod, cluster, HARD)
-        if not constraints:
+        resolved = self._resolved(pod, cluster, HARD)
+        if not resolved.constraints:
             return None
         grounds = cluster.extension(_Kept, _Kept).grounds
-        key = (self, pod.pod_class.index)
-        known = grounds.get(key)
-        if known is None or known.constraints is not constraints or known.nodes is not cluster.present:
-            known = grounds[key] = Ground.of(constraints, cluster.present)
-        return known
+        known = grounds.get(resolved.topology)
+        if not isinstance(known, Ground) or known.nodes is not cluster.present:
+            known = Ground.of(resolved.constraints, cluster.present)
+            grounds.put(resolved.topology, known, 2 * cluster.nodes.rows.nbytes)
+        return replace(known, constraints=resolved.constraints)
 
     def scoring_ground(self, pod: PodRecord, cluster: ClusterState) -> ScoringGround | None:
         """Return the counted nodes for the pod's soft constraints, if it has any.
@@ -254,16 +258,16 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        constraints = self.build(pod, cluster, SOFT)
-        if not constraints:
+        resolved = self._resolved(pod, cluster, SOFT)
+        if not resolved.constraints:
             return None
-        grounds = cluster.extension(_Kept, _Kept).scoring
-        key = (self, pod.pod_class.index)
-        known = grounds.get(key)
-        if known is None or known.constraints is not constraints:
-            strict = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
-            known = grounds[key] = ScoringGround.of(constraints, cluster.nodes.count, strict=strict)
-        return known
+        grounds = cluster.extension(_Kept, _Kept).grounds
+        strict = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
+        known = grounds.get(key := (resolved.topology, strict))
+        if not isinstance(known, ScoringGround):
+            known = ScoringGround.of(resolved.constraints, cluster.nodes.count, strict=strict)
+            grounds.put(key, known, 2 * cluster.nodes.rows.nbytes)
+        return replace(known, constraints=resolved.constraints)
 
     def applying(
         self, pod: PodRecord, cluster: ClusterState, action: str
@@ -292,16 +296,22 @@ class ConstraintBuilder:
         cluster: ClusterState,
         wanted: Sequence[TopologySpreadConstraint],
         selectors: Sequence[Selector],
-    ) -> tuple[SpreadConstraint, ...]:
+    ) -> _ResolvedConstraints:
+        if not wanted:
+            return _ResolvedConstraints((), (), None)
         everywhere = np.ones(cluster.nodes.count, bool)
         affine = any(c.node_affinity_policy != "Ignore" for c in wanted)
         matching = required_node_mask(pod.pod.spec, cluster) if affine else everywhere
         tainted = any(c.node_taints_policy == "Honor" for c in wanted)
         tolerated = self.tolerated(pod, cluster) if tainted else everywhere
-        built = []
+        built, topology, intern = [], [], cluster.extension(_Kept, _Kept).intern
         for constraint, selector in zip(wanted, selectors, strict=True):
             affinity = constraint.node_affinity_policy != "Ignore"
             taints = constraint.node_taints_policy == "Honor"
+            key, included = intern(
+                (matching if affinity else everywhere) & (tolerated if taints else everywhere)
+            )
+            topology.append((constraint.topology_key, key))
             built.append(
                 SpreadConstraint(
                     key=constraint.topology_key,
@@ -309,11 +319,13 @@ class ConstraintBuilder:
                     min_domains=constraint.min_domains if constraint.min_domains is not None else 1,
                     selector=selector,
                     column=cluster.nodes.column(constraint.topology_key),
-                    included=(matching if affinity else everywhere) & (tolerated if taints else everywhere),
+                    included=included,
                     honors=("nodeAffinity",) * affinity + ("nodeTaints",) * taints,
                 )
             )
-        return tuple(built)
+        return _ResolvedConstraints(
+            tuple(built), tuple(topology), cluster.nodes.taint_counts if tainted else None
+        )
 
     def tolerated(self, pod: PodRecord, cluster: ClusterState) -> Mask:
         """Return the nodes whose NoSchedule and NoExecute taints the pod tolerates, bool (N,)."""
@@ -324,35 +336,3 @@ class ConstraintBuilder:
         ]
         carried = cluster.nodes.taint_counts[:, np.array(refused, bool)]
         return np.asarray(~carried.any(axis=1))
-
-
-def default_selector(pod: PodRecord, cluster: ClusterState) -> Selector:
-    """Build the default constraints' selector from the pod's Services and controller (`DefaultSelector`)."""
-    labels, namespace = pod.pod.labels, pod.namespace
-    pairs: dict[str, str] = {}
-    for (where, _), service in cluster.objects.all(Service).items():
-        selector = service.spec.selector
-        if where == namespace and selector is not None and selector.items() <= labels.items():
-            pairs |= selector
-    extra: tuple[Requirement, ...] = ()
-    if (owner := pod.pod.metadata.controller) is not None:
-        match owner.api_version, owner.kind:
-            case "v1", "ReplicationController":
-                controller = cluster.objects.find(ReplicationController, owner.name, namespace)
-                if controller is not None:  # its selector defaults to the labels of its pods
-                    pairs |= controller.spec.selector or controller.spec.template.metadata.labels
-            case "apps/v1", "ReplicaSet":
-                replica_set = cluster.objects.find(ReplicaSet, owner.name, namespace)
-                extra = _requirements(replica_set.spec.selector if replica_set else None)
-            case "apps/v1", "StatefulSet":
-                stateful_set = cluster.objects.find(StatefulSet, owner.name, namespace)
-                extra = _requirements(stateful_set.spec.selector if stateful_set else None)
-    return Selector((*(Requirement(key, "In", (value,)) for key, value in sorted(pairs.items())), *extra))
-
-
-def _requirements(selector: LabelSelector | None) -> tuple[Requirement, ...]:
-    """Return the requirements of a workload's selector; a bad one adds nothing."""
-    try:
-        return parse_label_selector(selector).requirements
-    except SelectorError:
-        return ()

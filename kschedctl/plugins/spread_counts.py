@@ -8,6 +8,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.rows import Rows
 from kschedctl.plugins.spread_constraints import SpreadConstraint
 
@@ -31,7 +32,7 @@ class HardCounts(Struct, frozen=True):
         present: bool (D,), domains that have an eligible node.
         labelled: bool (N,), nodes that carry the keys of all hard constraints.
         eligible: bool (N,), nodes whose pods count.
-        weights: int64 (C,), not 0 for classes of pods that a hypothetical change counts.
+        weights: Not 0 for classes of pods that a hypothetical change counts.
         own: 1 where the candidate itself matches, else 0.
     """
 
@@ -40,14 +41,14 @@ class HardCounts(Struct, frozen=True):
     present: Mask
     labelled: Mask
     eligible: Mask
-    weights: Ints
+    weights: ClassWeights
     own: int
 
     @property
     def minimum(self) -> int:
         """The smallest count, or 0 if there are too few domains."""
         present = self.counts[self.present]
-        return 0 if len(present) < max(self.constraint.min_domains, 1) else int(present.min())
+        return 0 if len(present) < max(self.constraint.min_domains, 1) else int(present[present.argmin()])
 
     def minimum_without(self) -> Ints:
         """Return, for each domain, the smallest count among the other domains, int64 (D,)."""
@@ -64,9 +65,8 @@ class HardCounts(Struct, frozen=True):
         if delta is not None:
             return self.skew(rows, delta) > self.constraint.max_skew
         # Evaluate once per domain, since there are few of them.
-        skewed: npt.NDArray[np.bool_] = (
-            np.append(self.counts, 0) + self.own - self.minimum > self.constraint.max_skew
-        )
+        counts = self.counts if self.constraint.column.complete else np.append(self.counts, 0)
+        skewed: Mask = counts > self.constraint.max_skew + self.minimum - self.own
         return skewed[rows.column(self.constraint.column.codes)]
 
     def skew(self, rows: Rows, delta: Ints | None) -> Ints:

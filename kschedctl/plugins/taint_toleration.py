@@ -46,6 +46,7 @@ class TaintToleration(Plugin[_State, _State]):
             {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
         ),
         reads=Reads.NODES,
+        reads_only_taints=True,
         keeps_scores=False,
         score_state_missing='failed to read "PreScoreTaintToleration" from cycleState: not found',
         score_title="Taint",

@@ -25,7 +25,7 @@ class ReachedNamespaces(Struct, frozen=True):
     named: frozenset[str]
     everywhere: bool
 
-    def __contains__(self, namespace: str) -> bool:
+    def __contains__(self, namespace: object) -> bool:
         return self.everywhere or namespace in self.named
 
 

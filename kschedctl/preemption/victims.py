@@ -83,9 +83,12 @@ def _in_lockstep(
 
 def lower_pods(cluster: ClusterState, pod: PodRecord, potential: Ints) -> Victims:
     """Return the pods of lower priority on the potential nodes, in list order per row."""
+    is_lower = cluster.pods.classes.priority < pod.priority
+    if not is_lower.any():
+        potential = potential[:0]
     pods, counts = cluster.usage.listed(potential)
     rows = np.repeat(np.arange(len(potential)), counts)
-    lower = (cluster.pods.classes.priority < pod.priority)[cluster.pods.pod_class[pods]]
+    lower = is_lower[cluster.pods.pod_class[pods]]
     return ranked(pods[lower], rows[lower])
 
 

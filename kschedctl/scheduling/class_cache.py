@@ -5,21 +5,22 @@ does not depend on which other nodes are feasible. It catches up from the cluste
 
 - Plugins that read only a node's own pods are rerun on the changed rows.
 - Plugins that read pods across the cluster are rerun in full, from incrementally maintained counts.
+- A cordon or taint reruns only the taint plugins, once for all pods with the same tolerations.
 
-Only the latter read pod labels, so StatefulSet replicas share an entry despite their per-pod labels.
+Only the second group reads pod labels, so StatefulSet replicas share an entry despite their per-pod labels.
 """
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.cluster.bounded_cache import MIB, BoundedCache, array_bytes
+from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.nodes import NodeTable
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.present_nodes import PresentNodes
@@ -29,15 +30,15 @@ from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import AnyPlugin, PreScoreResult
 from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.runtime import Framework, PreFilterPhase
-from kschedctl.framework.scoring import ScorePhase, sure_scores
+from kschedctl.framework.scoring import ScorePhase, run_scores, sure_scores
 from kschedctl.scheduling.evaluation import Evaluation
 from kschedctl.scheduling.leaders import KnownLeaders, Leaders
+from kschedctl.scheduling.node_results import NodeResults
 from kschedctl.scheduling.node_search import confined_rows
 from kschedctl.scheduling.row_answers import RowAnswers, has_error, passing
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
-_Scalar = TypeVar("_Scalar", bound=np.generic)
 
 _MOST = 64 * MIB
 
@@ -79,7 +80,7 @@ class _Passing(Struct, frozen=True):
     @classmethod
     def of(cls, mask: Mask, order: Ints) -> _Passing:
         looked_at = mask if len(order) == len(mask) else mask[order]
-        return cls(mask, mask.tobytes(), bool(looked_at.any()))
+        return cls(mask, mask.tobytes(), bool(np.count_nonzero(looked_at)))
 
 
 class ClassEvaluation(Struct):
@@ -89,17 +90,14 @@ class ClassEvaluation(Struct):
         framework: The profile.
         phase: The initial PreFilter result, without the `Reads.PODS` states, which each decision rebuilds.
         nodes: The node table that this entry is valid for.
-        present: The present nodes that `order` was built from.
+        present: The present nodes that this entry is valid for.
         objects: The object store that this entry is valid for.
         order: int64 (n,), the rows to search, in snapshot order.
-        fixed: bool (N,), nodes that pass the node-only filters.
-        fixed_total: int64 (N,), weighted scores of node-only plugins that do not normalize.
         rows: Results of plugins that read a node's own pods.
-        leaders: The highest-scoring nodes by these totals.
+        by_taints: Results of the taint plugins.
+        scores: The other Score plugins, and the results of the other node-only plugins.
         pod_filters: `Reads.PODS` filters, which are rerun on all rows.
-        node_scores: Node-only plugins that normalize, with their weights and raw scores, int64 (N,).
-        pod_scores: `Reads.PODS` score plugins and their weights.
-        counts_nodes: Whether a cached result depends on the set of present nodes.
+        shared: The results that pods of different templates share.
         odd: Whether a filter error or an out-of-range score requires a full evaluation.
     """
 
@@ -109,16 +107,14 @@ class ClassEvaluation(Struct):
     present: PresentNodes
     objects: object
     order: Ints
-    fixed: Mask
-    fixed_total: Ints
     rows: RowAnswers
-    leaders: KnownLeaders
-    pod_filters: list[AnyPlugin] = field(default_factory=list)
-    node_scores: list[tuple[AnyPlugin, int, Ints]] = field(default_factory=list)
-    pod_scores: list[tuple[AnyPlugin, int]] = field(default_factory=list)
-    counts_nodes: bool = False
+    by_taints: NodeResults
+    scores: _Scores
+    pod_filters: list[AnyPlugin]
+    shared: _SharedResults
     odd: bool = False
-    _scored_by_pods: bool = False
+    _leaders: KnownLeaders | None = None
+    _scored_by_pods: bool = True
     """Whether a `Reads.PODS` plugin scored the previous pod."""
     _asked: dict[int, _Asked] = field(default_factory=dict)
     """Keyed by pod class index."""
@@ -128,20 +124,41 @@ class ClassEvaluation(Struct):
 
     @property
     def nbytes(self) -> int:
-        """The size of its own arrays and plugin states, excluding `order`, `rows` and shared arrays."""
-        scores = [state for _, _, state in self.node_scores]
-        return 2 * self.fixed.nbytes + array_bytes(self.phase.states, scores)
+        """The approximate size of the arrays that it keeps alive, allowing 8 bytes per node for plugin states."""
+        own = self.scores.fixed.nbytes + self.scores.by_node_count.nbytes
+        return own + self.rows.nbytes + self.nodes.rows.nbytes
+
+    @property
+    def fixed_total(self) -> Ints | int:
+        """int64 (N,) or one value for all nodes: the weighted node-only scores that need no normalizing."""
+        return self.by_taints.total + self.scores.fixed.total + self.scores.by_node_count.total
+
+    @property
+    def node_scores(self) -> list[tuple[AnyPlugin, int, Ints]]:
+        """The node-only plugins that normalize, with their weights and raw scores, int64 (N,)."""
+        return self.by_taints.raw_scores + self.scores.fixed.raw_scores + self.scores.by_node_count.raw_scores
 
     def advance(self, cluster: ClusterState) -> bool:
         """Catch up with the cluster's changes. Return False if the entry must be rebuilt."""
-        if self.rows.follower.log is not cluster.changes or self.nodes is not cluster.nodes:
+        if self.rows.follower.log is not cluster.changes or self.objects is not cluster.objects:
             return False
-        if self.objects is not cluster.objects:
-            return False
+        framework, scores = self.framework, self.scores
+        if self.nodes is not cluster.nodes:
+            # Any out-of-tree plugin may read taints.
+            if self.nodes.generation is not cluster.nodes.generation or not framework.is_known:
+                return False
+            self.nodes, self.by_taints = cluster.nodes, self.shared.taints(framework, scores.pod, cluster)
+            self.phase = replace(self.phase, states=self.phase.states | self.by_taints.states)
+            self._passes = self._leaders = None
         if self.present is not cluster.present:
-            if self.counts_nodes:
+            if scores.node_counters and not framework.is_known:
                 return False
             self.present, self.order = cluster.present, confined_rows(self.phase, cluster)
+            if scores.node_counters:
+                scores.by_node_count = NodeResults.of_scores(
+                    scores.node_counters, framework, scores.pod, cluster
+                )
+                self._leaders = None
         self.rows.advance(cluster)
         return True
 
@@ -166,13 +183,13 @@ class ClassEvaluation(Struct):
         index, with_affinity = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
         asked = self._asked.get(index)
         if asked is None or asked.with_affinity != with_affinity:
-            asked = self._asked[index] = _Asked(self.pod_filters, self.pod_scores, with_affinity)
+            asked = self._asked[index] = _Asked(self.pod_filters, self.scores.by_pods, with_affinity)
         return asked
 
     def _passing(self, cluster: ClusterState) -> _Passing:
         """Return the nodes that pass the cached filters, as the same object until they change."""
         if self._passes is None or self._at != (self.rows.turns, cluster.present):
-            mask = self.fixed & self.rows.own
+            mask = self.rows.own & (self.scores.fixed.passes & self.by_taints.passes)
             if not cluster.present.all:
                 mask &= cluster.present.mask
             self._passes, self._at = _Passing.of(mask, self.order), (self.rows.turns, cluster.present)
@@ -215,7 +232,9 @@ class ClassEvaluation(Struct):
         count = cluster.present.count
         if self._scored_by_pods or len(self.order) < count or cluster.next_start >= count:
             return None
-        leaders = self.leaders.among(passes.mask, self.order, cluster.next_start, passes.key)
+        if self._leaders is None:
+            self._leaders = self.shared.leaders(self.rows, self.fixed_total, self.node_scores)
+        leaders = self._leaders.among(passes.mask, self.order, cluster.next_start, passes.key)
         if leaders is None:
             return None
         scored = any(not result.skip for _, _, result in asked.pre_scores(pod, cluster, leaders.feasible))
@@ -228,6 +247,8 @@ class ClassEvaluation(Struct):
             total += weight * plugin.normalize(None, raw[feasible], feasible)
         self._scored_by_pods = False
         for plugin, weight, result in self._asked_for(pod, cluster).pre_scores(pod, cluster, feasible):
+            if result.status is not None:
+                return run_scores(self.framework, pod, cluster, feasible)
             if not result.skip:
                 self._scored_by_pods = True
                 raw = sure_scores(plugin, result.state, Rows(cluster, feasible))
@@ -240,9 +261,7 @@ class ClassCache:
 
     def __init__(self) -> None:
         self._kept: BoundedCache[tuple[str, int], ClassEvaluation | None] = BoundedCache(_MOST)
-        self._rows: BoundedCache[Hashable, RowAnswers] = BoundedCache(_MOST)
-        self._masks, self._totals = _Shared[np.bool_](), _Shared[np.int64]()
-        self._leaders: BoundedCache[Hashable, KnownLeaders] = BoundedCache(_MOST)
+        self._shared = _SharedResults()
 
     def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
@@ -279,20 +298,19 @@ class ClassCache:
         scores = _sorted_scores(framework, phase, pod, cluster)
         if scores is None:
             return None
-        passes, odd = np.ones(cluster.nodes.count, bool), scores.odd
         for plugin in filters:
-            if plugin.spec.reads is Reads.NODES:
-                verdicts = plugin.filter(framework.filter_state(plugin, pod, phase, cluster), Rows(cluster))
-                passes &= passing(verdicts)
-                odd |= has_error(verdicts)
+            if plugin.spec.reads is Reads.NODES and not plugin.spec.reads_only_taints:
+                scores.fixed.add_filter(
+                    plugin, framework.filter_state(plugin, pod, phase, cluster), Rows(cluster)
+                )
+        by_taints = self._shared.taints(framework, pod, cluster)
         own = [
             (p, framework.filter_state(p, pod, phase, cluster))
             for p in filters
             if p.spec.reads in (Reads.USAGE, Reads.ROW)
         ]
-        rows = self._answers(cluster, own, scores.by_row)
         of_pods = [p for p in filters if p.spec.reads is Reads.PODS]
-        states = phase.states | dict.fromkeys(p.name for p in of_pods)
+        states = phase.states | by_taints.states | dict.fromkeys(p.name for p in of_pods)
         return ClassEvaluation(
             framework=framework,
             phase=replace(phase, states=states),
@@ -300,18 +318,32 @@ class ClassCache:
             present=cluster.present,
             objects=cluster.objects,
             order=confined_rows(phase, cluster),
-            fixed=self._masks.of(passes),
-            fixed_total=self._totals.of(scores.fixed),
-            rows=rows,
-            leaders=self._leaders_by(rows, scores),
+            rows=self._shared.rows(cluster, own, scores.by_row),
+            by_taints=by_taints,
+            scores=scores,
             pod_filters=of_pods,
-            node_scores=scores.by_nodes,
-            pod_scores=scores.by_pods,
-            counts_nodes=scores.counts_nodes,
-            odd=odd,
+            shared=self._shared,
+            odd=scores.fixed.failed or scores.by_node_count.failed or by_taints.failed,
         )
 
-    def _answers(
+
+class _SharedResults:
+    """Results that are equal for pods of different templates."""
+
+    def __init__(self) -> None:
+        self._rows: BoundedCache[Hashable, RowAnswers] = BoundedCache(_MOST)
+        self._leaders: BoundedCache[Hashable, KnownLeaders] = BoundedCache(_MOST)
+        self._taints: BoundedCache[Hashable, tuple[NodeTable, NodeResults]] = BoundedCache(_MOST)
+
+    def taints(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> NodeResults:
+        """Return the results of the taint plugins for a pod's tolerations."""
+        known = self._taints.get(key := (framework, pod.pod.spec.tolerations))
+        if known is None or known[0] is not cluster.nodes:
+            known = cluster.nodes, NodeResults.of_taints(framework, pod, cluster)
+            self._taints.put(key, known, known[1].nbytes)
+        return known[1]
+
+    def rows(
         self,
         cluster: ClusterState,
         filters: Sequence[tuple[AnyPlugin, Any]],
@@ -330,88 +362,71 @@ class ClassCache:
         self._rows.put(key, made, made.nbytes)
         return made
 
-    def _leaders_by(self, rows: RowAnswers, scores: _Scores) -> KnownLeaders:
-        """Return the leaders for these scores, shared between classes whose scores are the same."""
-        by_nodes = tuple((plugin, weight, raw.tobytes()) for plugin, weight, raw in scores.by_nodes)
-        key = (rows, scores.fixed.tobytes(), by_nodes)
+    def leaders(
+        self, rows: RowAnswers, total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
+    ) -> KnownLeaders:
+        """Return the leaders for these scores."""
+        fixed = np.zeros_like(rows.total) + total
+        key = (
+            rows,
+            fixed.tobytes(),
+            *((plugin, weight, raw.tobytes()) for plugin, weight, raw in raw_scores),
+        )
         known = self._leaders.get(key)
         if known is None:
-            known = KnownLeaders(rows, scores.fixed, scores.by_nodes)
+            known = KnownLeaders(rows, fixed, raw_scores)
             self._leaders.put(key, known, known.nbytes)
         return known
 
 
-class _Shared(Generic[_Scalar]):
-    """Interns per-node arrays, which are equal for most classes. Interned arrays must not be modified."""
-
-    def __init__(self) -> None:
-        self._known: BoundedCache[bytes, npt.NDArray[_Scalar]] = BoundedCache(_MOST // 4)
-
-    def of(self, array: npt.NDArray[_Scalar]) -> npt.NDArray[_Scalar]:
-        key = array.tobytes()
-        known = self._known.get(key)
-        if known is not None:
-            return known
-        self._known.put(key, array, 2 * array.nbytes)
-        return array
-
-
 class _Scores(Struct):
-    """A profile's Score plugins, grouped by what their scores depend on.
+    """A profile's Score plugins other than those for taints, grouped by what their scores depend on.
 
     Attributes:
-        fixed: int64 (N,), weighted scores of node-only plugins that do not normalize.
-        by_nodes: Node-only plugins that normalize, with their weights and raw scores, int64 (N,).
+        pod: A pod that they apply to.
+        fixed: Results that depend only on each Node object.
+        node_counters: Plugins whose scores also depend on the set of present nodes.
+        by_node_count: Their results.
         by_row: Plugins that read a node's own pods, with their weights and states.
         by_pods: Plugins that read pods across the cluster, with their weights.
-        counts_nodes: Whether any score depends on the number of nodes.
-        odd: Whether a raw score is out of range.
     """
 
-    fixed: Ints
-    by_nodes: list[tuple[AnyPlugin, int, Ints]] = field(default_factory=list)
+    pod: PodRecord
+    fixed: NodeResults = field(default_factory=NodeResults)
+    node_counters: list[AnyPlugin] = field(default_factory=list)
+    by_node_count: NodeResults = field(default_factory=NodeResults)
     by_row: list[tuple[AnyPlugin, int, Any]] = field(default_factory=list)
     by_pods: list[tuple[AnyPlugin, int]] = field(default_factory=list)
-    counts_nodes: bool = False
-    odd: bool = False
-
-    def keep(self, plugin: AnyPlugin, weight: int, raw: Ints) -> None:
-        """Keep scores that pods do not change, int64 (N,)."""
-        if plugin.spec.keeps_scores or not raw.any():
-            # Uniform scores stay uniform when normalized. They cannot affect the choice, but they are part of
-            # the reported total.
-            self.fixed += weight * plugin.normalize(None, raw, np.arange(len(raw)))
-        else:
-            self.odd = self.odd or int(raw.min()) < 0
-            self.by_nodes.append((plugin, weight, raw))
 
 
 def _sorted_scores(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState
 ) -> _Scores | None:
     """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
-    found, rows = _Scores(np.zeros(cluster.nodes.count, np.int64)), np.arange(cluster.nodes.count)
-    prepared = {plugin.name for plugin in framework.at(ExtensionPoint.PRE_SCORE)}
-    for plugin in framework.at(ExtensionPoint.PRE_SCORE):
-        if plugin.pre_score(pod, cluster, rows).status is not None:
+    scores, rows = _Scores(pod), Rows(cluster)
+    prepared, scorers = framework.at(ExtensionPoint.PRE_SCORE), framework.at(ExtensionPoint.SCORE)
+    if any(p.pre_score(pod, cluster, rows.index).status is not None for p in prepared if p not in scorers):
+        return None
+    for plugin in scorers:
+        weight, reads = framework.profile.weight(plugin.name), plugin.spec.reads
+        if plugin not in prepared and (reads is Reads.PODS or plugin.score_state_missing is not None):
             return None
-    for plugin in framework.at(ExtensionPoint.SCORE):
-        weight = framework.profile.weight(plugin.name)
-        if plugin.spec.reads is Reads.PODS:
-            if plugin.name not in prepared:
-                return None
-            found.by_pods.append((plugin, weight))
+        if reads is Reads.PODS:
+            scores.by_pods.append((plugin, weight))
+        if reads is Reads.PODS or plugin.spec.reads_only_taints:
             continue
-        result = plugin.pre_score(pod, cluster, rows)
-        if plugin.name in prepared and result.skip:
+        result = plugin.pre_score(pod, cluster, rows.index)
+        if plugin in prepared and result.skip and result.status is None:
             continue
-        if result.reads_devices or (plugin.name not in prepared and plugin.score_state_missing is not None):
+        if result.status is not None or result.reads_devices:
             return None
-        found.counts_nodes |= result.counts_nodes
-        if plugin.spec.reads in (Reads.USAGE, Reads.ROW):
-            found.by_row.append((plugin, weight, result.state))
-        elif plugin.spec.reads is Reads.NODES or plugin.name in phase.skipped:
-            found.keep(plugin, weight, sure_scores(plugin, result.state, Rows(cluster)))
+        scores.node_counters += [plugin] * result.counts_nodes
+        if reads in (Reads.USAGE, Reads.ROW):
+            scores.by_row.append((plugin, weight, result.state))
+        elif reads is Reads.NODES or plugin.name in phase.skipped:
+            (scores.by_node_count if result.counts_nodes else scores.fixed).add_score(
+                plugin, weight, result.state, rows
+            )
         else:
             return None
-    return found
+    return scores

@@ -8,18 +8,20 @@ plugins read only allocatable and requested totals, results are also shared betw
 from __future__ import annotations
 
 from array import array
-from collections.abc import MutableSequence, Sequence
+from collections.abc import Callable, MutableSequence, Sequence
 from typing import Any, Final
 
 import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.change_log import ChangeLog, Follower, PodMove
 from kschedctl.cluster.nodes import NodeTable
 from kschedctl.cluster.row_kinds import RowKinds
 from kschedctl.cluster.rows import Rows
 from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.arithmetic import extremes
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.scoring import MAX_SCORE, sure_scores
@@ -29,8 +31,9 @@ from kschedctl.framework.verdicts import Verdicts
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_STALE_SHARE: Final = 4
-"""If more than a quarter of the rows changed, reevaluating all rows is cheaper."""
+_STALE_SHARE: Final = 16
+"""With more than one pod move for this many nodes, reevaluating all rows is cheaper."""
+_FEW_MOVES: Final = 8
 _SUCCESS, _ERROR = np.uint8(Code.SUCCESS), np.uint8(Code.ERROR)
 
 
@@ -62,10 +65,6 @@ class RowAnswers(Struct, eq=False):
     totals: MutableSequence[int]
     turns: int = 0
     odd: bool = False
-    _by_kind: tuple[Mask, Ints] = (np.zeros(0, bool), np.zeros(0, np.int64))
-    """Whether rows of each kind pass, and their totals."""
-    _generation: object = None
-    """The `RowKinds.generation` that `_by_kind` is valid for."""
     _read_usage_alone: bool = False
     """Whether all the plugins declare `Reads.USAGE`."""
 
@@ -92,16 +91,13 @@ class RowAnswers(Struct, eq=False):
             totals=totals,
             _read_usage_alone=all(plugin.spec.reads is Reads.USAGE for plugin in plugins),
         )
-        answers._ask(cluster, np.arange(count))
+        answers._ask_all(cluster)
         return answers
 
     @property
     def nbytes(self) -> int:
-        """The size of its arrays once all row kinds have been evaluated."""
-        count = len(self.own)
-        return (count + self._read_usage_alone * RowKinds.most(count)) * (
-            self.own.itemsize + self.total.itemsize
-        )
+        """The size of its arrays."""
+        return self.own.nbytes + self.total.nbytes
 
     def fits(self, cluster: ClusterState) -> bool:
         """Return whether the answers can be brought up to date for a cluster."""
@@ -109,35 +105,34 @@ class RowAnswers(Struct, eq=False):
 
     def advance(self, cluster: ClusterState) -> None:
         """Reevaluate the rows whose pods or Node object changed since the last call."""
-        moves = self.follower.news()
-        rows = [] if moves is None else list(dict.fromkeys(move.row for move in moves))
-        if self.nodes is not cluster.nodes:
-            rows = list(dict.fromkeys([*rows, *cluster.nodes.rows_unlike(self.nodes).tolist()]))
-            self.nodes = cluster.nodes
-        if moves is None or len(rows) * _STALE_SHARE > cluster.nodes.count:
-            rows = list(range(cluster.nodes.count))
+        follower, before, self.nodes = self.follower, self.nodes, cluster.nodes
+        is_stale = follower.log.end - follower.seen > _FEW_MOVES + len(self.own) // _STALE_SHARE
+        moves = None if is_stale else follower.news()
+        if moves is None:
+            self._ask_all(cluster)
+            return
+        rows = list(dict.fromkeys([move.row for move in moves]))
+        if before is not self.nodes:
+            rows = list(dict.fromkeys([*rows, *self.nodes.rows_unlike(before).tolist()]))
         if rows:
             self._ask(cluster, np.array(rows))
             self.changed.extend(rows)
 
+    def _ask_all(self, cluster: ClusterState) -> None:
+        self.own[:], self.total[:] = self._answers(Rows(cluster))
+        self.follower.seen = self.follower.log.end
+        self.turns += 1
+        self.changed.invalidate()
+
     def _ask(self, cluster: ClusterState, rows: Ints) -> None:
         """Reevaluate `rows`, int64 (R,), which must not be empty."""
-        if self.odd or not self._read_usage_alone:
-            self.own[rows], self.total[rows] = self._answers(Rows(cluster, rows))
-            self.turns += 1
-            return
-        kinds = RowKinds.of(cluster)
-        numbers = kinds.numbers(rows)
-        if self._generation is not kinds.generation:
-            self._generation = kinds.generation
-            self._by_kind = np.zeros(0, bool), np.zeros(0, np.int64)
-        known, totals = self._by_kind
-        if int(numbers.max()) >= len(known):
-            more = self._answers(kinds.rows(len(known)))
-            known, totals = self._by_kind = np.append(known, more[0]), np.append(totals, more[1])
-        passes = known[numbers]
+        by_kind = cluster.extension(_ResultsByKind, _ResultsByKind)
+        if self.odd or not self._read_usage_alone or not by_kind.is_worth_trying():
+            passes, totals = self._answers(Rows(cluster, rows))
+        else:
+            passes, totals = by_kind.lookup(self._answers, cluster, rows)
         self.turns += bool(np.count_nonzero(self.own[rows] != passes))
-        self.own[rows], self.total[rows] = passes, totals[numbers]
+        self.own[rows], self.total[rows] = passes, totals
 
     def _answers(self, rows: Rows) -> tuple[Mask, Ints]:
         """Return whether rows pass, bool (R,), and their totals, int64 (R,)."""
@@ -150,9 +145,50 @@ class RowAnswers(Struct, eq=False):
         total = np.zeros(len(rows), np.int64)
         for plugin, weight, state in self.scorers:
             raw = sure_scores(plugin, state, rows)
-            self.odd |= len(raw) > 0 and (int(raw.min()) < 0 or int(raw.max()) > MAX_SCORE)
-            total += weight * raw
+            lowest, highest = extremes(raw) if len(raw) else (0, 0)
+            self.odd |= lowest < 0 or highest > MAX_SCORE
+            total += raw if weight == 1 else weight * raw
         return passes, total
+
+
+class _ResultsByKind:
+    """Results for each kind of row. They help only if many nodes are equally full, so misses suspend them."""
+
+    _MAX_MISSES: Final = 64
+    _MISSES_PER_HIT: Final = 2
+    _PAUSE: Final = 1024
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._known: BoundedCache[object, tuple[Mask, Ints]] = BoundedCache(64 * MIB)
+        self._generation: object = None
+        self._misses = self._paused = 0
+
+    def is_worth_trying(self) -> bool:
+        if self._misses > self._MAX_MISSES:
+            self._misses, self._paused = 0, self._PAUSE
+        self._paused -= 1
+        return self._paused < 0
+
+    def lookup(
+        self, evaluate: Callable[[Rows], tuple[Mask, Ints]], cluster: ClusterState, rows: Ints
+    ) -> tuple[Mask, Ints]:
+        """Return the results of `evaluate` for `rows`, int64 (R,), calling it only for new kinds."""
+        kinds = RowKinds.of(cluster)
+        numbers = kinds.numbers(rows)
+        if self._generation is not kinds.generation:
+            self._generation = kinds.generation
+            self._known.clear()
+        passes, totals = self._known.get(evaluate) or (np.zeros(0, bool), np.zeros(0, np.int64))
+        if numbers[numbers.argmax()] >= len(passes):
+            more = evaluate(kinds.rows(len(passes)))
+            passes, totals = np.append(passes, more[0]), np.append(totals, more[1])
+            self._known.put(
+                evaluate, (passes, totals), passes.nbytes + totals.nbytes + cluster.nodes.rows.nbytes
+            )
+            self._misses += 1
+        else:
+            self._misses = max(self._misses - self._MISSES_PER_HIT, -self._PAUSE)
+        return passes[numbers], totals[numbers]
 
 
 def passing(verdicts: Verdicts) -> Mask | bool:
@@ -162,4 +198,4 @@ def passing(verdicts: Verdicts) -> Mask | bool:
 
 def has_error(verdicts: Verdicts) -> bool:
     """Return whether a filter ended in an error on some row."""
-    return verdicts.codes is not None and bool((verdicts.codes == _ERROR).any())
+    return verdicts.codes is not None and bool(np.count_nonzero(verdicts.codes == _ERROR))

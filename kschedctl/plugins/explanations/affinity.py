@@ -75,7 +75,7 @@ def _is_mutual(state: FilterState, term: AffinityTerm, own: TermCounter) -> bool
         theirs is not None
         and bool(theirs.counts.any())
         and state.towards.anti_terms(term.key) == [term]
-        and bool((own.weights[theirs.weights > 0] > 0).all())
+        and theirs.weights.amounts.keys() <= own.weights.amounts.keys()
     )
 
 
@@ -96,8 +96,8 @@ class _Place:
 
     def pod(self) -> int | None:
         """Return a matching pod in the domain, preferring one on the node itself."""
-        pod_class, weights = self.cluster.pods.pod_class, self.counter.weights
-        own = next((pod for pod in self.cluster.usage.pods[self.node] if weights[pod_class[pod]]), None)
+        pod_class, weights = self.cluster.pods.pod_class, self.counter.weights.amounts
+        own = next((pod for pod in self.cluster.usage.pods[self.node] if pod_class[pod] in weights), None)
         return self.counter.example(self.code, self.cluster) if own is None else own
 
     def cause(self, code: CauseCode) -> Cause:

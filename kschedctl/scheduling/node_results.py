@@ -1,0 +1,86 @@
+"""Cached results of the plugins that read only Node objects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct, field
+
+from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.extension_points import ExtensionPoint
+from kschedctl.framework.plugin import AnyPlugin
+from kschedctl.framework.runtime import Framework
+from kschedctl.framework.scoring import sure_scores
+from kschedctl.scheduling.row_answers import has_error, passing
+
+Ints = npt.NDArray[np.int64]
+Mask = npt.NDArray[np.bool_]
+
+
+class NodeResults(Struct):
+    """The combined verdicts and scores of some plugins. A scalar stands for the same value on every node.
+
+    Attributes:
+        states: The filter states by plugin name.
+        passes: bool (N,), the nodes that pass.
+        total: int64 (N,), the weighted scores that do not depend on which nodes are feasible.
+        raw_scores: The other plugins, with their weights and raw scores, int64 (N,).
+        failed: Whether a filter error or an out-of-range score requires a full evaluation.
+    """
+
+    states: dict[str, Any] = field(default_factory=dict)
+    passes: Mask | bool = True
+    total: Ints | int = 0
+    raw_scores: list[tuple[AnyPlugin, int, Ints]] = field(default_factory=list)
+    failed: bool = False
+
+    @classmethod
+    def of_taints(cls, framework: Framework, pod: PodRecord, cluster: ClusterState) -> NodeResults:
+        """Run the plugins that compare tolerations with taints."""
+        scorers = (p for p in framework.at(ExtensionPoint.SCORE) if p.spec.reads_only_taints)
+        results = cls.of_scores(scorers, framework, pod, cluster)
+        for plugin in framework.at(ExtensionPoint.FILTER):
+            if plugin.spec.reads_only_taints:
+                results.add_filter(plugin, plugin.pre_filter(pod, cluster).state, Rows(cluster))
+        return results
+
+    @classmethod
+    def of_scores(
+        cls, plugins: Iterable[AnyPlugin], framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> NodeResults:
+        """Run Score plugins whose PreScore never skips or fails."""
+        results, rows = cls(), Rows(cluster)
+        for plugin in plugins:
+            state = plugin.pre_score(pod, cluster, rows.index).state
+            results.add_score(plugin, framework.profile.weight(plugin.name), state, rows)
+        return results
+
+    @property
+    def nbytes(self) -> int:
+        """The size of its arrays."""
+        arrays = (self.passes, self.total, *(raw for _, _, raw in self.raw_scores))
+        return sum(getattr(array, "nbytes", 0) for array in arrays)
+
+    def add_filter(self, plugin: AnyPlugin, state: Any, rows: Rows) -> None:
+        """Run a Filter plugin on all rows."""
+        self.states[plugin.name] = state
+        verdicts = plugin.filter(state, rows)
+        if verdicts.codes is not None:
+            self.passes = self.passes & passing(verdicts)
+            self.failed |= has_error(verdicts)
+
+    def add_score(self, plugin: AnyPlugin, weight: int, state: Any, rows: Rows) -> None:
+        """Run a Score plugin on all rows."""
+        raw = sure_scores(plugin, state, rows)
+        if not np.count_nonzero(raw):  # uniform scores stay uniform when they are normalized
+            self.total = self.total + weight * int(plugin.normalize(None, raw, rows.index)[0])
+        elif plugin.spec.keeps_scores:
+            self.total = self.total + weight * plugin.normalize(None, raw, rows.index)
+        else:
+            self.failed |= int(raw.min()) < 0
+            self.raw_scores.append((plugin, weight, raw))
