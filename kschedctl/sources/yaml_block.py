@@ -29,6 +29,8 @@ _SCALAR: Final = r"""(?:
 """A plain or quoted scalar of printable ASCII characters, without escapes."""
 _KEY: Final = re.compile(rf"((?:[ ][ ])*+) (-[ ])? (?: ({_SCALAR}) : )?", re.ASCII | re.VERBOSE)
 _VALUE: Final = re.compile(_SCALAR, re.ASCII | re.VERBOSE)
+_STRING: Final = re.compile(r"(?:[a-zA-Z/][!-~]{4}|[0-9a-f]{8}-[0-9a-f]{4}-)[!-~]++(?<!:)")
+"""Most unique values: uids, and words that are too long to be a boolean or null."""
 _NOT_SCALAR_STARTS: Final = " \t&*!{[#?:"
 _MAX_KEY_LENGTH: Final = 1_000  # libyaml rejects keys of over 1,024 characters
 _MAX_CACHED_LINES: Final = 1 << 13
@@ -38,6 +40,8 @@ _NESTED: Final = object()
 """The value of a key whose mapping or list starts on the next line."""
 _COMPLEX: Final = object()
 """The value of a scalar that libyaml must read."""
+_UNSUPPORTED: Final = object()
+"""A value that is invalid, or may be an alias or a flow collection."""
 _OPENING: Final = -1
 """The current depth after a `_NESTED` value."""
 
@@ -81,13 +85,16 @@ class BlockReader:
     def _patch(self, previous: list[str], lines: list[str]) -> bool:
         """Update the previous data, or return False if more than the values of single-line scalars differ."""
         parse_line, owners = self._parse_line, self._owners
+        last_text, value = "", None
         for i in compress(count(), map(ne, previous, lines)):
-            old_depth, _, old_key, old_value = parse_line(previous[i])
-            depth, _, key, value = parse_line(lines[i])
+            head, _, text = lines[i].partition(": ")
             owner = owners[i]
-            if owner is None or depth != old_depth or key != old_key:
+            if owner is None or not text or not previous[i].startswith(head + ": "):
                 return False
-            if old_value is _NESTED or value is _NESTED or value is _COMPLEX:
+            _, _, key, opened = parse_line(head + ":")
+            if text != last_text:  # timestamps repeat within a pod
+                last_text, value = text, _value(text)
+            if opened is not _NESTED or value is _COMPLEX or value is _UNSUPPORTED:
                 return False
             owner[key] = value
         return True
@@ -183,9 +190,10 @@ class _ParsedLines(dict[str, _Line]):
         if len(self) >= _MAX_CACHED_LINES:
             self.clear()
         try:
-            parsed = self[line] = self._parse(line)
-        except ValueError:
+            parsed = self._parse(line)
+        except ValueError:  # a null key
             return _OTHER_LINE
+        parsed = self[line] = _OTHER_LINE if parsed[3] is _UNSUPPORTED else parsed
         return parsed
 
     def _parse(self, line: str) -> _Line:
@@ -209,10 +217,13 @@ class _ParsedLines(dict[str, _Line]):
 
 
 def _value(text: str) -> Any:
+    if _STRING.fullmatch(text):
+        return text
     if _VALUE.fullmatch(text):
-        return text[1:-1] if text[0] in "\"'" else finite_value(text)
+        try:
+            return text[1:-1] if text[0] in "\"'" else finite_value(text)
+        except ValueError:
+            return _UNSUPPORTED
     if text in ("{}", "[]"):
         return {} if text == "{}" else []
-    if text[0] in _NOT_SCALAR_STARTS:
-        raise ValueError(text)
-    return _COMPLEX
+    return _UNSUPPORTED if text[0] in _NOT_SCALAR_STARTS else _COMPLEX

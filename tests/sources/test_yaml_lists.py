@@ -63,7 +63,7 @@ POD = r"""- apiVersion: v1
 """
 WORDS = [
     *"""a b name on no ~ null 1 0x1f 1e3 010 -1 .5 .inf << - -- --- ... : ? # | |+ > |2 ' " '' \\ {} [] [ { , &a *a
-    !!str % @ = é a:b a#b a: "a" 'a'""".split(),  # noqa: SIM905
+    false longer 1234567e-0001 !!str % @ = é a:b a#b a: "a" 'a'""".split(),  # noqa: SIM905
     *(" ", "  ", ": ", "- ", " #", "\t", "\n", "\n\n", "\n  ", "\n- ", "long text " * 9),
 ]
 RARE_WORDS = [
