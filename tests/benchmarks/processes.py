@@ -25,6 +25,8 @@ class Run:
     processor: float
     megabytes: float
     output: str
+    code: int = 0
+    errors: str = ""
 
 
 def run(*arguments: str, expected: Sequence[int] = (0, 1)) -> Run:
@@ -52,7 +54,12 @@ def execute(*command: str, expected: Sequence[int] = (0, 1)) -> Run:
             )
         per_megabyte = 1 << 20 if sys.platform == "darwin" else 1 << 10
         return Run(
-            seconds, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / per_megabyte, out.read().decode()
+            seconds,
+            usage.ru_utime + usage.ru_stime,
+            usage.ru_maxrss / per_megabyte,
+            out.read().decode(),
+            process.returncode,
+            err.read().decode(errors="replace"),
         )
 
 
@@ -75,4 +82,6 @@ def median_run(runs: Sequence[Run]) -> Run:
         median(r.processor for r in runs),
         median(r.megabytes for r in runs),
         runs[-1].output,
+        runs[-1].code,
+        runs[-1].errors,
     )
