@@ -2,16 +2,12 @@
 
 import os
 import sys
-from importlib.util import find_spec
 
 import pytest
 
 from kschedctl import parallel
 from kschedctl.errors import UsageError
 from kschedctl.parallel import Backend, WorkerError, Workers, each
-
-THERE = [Backend.LOKY, *(one for one in (Backend.DASK, Backend.RAY) if find_spec(one.value))]
-"""Those whose libraries are installed."""
 
 
 def total(shared, item):
@@ -34,9 +30,8 @@ def test_alone_in_this_process():
     assert set(each(who, None, range(5))) == {os.getpid()}
 
 
-@pytest.mark.parametrize("backend", THERE)
-def test_in_two_processes(backend):
-    workers = Workers(2, backend)
+def test_in_two_processes():
+    workers = Workers(2)
     assert sorted(each(total, [1, 2], range(40), workers)) == [3 + item for item in range(40)]
 
 

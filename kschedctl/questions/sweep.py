@@ -39,6 +39,7 @@ from kschedctl.sources.load import Loaded, load
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.scenarios.purchases import with_files_loaded
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
 from kschedctl.whatif.sweeps.grid import Axis, Setting, WrittenChange, combinations, in_order, load_sweep
 
@@ -223,6 +224,8 @@ class _Preparing:
         )
         release = self._release(tuple(manifests), namespace, cluster)
         expectations = next((e for e in (model.expectations, base.expectations) if e != Expectations()), None)
+        if expectations is not None:
+            expectations = self._once(repr(expectations), partial(with_files_loaded, expectations))
         seed = next((one.seed for one in settings if one.seed is not None), None)
         return Trial(
             place,

@@ -22,7 +22,7 @@ from kschedctl.whatif.fleet.catalogue import load_catalogue
 from kschedctl.whatif.fleet.mix import cheapest_fleet
 from kschedctl.whatif.fleet.wish import Fleet, Wish
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
-from kschedctl.whatif.scenarios.scenario import Cost, NodesNeeded
+from kschedctl.whatif.scenarios.scenario import Cost, Expectations, NodesNeeded
 from kschedctl.whatif.simulate import Plan, simulate
 from kschedctl.workloads import WorkloadKey
 
@@ -39,6 +39,16 @@ class Basis(Struct, frozen=True):
     scope: Callable[[Task], bool] | None = None
 
 
+def with_files_loaded(expectations: Expectations) -> Expectations:
+    """Read the files that the expectations name, so that another machine can check them."""
+    needed, cost = expectations.nodes_needed, expectations.cost
+    return replace(
+        expectations,
+        nodes_needed=needed and replace(needed, loaded=_shape(needed)),
+        cost=cost and replace(cost, loaded=load_catalogue(cost.catalogue)),
+    )
+
+
 def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = SILENT) -> Check:
     """Check that the number of nodes to add is within the limit.
 
@@ -46,7 +56,7 @@ def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = S
         UsageError: The node type is malformed, or its `like` node does not exist.
         InputError: The node file is invalid.
     """
-    shape = _shape(wanted)
+    shape = wanted.loaded or _shape(wanted)
     lacking = _lacking(basis, 0, shape)
     left, tried = lacking, 0
 
@@ -80,7 +90,7 @@ def check_cost(wanted: Cost, basis: Basis, observer: Observer = SILENT) -> Check
         UsageError: HiGHS is not installed, or a `like` node does not exist.
         InputError: The catalog is invalid.
     """
-    catalogue = load_catalogue(wanted.catalogue)
+    catalogue = wanted.loaded or load_catalogue(wanted.catalogue)
     if not catalogue.priced:
         hint = "Set pricePerHour on every entry of shapes, or use the nodesNeeded expectation."
         raise InputError("the catalog has no prices", place=Place(file=wanted.catalogue), hint=hint)

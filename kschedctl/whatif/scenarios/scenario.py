@@ -14,7 +14,8 @@ from kschedctl.sources.document import Document, load_documents, raise_all
 from kschedctl.sources.own_files import packaged_schema, problems_of
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change, told_change
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import AddNode, Change
+from kschedctl.whatif.fleet.catalogue import Catalogue
 
 _HEAD = "A scenario begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Scenario."
 ALL = "all"
@@ -53,18 +54,26 @@ class Upgradable(Struct, frozen=True):
 
 
 class NodesNeeded(Struct, frozen=True):
-    """Expect that all pods fit with at most this many added nodes. `shape` uses the `--add-node` syntax."""
+    """Expect that all pods fit with at most this many added nodes.
+
+    `shape` uses the `--add-node` syntax. `loaded` is the parsed shape, if it was read in advance.
+    """
 
     shape: str
     at_most: int
     context: ChangeContext
+    loaded: AddNode | None = None
 
 
 class Cost(Struct, frozen=True):
-    """Expect that all pods fit with added catalogue nodes that cost at most this much per hour."""
+    """Expect that all pods fit with added catalogue nodes that cost at most this much per hour.
+
+    `loaded` is the catalogue, if it was read in advance.
+    """
 
     catalogue: str
     at_most: float
+    loaded: Catalogue | None = None
 
 
 class PoolHeadroom(Struct, frozen=True):

@@ -1,0 +1,134 @@
+"""A parallel map that runs in this process or on local, Dask or Ray workers."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from enum import StrEnum
+from importlib.util import find_spec
+from time import monotonic
+from types import ModuleType
+from typing import Final, TypeVar
+
+from msgspec import Struct
+
+from kschedctl.errors import UsageError
+from kschedctl.parallel.job import PickledJob
+from kschedctl.parallel.job import WorkerError as WorkerError
+
+S = TypeVar("S")
+T = TypeVar("T")
+R = TypeVar("R")
+
+_LIBRARIES: Final = {"loky": ("joblib",), "dask": ("dask", "distributed"), "ray": ("ray",)}
+_MAX_IN_FLIGHT: Final = 1024
+_PAYS: Final = 1.0
+"""Seconds of serial work after which starting worker processes pays off."""
+
+
+class Backend(StrEnum):
+    """The engine that runs the workers."""
+
+    LOKY = "loky"
+    """This machine."""
+    DASK = "dask"
+    """A dask cluster."""
+    RAY = "ray"
+    """A ray cluster."""
+
+
+class Workers(Struct, frozen=True):
+    """Worker pool settings.
+
+    Attributes:
+        jobs: The number of processes. With `LOKY`, 1 means the current process. None means one per CPU,
+            started only once the work has proved slow enough. With an `address`, it limits the items in progress.
+        backend: The engine.
+        address: The address of the Dask or Ray cluster. If empty, a local one is started.
+        folder: The directory through which `LOKY` passes the data. If empty, the temporary directory is used.
+    """
+
+    jobs: int | None = 1
+    backend: Backend = Backend.LOKY
+    address: str = ""
+    folder: str = ""
+
+    @property
+    def is_this_process(self) -> bool:
+        """Whether all work runs in the current process, so that nothing is pickled."""
+        return self.jobs == 1 and self.backend is Backend.LOKY
+
+    @property
+    def count(self) -> int:
+        """The number of worker processes to start."""
+        if self.jobs is not None:
+            return self.jobs
+        return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
+ALONE: Final = Workers()
+
+
+def each(
+    work: Callable[[S, T], R],
+    shared: S,
+    items: Sequence[T],
+    workers: Workers = ALONE,
+    *,
+    by_value: Sequence[ModuleType] = (),
+) -> Iterator[R]:
+    """Yield `work(shared, item)` for every item as results arrive, in no particular order.
+
+    Args:
+        work: A module-level function that workers can import. It must not raise.
+        shared: Data common to all items. Each worker loads it once.
+        items: The items to process.
+        workers: Worker pool settings.
+        by_value: Modules to pickle by value because workers cannot import them.
+
+    Raises:
+        UsageError: A required library is not installed.
+        WorkerError: A worker process exited, or the cluster is unreachable.
+    """
+    left = list(items)
+    if workers.is_this_process:
+        yield from (work(shared, item) for item in left)
+        return
+    if workers.jobs is None and workers.backend is Backend.LOKY:
+        several = workers.count > 1 and find_spec("joblib") is not None
+        until = monotonic() + _PAYS
+        while left and not (several and monotonic() > until):
+            yield work(shared, left.pop(0))
+    if left:
+        yield from _in_processes(work, shared, left, workers, by_value)
+
+
+def _in_processes(
+    work: Callable[[S, T], R], shared: S, items: Sequence[T], workers: Workers, by_value: Sequence[ModuleType]
+) -> Iterator[R]:
+    _require(workers.backend)
+    job = PickledJob(work, shared, by_value)
+    max_in_flight = workers.jobs if workers.address and workers.jobs else _MAX_IN_FLIGHT
+    match workers.backend:
+        case Backend.LOKY:
+            from kschedctl.parallel.on_loky import run_on_loky
+
+            return run_on_loky(job, items, workers.count, workers.folder)
+        case Backend.DASK:
+            from kschedctl.parallel.on_dask import run_on_dask
+
+            return run_on_dask(job, items, workers.address, workers.count, max_in_flight)
+        case Backend.RAY:
+            from kschedctl.parallel.on_ray import run_on_ray
+
+            return run_on_ray(job, items, workers.address, workers.count, max_in_flight)
+
+
+def _require(backend: Backend) -> None:
+    """Raise UsageError if one of a backend's libraries is not installed."""
+    for library in (*_LIBRARIES[backend], "cloudpickle"):
+        if find_spec(library) is None:
+            raise UsageError(
+                f"running in parallel requires {library}, which is not installed",
+                hint=f"pip install 'kschedctl[{'sweep' if backend == Backend.LOKY else backend}]', or use --jobs 1.",
+            )
