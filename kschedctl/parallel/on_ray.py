@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import socket
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from itertools import islice
 from typing import Any, Final
+from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import ray
@@ -56,18 +56,21 @@ def run_on_ray(
 
 @contextmanager
 def _loopback_only() -> Iterator[None]:
-    """Turn off Ray's cluster mode, in which it replaces 127.0.0.1 with the machine's network address."""
-    constants = ray._private.ray_constants  # read from the environment when Ray was imported
-    enabled, constants.ENABLE_RAY_CLUSTER = constants.ENABLE_RAY_CLUSTER, False
-    previous = {name: os.environ[name] for name in _LOCAL_ENVIRONMENT if name in os.environ}
-    os.environ.update(_LOCAL_ENVIRONMENT)
-    try:
+    """Keep a new Ray cluster off the network. `ray.init` has no options for this."""
+    internals = ray._private
+    start_process = internals.services.start_ray_process
+
+    def start_on_loopback(*args: Any, env_updates: dict[str, str] | None = None, **kwargs: Any) -> Any:
+        return start_process(*args, env_updates=(env_updates or {}) | _LOCAL_ENVIRONMENT, **kwargs)
+
+    with (
+        # In cluster mode, Ray replaces 127.0.0.1 with the machine's network address.
+        patch.object(internals.ray_constants, "ENABLE_RAY_CLUSTER", False),
+        patch.object(internals.services, "start_ray_process", start_on_loopback),
+        # The dashboard process queries cloud metadata servers even with the dashboard and usage statistics off.
+        patch.object(internals.node.Node, "start_api_server"),
+    ):
         yield
-    finally:
-        constants.ENABLE_RAY_CLUSTER = enabled
-        for name in _LOCAL_ENVIRONMENT:
-            os.environ.pop(name, None)
-        os.environ.update(previous)
 
 
 def _connect(address: str) -> None:
