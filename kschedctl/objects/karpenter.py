@@ -39,6 +39,11 @@ class NodeClassReference(KubeObject, frozen=True):
     name: str = ""
 
     @property
+    def is_ec2(self) -> bool:
+        """Whether it refers to an EC2NodeClass."""
+        return (self.group, self.kind) == ("karpenter.k8s.aws", "EC2NodeClass")
+
+    @property
     def label(self) -> str:
         """The key of the node label that holds `name`."""
         return f"{self.group}/{self.kind.lower()}"

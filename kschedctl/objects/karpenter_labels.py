@@ -51,6 +51,11 @@ WELL_KNOWN: Final = frozenset(
 """The labels that the AWS provider sets. A pod can select any other label only if a NodePool defines it."""
 
 
+def is_well_known(key: str) -> bool:
+    """Return whether a new node gets a label from the AWS provider, EKS Auto Mode or the Azure provider."""
+    return key in WELL_KNOWN or key.startswith(("eks.amazonaws.com/instance-", "karpenter.azure.com/sku-"))
+
+
 def is_restricted(key: str) -> bool:
     """Return whether neither NodePools nor pods may constrain a label."""
     domain = f".{key.rpartition('/')[0]}"

@@ -37,9 +37,10 @@ _RELEVANCE: Final = (
 def detected_autoscalers(world: World) -> list[ScaleUpPass]:
     """Return the autoscalers that the input shows. Their code is imported only then."""
     passes: list[ScaleUpPass] = []
-    # Karpenter
+    if world.all(NodePool):
+        from kschedctl.simulation.controllers import karpenter
 
-    # Cluster Autoscaler
+        passes.append(karpenter.scale_up)
     if has_cluster_autoscaler(world.autoscaling):
         from kschedctl.simulation.controllers import cluster_autoscaler
 

@@ -1,0 +1,1 @@
+"""Karpenter 1.15 provisioning: which NodeClaims it creates for unschedulable pods, and the nodes they become."""

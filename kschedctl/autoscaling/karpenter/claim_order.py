@@ -1,0 +1,57 @@
+"""Keep new NodeClaims sorted by pod count, with ties in the order that Go's unstable sort leaves them."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from functools import lru_cache
+from typing import Final, Generic, TypeVar
+
+from kschedctl.objects.go_sort import INSERTION_LIMIT, go_sort
+
+T = TypeVar("T")
+
+_MIN_REPAIRED: Final = 50
+"""From this length, Go repairs a nearly sorted list by insertion, provided that its pivot samples are in order."""
+
+
+class ClaimOrder(Generic[T]):
+    """Karpenter sorts the whole list for every pod. Only one entry has changed, so one move usually does the same."""
+
+    def __init__(self) -> None:
+        self.items: list[T] = []
+        self._counts: list[int] = []
+
+    def append(self, item: T) -> None:
+        """Add an item that has one pod."""
+        target = bisect_right(self._counts, 1)
+        self.items.append(item)
+        self._counts.append(1)
+        self._sort(len(self.items) - 1, target)
+
+    def increment(self, item: T) -> None:
+        """Count another pod for an item."""
+        index = self.items.index(item)
+        self._counts[index] += 1
+        self._sort(index, bisect_left(self._counts, self._counts[index], index + 1) - 1)
+
+    def _sort(self, index: int, target: int) -> None:
+        """Sort the list, given that a stable sort would move the entry at `index` to `target`."""
+        if index == target:
+            return
+        items, counts = self.items, self._counts
+        quarter = len(items) // 4
+        if len(items) <= INSERTION_LIMIT or (
+            len(items) >= _MIN_REPAIRED and all(abs(index - quarter * n) > 1 for n in (1, 2, 3))
+        ):
+            items.insert(target, items.pop(index))
+        else:
+            ranks = {count: rank for rank, count in enumerate(sorted(set(counts)))}
+            items[:] = map(items.__getitem__, _permutation(tuple(map(ranks.__getitem__, counts))))
+        counts.insert(target, counts.pop(index))
+
+
+@lru_cache(maxsize=256)
+def _permutation(ranks: tuple[int, ...]) -> tuple[int, ...]:
+    order = list(range(len(ranks)))
+    go_sort(order, lambda a, b: ranks[a] < ranks[b])
+    return tuple(order)

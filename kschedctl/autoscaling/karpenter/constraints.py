@@ -1,0 +1,105 @@
+"""The scheduling constraints of a pod, and the order in which Karpenter relaxes them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from operator import attrgetter
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.karpenter.requirements import Terms, terms_of
+from kschedctl.objects.constraints import (
+    Affinity,
+    NodeAffinity,
+    PodAffinity,
+    PodAffinityTerm,
+    Toleration,
+    TopologySpreadConstraint,
+)
+from kschedctl.objects.meta import NodeSelectorTerm
+from kschedctl.objects.node import Taint
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.tolerations import is_tolerated
+
+SOFT_TOLERATION: Final = Toleration(operator="Exists", effect="PreferNoSchedule")
+_WEIGHT: Final = attrgetter("weight")
+
+
+class PodConstraints(Struct, frozen=True):
+    """What Karpenter treats as mandatory for a pod. Preferred terms are sorted by descending weight."""
+
+    node_selector: dict[str, str] | None
+    node_terms: tuple[NodeSelectorTerm, ...]
+    preferred_node_terms: tuple[NodeSelectorTerm, ...]
+    affinity: tuple[PodAffinityTerm, ...]
+    preferred_affinity: tuple[PodAffinityTerm, ...]
+    anti_affinity: tuple[PodAffinityTerm, ...]
+    preferred_anti_affinity: tuple[PodAffinityTerm, ...]
+    spread: tuple[TopologySpreadConstraint, ...]
+    tolerations: tuple[Toleration, ...]
+
+    @classmethod
+    def of(cls, spec: PodSpec) -> PodConstraints:
+        """Return the constraints of a pod before any relaxation."""
+        affinity = spec.affinity or Affinity()
+        node = affinity.node_affinity or NodeAffinity()
+        near, apart = affinity.pod_affinity or PodAffinity(), affinity.pod_anti_affinity or PodAffinity()
+        return cls(
+            spec.node_selector,
+            node.required.node_selector_terms if node.required else (),
+            tuple(term.preference for term in sorted(node.preferred, key=_WEIGHT, reverse=True)),
+            near.required,
+            tuple(term.pod_affinity_term for term in sorted(near.preferred, key=_WEIGHT, reverse=True)),
+            apart.required,
+            tuple(term.pod_affinity_term for term in sorted(apart.preferred, key=_WEIGHT, reverse=True)),
+            spec.topology_spread_constraints,
+            spec.tolerations,
+        )
+
+    def alternatives(self) -> list[Terms]:
+        """Return the node selector combined with each required node affinity term. Only the first is in force."""
+        return [
+            terms_of(self.node_selector, t.match_expressions)
+            for t in self.node_terms or (NodeSelectorTerm(),)
+        ]
+
+    def terms(self) -> Terms:
+        """Return the node requirements in force, including the heaviest preference."""
+        in_force = (*self.node_terms[:1], *self.preferred_node_terms[:1])
+        return terms_of(self.node_selector, (e for term in in_force for e in term.match_expressions))
+
+    def without_preferences(self) -> PodConstraints:
+        """Return the constraints under `PREFERENCE_POLICY=Ignore`."""
+        spread = tuple(c for c in self.spread if c.when_unsatisfiable == "DoNotSchedule")
+        return replace(
+            self, preferred_node_terms=(), preferred_affinity=(), preferred_anti_affinity=(), spread=spread
+        )
+
+    def relaxed(self, *, soft_taints: bool) -> PodConstraints | None:
+        """Drop one constraint, or return None (upstream `Preferences.Relax`).
+
+        `soft_taints` tells whether any NodePool has a PreferNoSchedule taint.
+        """
+        if len(self.node_terms) > 1:
+            return replace(self, node_terms=self.node_terms[1:])
+        for field in ("preferred_affinity", "preferred_anti_affinity", "preferred_node_terms"):
+            if terms := getattr(self, field):
+                return replace(self, **{field: terms[1:]})
+        for index, constraint in enumerate(self.spread):
+            if constraint.when_unsatisfiable == "ScheduleAnyway":
+                spread = list(self.spread)
+                spread[index] = spread[-1]
+                return replace(self, spread=tuple(spread[:-1]))
+        if soft_taints and SOFT_TOLERATION not in self.tolerations:
+            return replace(self, tolerations=(*self.tolerations, SOFT_TOLERATION))
+        return None
+
+
+def untolerated(tolerations: Sequence[Toleration], taints: Iterable[Taint]) -> Taint | None:
+    """Return the first taint that is not tolerated. Unlike in kube-scheduler, PreferNoSchedule counts."""
+    for taint in taints:
+        if not is_tolerated(tolerations, taint, comparison=True):
+            return taint
+    return None

@@ -1,0 +1,165 @@
+"""The places that a pass can plan a pod on: existing nodes and new NodeClaims."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+
+from kschedctl.autoscaling.instance_types.model import Offering
+from kschedctl.autoscaling.karpenter.batch import PodShape, is_owned_by_kind
+from kschedctl.autoscaling.karpenter.cluster_view import ApiReader, StateNode
+from kschedctl.autoscaling.karpenter.daemons import ExpectedDaemon
+from kschedctl.autoscaling.karpenter.requirements import PossibleLabels, terms_of
+from kschedctl.autoscaling.karpenter.templates import PoolTemplate
+from kschedctl.autoscaling.karpenter.usage import Amounts, Ports, ports_conflict, ports_of, requests_of, total
+from kschedctl.autoscaling.karpenter.volumes import DriverClaims, driver_claims
+from kschedctl.objects.node import Taint
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.well_known import HOSTNAME
+
+
+class PlannedHost(ABC):
+    """A node or NodeClaim, with the pods planned on it.
+
+    Attributes:
+        options: The instance types that it can still be, as a mask. An existing node has one bit.
+        requested: The total requests of the planned pods.
+        rejected_in: The sets that list it as unsuitable because of its current requirements.
+    """
+
+    labels: PossibleLabels
+
+    def __init__(self, hostname: str, taints: Sequence[Taint], options: int) -> None:
+        self.hostname, self.taints, self.options = hostname, taints, options
+        self.pods: list[Pod] = []
+        self.requested: Amounts = {}
+        self.rejected_in: list[set[PlannedHost]] = []
+        self._ports: Ports = ()
+        self._volumes: DriverClaims = frozenset()
+
+    @abstractmethod
+    def fitting(self, pod: PodShape) -> int:
+        """Return the options that have the resources and host ports for another pod."""
+
+    @abstractmethod
+    def attaching(self, volumes: DriverClaims) -> int:
+        """Return the options that can attach more volumes."""
+
+    def add(self, pod: Pod, shape: PodShape, labels: PossibleLabels, options: int) -> None:
+        """Plan a pod here, with the requirements and options that this leaves."""
+        self.pods.append(pod)
+        self.options = options
+        for name, amount in shape.requests.items():
+            self.requested[name] = self.requested.get(name, 0) + amount
+        self._ports += shape.ports
+        if shape.volumes:
+            self._volumes |= shape.volumes
+        if labels is not self.labels:
+            # One pod's NotIn defines a custom label, and another pod may then select a value for it.
+            self.labels = labels
+            while self.rejected_in:
+                self.rejected_in.pop().discard(self)
+
+
+class PlannedClaim(PlannedHost):
+    """A NodeClaim that this pass creates."""
+
+    def __init__(self, template: PoolTemplate, number: int, options: int) -> None:
+        super().__init__(f"<new node {number}>", template.taints, options)
+        self.template, self.labels = template, template.labels
+
+    def fitting(self, pod: PodShape) -> int:
+        """Return the options that have the resources and host ports for another pod."""
+        template, requested = self.template, self.requested
+        options = self.options & template.fitting_daemons
+        for name, amount in pod.requests.items():
+            options &= template.free(name).at_least(requested.get(name, 0) + amount)
+            if not options:
+                return 0
+        if pod.ports:
+            return (
+                0 if ports_conflict(pod.ports, self._ports) else options & template.with_free_ports(pod.ports)
+            )
+        return options
+
+    def attaching(self, volumes: DriverClaims) -> int:
+        """Return the options that can attach more volumes."""
+        options = self.options
+        for driver, count in _per_driver(self._volumes | volumes).items():
+            options &= self.template.table.volume_limit(driver).at_least(count)
+        return options
+
+    def cheapest_offerings(self) -> list[tuple[int, Offering]]:
+        """Return each option's index and its cheapest allowed offering, cheapest first."""
+        return self.template.table.cheapest(self.options, self.labels.requirements)
+
+
+class ExistingHost(PlannedHost):
+    """A running or starting node. Most are too full for a pending pod, so details are computed on demand."""
+
+    def __init__(
+        self,
+        state: StateNode,
+        api: ApiReader,
+        daemons: Sequence[ExpectedDaemon],
+        volume_limits: Mapping[str, int],
+    ) -> None:
+        super().__init__(state.labels.get(HOSTNAME) or state.name, state.taints, 1)
+        self.state, self._api, self._daemons = state, api, daemons
+        self._volume_limits = dict(volume_limits)
+        self._is_loaded = False
+
+    def fitting(self, pod: PodShape) -> int:
+        """Return 1 if the node has the resources and host ports for another pod."""
+        if self._has_resources(pod) and not self._is_loaded:
+            self._load()
+        return self.options if self._has_resources(pod) and not ports_conflict(pod.ports, self._ports) else 0
+
+    def attaching(self, volumes: DriverClaims) -> int:
+        """Return 1 if the node can attach more volumes."""
+        counts = _per_driver(self._volumes | volumes)
+        return all(counts[driver] <= limit for driver, limit in self._volume_limits.items())
+
+    def _has_resources(self, pod: PodShape) -> bool:
+        free, requested = self._free, self.requested
+        return all(
+            requested.get(name, 0) + amount <= free.get(name, 0) for name, amount in pod.requests.items()
+        )
+
+    @cached_property
+    def _running(self) -> list[Pod]:
+        return self._api.pods_on([self.state.node.name]) if self.state.node else []
+
+    @cached_property
+    def _free(self) -> Amounts:
+        used = self.state.requested or total(map(requests_of, self._running))
+        return {name: amount - used.get(name, 0) for name, amount in self.state.allocatable.items()}
+
+    def _load(self) -> None:
+        """Read labels, ports and volumes, and reserve resources for DaemonSet pods that have not arrived."""
+        self._is_loaded = True
+        labels = dict(terms_of(self.state.labels | {HOSTNAME: self.hostname}))
+        self.labels = PossibleLabels(labels)
+        expected = total(daemon.requests for daemon in self._daemons if daemon.runs_on(self.taints, labels))
+        arrived = total(requests_of(pod) for pod in self._running if is_owned_by_kind(pod, "DaemonSet"))
+        for name in self._free:
+            self._free[name] -= max(expected.get(name, 0) - arrived.get(name, 0), 0)
+        for pod in self._running:
+            self._ports += ports_of(pod.spec)
+            if pod.spec.volumes:
+                self._volumes |= driver_claims(pod, self._api)
+        csi_node = self._api.find(CsiNode, self.state.node.name) if self.state.node else None
+        for driver in csi_node.spec.drivers if csi_node else ():
+            self._volume_limits.pop(driver.name, None)
+            if driver.allocatable is not None and driver.allocatable.count is not None:
+                self._volume_limits[driver.name] = driver.allocatable.count
+        # An overcommitted node takes no pods, even those that do not need the scarce resource.
+        if min(self._free.values(), default=0) < 0 or not self.attaching(frozenset()):
+            self.options = 0
+
+
+def _per_driver(volumes: DriverClaims) -> Counter[str]:
+    return Counter(driver for driver, _ in volumes)

@@ -1,0 +1,111 @@
+"""Turn a NodeClaim into a node, choosing among its options as the AWS provider does."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import count
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE, InstanceType, Offering
+from kschedctl.autoscaling.instance_types.new_node import build_csi_node, build_node
+from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
+from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes, node_of_claim
+from kschedctl.autoscaling.karpenter.requirements import ANY, Requirements, exactly, intersect
+from kschedctl.autoscaling.results import AutoscalerName, NewNode
+from kschedctl.objects.karpenter import NodeClaim
+from kschedctl.objects.karpenter_labels import (
+    CAPACITY_TYPE,
+    CAPACITY_TYPES,
+    INITIALIZED,
+    NODE_POOL,
+    REGISTERED,
+    is_well_known,
+)
+from kschedctl.objects.well_known import ZONE
+
+_ACCELERATORS: Final = ("nvidia.com/gpu", "amd.com/gpu", "habana.ai/gaudi", "aws.amazon.com/neuron")
+_EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
+
+
+def launch_claim(claim: PlannedClaim, known: NodeClassTypes) -> NewNode:
+    """Return the node of a new NodeClaim, after its startup taints are removed. `pods` is left empty."""
+    pool, requirements = claim.template.pool, claim.labels.requirements
+    instance_type, offering = _choose(claim)
+    labels = {
+        **dict(_chosen_labels(requirements, instance_type)),
+        **known.table.offering_labels(offering.zone, offering.capacity_type),
+        NODE_POOL: pool.name,
+    }
+    if offering.zone and pool.spec.template.spec.node_class_ref.is_ec2:
+        labels[_EBS_ZONE] = offering.zone  # set by the CSI driver that any pod with an EBS volume relies on
+    csi_node = None if instance_type.like else build_csi_node(instance_type, pool.name)
+    return NewNode(
+        autoscaler=AutoscalerName.KARPENTER,
+        pool=pool.name,
+        node=build_node(instance_type, offering, known.cluster, pool.name, labels, claim.taints),
+        pods=(),
+        instance_type=instance_type.name,
+        zone=offering.zone,
+        capacity_type=offering.capacity_type,
+        price=offering.price,
+        like=instance_type.like,
+        objects=(csi_node,) if csi_node else (),
+    )
+
+
+def finish_launch(claim: NodeClaim, known: NodeClassTypes) -> NewNode:
+    """Return the node of a NodeClaim that was launched before the input was taken."""
+    node, zone = node_of_claim(claim), claim.metadata.labels.get(ZONE, "")
+    labels = known.cluster.in_zone(known.cluster.with_kubelet_labels(claim.metadata.labels), zone)
+    labels |= {REGISTERED: "true", INITIALIZED: "true"}
+    instance_type = known.table.by_name.get(labels.get(INSTANCE_TYPE, ""))
+    return NewNode(
+        autoscaler=AutoscalerName.KARPENTER,
+        pool=labels.get(NODE_POOL, ""),
+        node=replace(node, metadata=replace(node.metadata, labels=labels)),
+        pods=(),
+        instance_type=labels.get(INSTANCE_TYPE, ""),
+        zone=zone,
+        capacity_type=labels.get(CAPACITY_TYPE, ""),
+        like=instance_type.like if instance_type else "",
+    )
+
+
+def _choose(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
+    """Take the cheapest offering of the preferred capacity type.
+
+    Unless the NodePool has `minValues`, the provider first drops metal and accelerated types if others remain, and
+    spot offerings that cost more than on-demand.
+    """
+    table, options, is_filtered = claim.template.table, claim.options, not claim.template.min_values_keys
+    if is_filtered:
+        ordinary = options & ~_metal(table.types)
+        for resource in _ACCELERATORS:
+            ordinary &= ~table.capacity(resource).at_least(1)
+        options = ordinary or options
+    candidates = []
+    for capacity_type in CAPACITY_TYPES:
+        requirements = intersect(claim.labels.requirements, [(CAPACITY_TYPE, exactly(capacity_type))])
+        candidates += table.cheapest(options, requirements)[:1]
+    index, offering = min(candidates, key=lambda entry: entry[1].price or 0) if is_filtered else candidates[0]
+    return table.types[index], offering
+
+
+def _metal(types: Sequence[InstanceType]) -> int:
+    return sum(1 << index for index, instance_type in enumerate(types) if ".metal" in instance_type.name)
+
+
+def _chosen_labels(requirements: Requirements, instance_type: InstanceType) -> Iterator[tuple[str, str]]:
+    """Pick a value for each label that has several. For an open set, Karpenter picks a number."""
+    for stated in instance_type.requirements:
+        if stated.operator == "In":
+            yield stated.key, next((v for v in stated.values if v in requirements.get(stated.key, ANY)), "")
+    for key, allowed in requirements.items():
+        if is_well_known(key):
+            continue
+        if allowed.is_open:
+            yield key, next(v for v in map(str, count(allowed.gte or 0)) if v not in allowed.values)
+        elif allowed.values:
+            yield key, min(allowed.values)

@@ -1,0 +1,186 @@
+"""The instance types of a node class, from a file or from the cluster's own nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types import aws_labels
+from kschedctl.autoscaling.instance_types.aws import AwsNodeClass
+from kschedctl.autoscaling.instance_types.from_nodes import instance_types_of
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
+from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
+from kschedctl.autoscaling.karpenter.type_table import TypeTable
+from kschedctl.objects.karpenter import Ec2NodeClass, Ec2NodeClassSpec, NodeClaim, NodeClassReference
+from kschedctl.objects.karpenter_labels import ZONE_ID
+from kschedctl.objects.meta import ObjectMeta, RawQuantity, ResourceList
+from kschedctl.objects.node import Node, NodeSpec, NodeStatus
+from kschedctl.objects.pod_requests import CPU, MEMORY, PODS
+from kschedctl.objects.quantity import Quantity, QuantityError, parse
+from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.well_known import REGION
+from kschedctl.workloads.controllers import is_daemon
+
+if TYPE_CHECKING:
+    from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
+
+_CONTROL_PLANE: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+
+
+class NodeClassTypes:
+    """What the NodePools of one node class can launch.
+
+    Args:
+        api: The cluster before any change.
+        file: The user's instance types, if any.
+        reference: The name and kind of the node class.
+        node_class: The node class, if it is in the input.
+        pool_zones: The zones that its NodePools list. They count only if its subnets are unknown.
+
+    Attributes:
+        table: The instance types, smallest first, preferring the cluster's architecture.
+        is_partial: Whether the provider may have other types.
+        assumes_defaults: Whether allocatable resources were computed without knowing the kubelet settings.
+        cluster: The labels of existing nodes.
+        unverified: The pairs of instance type and zone that are only assumed to be on offer.
+        model_daemons: The DaemonSet pods of the nodes that the types are modeled on.
+    """
+
+    def __init__(
+        self,
+        api: ApiReader,
+        file: InstanceTypeFile | None,
+        reference: NodeClassReference,
+        node_class: Ec2NodeClass | None,
+        pool_zones: Sequence[str],
+    ) -> None:
+        self.assumes_defaults = node_class is None and file is not None and bool(file.ec2_types)
+        node_class = node_class or Ec2NodeClass()
+        nodes, csi_nodes = api.all(Node), api.all(CsiNode)
+        self.cluster = ClusterLabels(nodes)
+        zone_ids = {subnet.zone: subnet.zone_id for subnet in node_class.status.subnets}
+        settings = _aws_settings(node_class.spec, sorted(zone_ids or {*self.cluster.zones, *pool_zones}))
+        if file is None:
+            known = instance_types_of([*nodes, *map(node_of_claim, api.all(NodeClaim))], csi_nodes)
+        else:
+            known = file.resolve(nodes, csi_nodes, settings)
+        self.is_partial = known.partial
+        self.unverified: set[tuple[str, str]] = set()
+        types = [self._completed(t, api, reference) for t in known.for_node_class(reference.name)]
+        if file is None:
+            types = [self._generalized(t, settings) for t in types]
+        elif zone_ids:
+            types = [replace(t, offerings=tuple(o for o in t.offerings if o.zone in zone_ids)) for t in types]
+        types.sort(key=self._size)
+        zones = {offering.zone for t in types for offering in t.offerings}
+        self.table = TypeTable(types, {zone: self._location(zone, zone_ids) for zone in zones})
+        self.model_daemons = [pod for pod in api.pods_on(t.like for t in types if t.like) if is_daemon(pod)]
+
+    def _completed(
+        self, instance_type: InstanceType, api: ApiReader, reference: NodeClassReference
+    ) -> InstanceType:
+        """Add the labels that follow from a type's other data, and do not model it on a control plane node."""
+        kubelet = self.cluster.with_kubelet_labels(instance_type.labels)
+        labels = {OS: kubelet[OS], ARCH: kubelet[ARCH]}
+        if reference.is_ec2:
+            labels[f"{aws_labels.PREFIX}cpu"] = str(parse(instance_type.capacity.get(CPU, 0)).value())
+        model = api.find(Node, instance_type.like)
+        like = model.name if model and model.metadata.first_label(_CONTROL_PLANE) is None else ""
+        return replace(instance_type, labels=labels | instance_type.labels, like=like)
+
+    def _generalized(self, instance_type: InstanceType, settings: AwsNodeClass) -> InstanceType:
+        """Offer an observed type in every zone and capacity type, with the pod limit of the node class."""
+        seen = {offering.zone for offering in instance_type.offerings}
+        zones = sorted(settings.zones or seen, key=lambda zone: (zone not in seen, zone))
+        self.unverified.update((instance_type.name, zone) for zone in zones if zone not in seen)
+        offerings = tuple(Offering(zone, kind) for zone in zones for kind in (ON_DEMAND, SPOT))
+        capacity = dict(instance_type.capacity)
+        if settings.max_pods is not None:
+            capacity[PODS] = settings.max_pods
+        return replace(instance_type, offerings=offerings, capacity=capacity)
+
+    def _size(self, instance_type: InstanceType) -> tuple[Quantity, bool, Quantity, str]:
+        cpu, memory = (parse(instance_type.capacity.get(name, 0)) for name in (CPU, MEMORY))
+        return (
+            cpu,
+            instance_type.labels[ARCH] not in self.cluster.architectures[:1],
+            memory,
+            instance_type.name,
+        )
+
+    def _location(self, zone: str, zone_ids: Mapping[str, str]) -> dict[str, str]:
+        labels = self.cluster.in_zone({}, zone)
+        location = {REGION: labels.get(REGION), ZONE_ID: zone_ids.get(zone) or labels.get(ZONE_ID)}
+        return {key: value for key, value in location.items() if value}
+
+
+def node_of_claim(claim: NodeClaim) -> Node:
+    """Return the node that a launched NodeClaim is expected to become."""
+    return Node(
+        api_version="v1",
+        kind="Node",
+        metadata=ObjectMeta(name=claim.name, labels=claim.metadata.labels),
+        spec=NodeSpec(taints=claim.spec.taints, provider_id=claim.status.provider_id),
+        status=NodeStatus(capacity=claim.status.capacity, allocatable=claim.status.allocatable),
+    )
+
+
+def unmodeled_settings(spec: Ec2NodeClassSpec) -> Iterator[str]:
+    """Name the settings of an EC2NodeClass that affect provisioning but are not simulated."""
+    kubelet = spec.kubelet
+    if spec.capacity_reservation_selector_terms:
+        yield "capacity reservations"
+    if spec.placement_group_selector is not None:
+        yield "placement groups"
+    if spec.network_interfaces:
+        yield "custom network interfaces"
+    reserved = (*kubelet.kube_reserved.values(), *kubelet.system_reserved.values())
+    if isinstance(kubelet.max_pods, str) or not all(map(_is_quantity, reserved)):
+        yield "expressions in kubelet settings"
+
+
+def _aws_settings(spec: Ec2NodeClassSpec, zones: Sequence[str]) -> AwsNodeClass:
+    kubelet = spec.kubelet
+    family = spec.ami_family or next(
+        (t.alias.partition("@")[0] for t in spec.ami_selector_terms if t.alias), ""
+    )
+    return AwsNodeClass(
+        zones=tuple(zones),
+        ami_family=family,
+        max_pods=None if isinstance(kubelet.max_pods, str) else kubelet.max_pods,
+        pods_per_core=kubelet.pods_per_core,
+        kube_reserved=_quantities(kubelet.kube_reserved),
+        system_reserved=_quantities(kubelet.system_reserved),
+        eviction_hard=kubelet.eviction_hard,
+        root_volume_size=_root_volume_size(spec, family.lower()),
+        raid0=spec.instance_store_policy == "RAID0",
+    )
+
+
+def _root_volume_size(spec: Ec2NodeClassSpec, family: str) -> RawQuantity | None:
+    device = (
+        "/dev/sda1"
+        if family.startswith("windows")
+        else "/dev/xvdb"
+        if family == "bottlerocket"
+        else "/dev/xvda"
+    )
+    mappings = spec.block_device_mappings
+    by_family = mappings[-1:] if family == "custom" else [m for m in mappings if m.device_name == device]
+    candidates = [*(m for m in mappings if m.root_volume), *by_family]
+    return next((m.ebs.volume_size for m in candidates if m.ebs.volume_size is not None), None)
+
+
+def _quantities(reserved: Mapping[str, str]) -> ResourceList:
+    return {name: text for name, text in reserved.items() if _is_quantity(text)}
+
+
+def _is_quantity(text: str) -> bool:
+    try:
+        parse(text)
+    except QuantityError:
+        return False
+    return True

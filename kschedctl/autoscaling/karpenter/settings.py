@@ -1,0 +1,26 @@
+"""The settings of Karpenter's controller that affect provisioning."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from kschedctl.objects.constraints import TopologySpreadConstraint
+
+
+class KarpenterSettings(Struct, frozen=True, kw_only=True):
+    """How to run a provisioning pass.
+
+    Attributes:
+        ignore_preferences: `PREFERENCE_POLICY=Ignore`.
+        relax_min_values: `MIN_VALUES_POLICY=BestEffort`.
+        default_spread: The default spread constraints in `SCHEDULER_CONFIG`.
+        now: Nanoseconds since 1970. If None, no do-not-disrupt duration has expired.
+        try_all_ties: Try every topology domain that Karpenter could draw at random, as its repeated passes
+            eventually do. Otherwise take the first by name.
+    """
+
+    ignore_preferences: bool = False
+    relax_min_values: bool = False
+    default_spread: tuple[TopologySpreadConstraint, ...] = ()
+    now: int | None = None
+    try_all_ties: bool = False

@@ -1,0 +1,119 @@
+"""Replay of recorded Karpenter provisioning passes."""
+
+from __future__ import annotations
+
+from typing import Any, Final, Literal
+
+from msgspec import Struct, field
+
+from kschedctl.autoscaling.instance_types.model import InstanceType
+from kschedctl.autoscaling.karpenter.batch import is_provisionable
+from kschedctl.autoscaling.karpenter.cluster_view import state_nodes
+from kschedctl.autoscaling.karpenter.daemons import daemon_pods
+from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
+from kschedctl.autoscaling.karpenter.provisioner import Provisioner
+from kschedctl.autoscaling.karpenter.requirements import ValueSet
+from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
+from kschedctl.autoscaling.karpenter.templates import unusable_reason
+from kschedctl.autoscaling.karpenter.type_table import TypeTable
+from kschedctl.autoscaling.karpenter.usage import in_scheduler_units, total
+from kschedctl.cluster.start_times import start_of
+from kschedctl.objects.constraints import TopologySpreadConstraint
+from kschedctl.objects.karpenter import NodeClaim, NodePool
+from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
+from kschedctl.objects.meta import KubeObject, TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.simulation.store import Store
+
+_RECORDED_AT: Final = start_of("2026-01-02T00:00:00Z")
+
+
+class RecordedSettings(KubeObject, frozen=True):
+    """The controller settings of a recorded pass."""
+
+    preference_policy: Literal["", "Respect", "Ignore"] = ""
+    min_values_policy: Literal["", "Strict", "BestEffort"] = ""
+    scheduler_config: dict[str, dict[str, tuple[TopologySpreadConstraint, ...]]] = field(default_factory=dict)
+
+
+class KarpenterScenario(Struct, frozen=True):
+    """The input of a recorded pass. `checked` lists the facts that are the same in every real run."""
+
+    objects: tuple[TopLevel, ...]
+    instance_types: tuple[InstanceType, ...]
+    settings: RecordedSettings
+    checked: tuple[tuple[str, str], ...] = ()
+
+
+def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
+    """Run one pass and return its result in the recorded format."""
+    api, table, recorded = Store(scenario.objects), TypeTable(scenario.instance_types), scenario.settings
+    settings = KarpenterSettings(
+        ignore_preferences=recorded.preference_policy == "Ignore",
+        relax_min_values=recorded.min_values_policy == "BestEffort",
+        default_spread=recorded.scheduler_config.get("podTopologySpread", {}).get("defaultConstraints", ()),
+        now=_RECORDED_AT,
+    )
+    provisioner = Provisioner(
+        api,
+        pools=[(pool, table) for pool in api.all(NodePool) if _is_usable(pool)],
+        nodes=state_nodes(api.all(Node), api.all(NodeClaim)),
+        daemon_pods=daemon_pods(api),
+        pending=filter(is_provisionable, api.all(Pod)),
+        settings=settings,
+    )
+    provisioner.run()
+    return {
+        "nodeClaims": [_node_claim(claim) for claim in provisioner.claims],
+        "existing": {h.state.name: [pod.full_name for pod in h.pods] for h in provisioner.existing if h.pods},
+        "errors": {
+            pod: {"reasons": sorted(set(map(str, steps)))} for pod, steps in provisioner.errors.items()
+        },
+        "ignored": provisioner.batch.ignored,
+    }
+
+
+def _is_usable(pool: NodePool) -> bool:
+    """Match the recording setup, which has only the AWS provider and no controller that sets conditions."""
+    return (
+        bool(pool.status.conditions)
+        and pool.spec.template.spec.node_class_ref.is_ec2
+        and not unusable_reason(pool)
+    )
+
+
+def _node_claim(claim: PlannedClaim) -> dict[str, Any]:
+    offerings = claim.cheapest_offerings()
+    names, cheapest = [claim.template.table.types[index].name for index, _ in offerings], offerings[0][1]
+    requests = total([claim.requested, claim.template.min_overhead(claim.options)])
+    return {
+        "nodePool": claim.template.pool.name,
+        "pods": [pod.full_name for pod in claim.pods],
+        "requirements": {
+            key: _requirement(values)
+            for key, values in sorted(claim.labels.requirements.items())
+            if key not in (HOSTNAME, REGISTERED, INITIALIZED)
+        },
+        "requests": {name: in_scheduler_units(name, amount) for name, amount in requests.items()},
+        "instanceTypes": names,
+        "cheapest": {
+            "instanceType": names[0],
+            "zone": cheapest.zone,
+            "capacityType": cheapest.capacity_type,
+            "price": cheapest.price or 0,
+        },
+    }
+
+
+def _requirement(values: ValueSet) -> dict[str, Any]:
+    fields = {
+        "values": sorted(values.values) or None,
+        "gte": values.gte,
+        "lte": values.lte,
+        "minValues": values.min_values,
+    }
+    return {"operator": values.operator} | {
+        name: value for name, value in fields.items() if value is not None
+    }
