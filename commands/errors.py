@@ -25,6 +25,7 @@ class ExitCode(IntEnum):
 
 _MOST_PROBLEMS = 50
 _NEEDED_BY_FEW: Final = {
+    "cronsim": "evaluating the schedule of a NodePool budget",
     "jsonschema": "reading a scenario, a catalogue or a sweep",
     "kubernetes": "reading a live cluster",
     "networkx": "writing a graph",

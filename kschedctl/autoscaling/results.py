@@ -92,6 +92,7 @@ class NoNodeReason(Struct, frozen=True):
         code: The kind of reason.
         message: A short lowercase phrase that names neither the pod nor the pool.
         limits: The limits that were reached.
+        event: The message of the event that the autoscaler would record on the pod, if known.
     """
 
     autoscaler: AutoscalerName
@@ -99,6 +100,7 @@ class NoNodeReason(Struct, frozen=True):
     code: NoNodeCode
     message: str
     limits: tuple[PoolLimit, ...] = ()
+    event: str = ""
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

@@ -256,6 +256,10 @@ class Cluster(Struct, frozen=True, dict=True):
             instance_types=read_instance_types(instance_types) or old.instance_types,
             node_groups=read_node_groups(node_groups) or old.node_groups,
         )
+        if node_groups is not None:
+            from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
+
+            discover(settings, self.scheduler.version)  # reject a bad file even if no pod needs a node
         return replace(self, autoscaling=settings)
 
     @property

@@ -90,6 +90,7 @@ class NoNodeGroup(ReportObject, frozen=True, kw_only=True):
     workloads: Annotated[list[str], doc("Kind/name of their workloads.")]
     pods: Annotated[list[str], doc("Namespace and name of each pod.")]
     reasons: Annotated[list[PoolReason], doc("The reason for each pool, most relevant first.")]
+    event: Annotated[str | None, doc("Cluster Autoscaler's NotTriggerScaleUp message, if any.")] = None
 
 
 class ScaleUpReport(ReportObject, frozen=True, kw_only=True):

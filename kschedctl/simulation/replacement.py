@@ -114,4 +114,7 @@ def running_pod(pod: AdmittedPod, node: str) -> Pod:
         return source
     status = replace(_RUNNING, resource_claim_statuses=claims) if claims else _RUNNING
     spec = replace(pod.spec, node_name=node)
+    if source is not None and source.spec.volumes:  # admission drops these, but they can block scale-down
+        local = [v for v in source.spec.volumes if v.is_local_storage and v not in spec.volumes]
+        spec = replace(spec, volumes=(*spec.volumes, *local)) if local else spec
     return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=spec, status=status)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import cached_property
+from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.balancing import EmptyNode, GroupSize
 from kschedctl.autoscaling.cluster_autoscaler.discovery import NOT_READY
@@ -19,6 +21,9 @@ from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.framework.status import Status
 from kschedctl.objects.units import amount_text
+
+_NOT_TRIGGERED: Final = "pod didn't trigger scale-up: "
+_NODE_LIMIT: Final = "max total nodes in cluster reached"
 
 
 class TemplateFit(Struct, frozen=True, dict=True):
@@ -79,10 +84,23 @@ def no_node(group: str, code: NoNodeCode, message: str, *limits: PoolLimit) -> N
     return NoNodeReason(AutoscalerName.CLUSTER_AUTOSCALER, group, code, message, limits)
 
 
+def reasons_for(candidates: Sequence[GroupCandidate], pod_class: int) -> tuple[NoNodeReason, ...]:
+    """Return why each group adds no node for a class, with the event if all reasons are known."""
+    skipped = [candidate.skipped for candidate in candidates if candidate.skipped]
+    if any(reason.message == _NODE_LIMIT for reason in skipped):
+        event = _NOT_TRIGGERED + _NODE_LIMIT
+    elif all(candidate.fits for candidate in candidates):
+        rejected = [c.filter_reasons(pod_class) for c in candidates if not c.skipped]
+        event = not_triggered_message([*rejected, *([reason.message] for reason in skipped)])
+    else:
+        event = ""
+    return tuple(replace(candidate.reason(pod_class), event=event) for candidate in candidates)
+
+
 def not_triggered_message(reasons_by_group: Iterable[Sequence[str]]) -> str:
     """Return the message of the NotTriggerScaleUp event, whose numbers count groups."""
     counts = Counter(reason for reasons in reasons_by_group for reason in reasons)
-    return "pod didn't trigger scale-up: " + ", ".join(f"{n} {text}" for text, n in sorted(counts.items()))
+    return _NOT_TRIGGERED + ", ".join(f"{n} {text}" for text, n in sorted(counts.items()))
 
 
 def group_candidates(
@@ -149,5 +167,5 @@ def _why_skipped(
     ]
     resources = [limit.resource for limit in reached]
     message = f'exceeded quota: "cluster-wide", resources: {", ".join(resources)}'
-    message = "max total nodes in cluster reached" if "nodes" in resources else message
+    message = _NODE_LIMIT if "nodes" in resources else message
     return no_node(group.name, NoNodeCode.LIMIT, message, *reached) if reached else None

@@ -19,6 +19,7 @@ from kschedctl.autoscaling.cluster_autoscaler.groups import (
 from kschedctl.autoscaling.cluster_autoscaler.templates import group_templates
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.settings import Autoscaling
+from kschedctl.framework.versions import Version
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node
@@ -50,12 +51,13 @@ _UNMODELED_FLAGS: Final = (
 )
 
 
-def discover(autoscaling: Autoscaling, minor: int) -> ClusterAutoscaler:
-    """Return a cluster's autoscaler. It has version 1.`minor` unless its image says otherwise.
+def discover(autoscaling: Autoscaling, version: Version) -> ClusterAutoscaler:
+    """Return a cluster's autoscaler. It has the scheduler's version unless its image says otherwise.
 
     Raises:
         InputError: `--node-groups` does not fit the cluster.
     """
+    minor = int(version.minor.partition(".")[2])
     return autoscaling.loaded.cached((ClusterAutoscaler, minor), lambda: _discover(autoscaling, minor))
 
 

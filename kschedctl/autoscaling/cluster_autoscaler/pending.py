@@ -8,9 +8,11 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.trial import TrialCluster
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.pod import Pod
 
 _FITS: Final = "fits an existing node in its model, which ignores gangs, custom profiles and expendable pods"
 
@@ -22,9 +24,9 @@ class PodSelection(Struct, frozen=True):
     ignored: list[tuple[PodRecord, str]]
 
 
-def is_expendable(pod: PodRecord, flags: AutoscalerFlags) -> bool:
+def is_expendable(pod: Pod | AdmittedPod, flags: AutoscalerFlags) -> bool:
     """Return whether the autoscaler neither adds nor keeps a node for a pod."""
-    priority = pod.pod.spec.priority
+    priority = pod.spec.priority
     return priority is not None and priority < flags.expendable_pods_priority_cutoff
 
 
@@ -33,7 +35,7 @@ def remove_expendable_pods(trial: TrialCluster, flags: AutoscalerFlags) -> None:
     pods = trial.cluster.pods
     is_low = pods.classes.priority[pods.pod_class] < flags.expendable_pods_priority_cutoff
     for index in np.flatnonzero(is_low & (pods.node >= 0)).tolist():
-        if is_expendable(pods.records[index], flags):
+        if is_expendable(pods.records[index].pod, flags):
             trial.cluster.remove(index)
 
 
@@ -44,7 +46,7 @@ def select_pods(trial: TrialCluster, pods: Sequence[PodRecord], flags: Autoscale
     ignored, allowed = [], flags.allowed_scheduler_names
     for pod in sorted(pods, key=lambda pod: -pod.priority):
         key = pod.pod_class.index, pod.id if pod.pod_class.has_own_claims else -1
-        if is_expendable(pod, flags):
+        if is_expendable(pod.pod, flags):
             cutoff = flags.expendable_pods_priority_cutoff
             ignored.append(
                 (pod, f"priority {pod.priority} is below --expendable-pods-priority-cutoff={cutoff}")

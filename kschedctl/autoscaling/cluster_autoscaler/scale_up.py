@@ -9,7 +9,12 @@ from itertools import combinations
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.balancing import are_similar, distribute, headroom
-from kschedctl.autoscaling.cluster_autoscaler.candidates import GroupCandidate, group_candidates, no_node
+from kschedctl.autoscaling.cluster_autoscaler.candidates import (
+    GroupCandidate,
+    group_candidates,
+    no_node,
+    reasons_for,
+)
 from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate
 from kschedctl.autoscaling.cluster_autoscaler.expanders import ExpansionOption, best_options
 from kschedctl.autoscaling.cluster_autoscaler.groups import ClusterAutoscaler
@@ -83,7 +88,7 @@ class ScaleUpRound:
         if not options:
             result = ScaleUp()
             for index, pods in enumerate(self._classes):
-                result.reasons |= dict.fromkeys(map(_key, pods), tuple(c.reason(index) for c in self._all))
+                result.reasons |= dict.fromkeys(map(_key, pods), reasons_for(self._all, index))
             return result
         tied = best_options(options, self._flags.expander)
         nodes = self.new_nodes(tied[0])

@@ -24,6 +24,7 @@ HoldName = Literal[
     "failure",
     "drain",
     "trials",
+    "autoscaler",
 ]
 
 
@@ -56,7 +57,7 @@ class StayingNodes(ReportObject, frozen=True):
             "annotation protects it. price: its price is unknown. bare-pod: it runs a pod without a "
             "controller. budget: a PDB blocks an eviction. room: its pods fit nowhere else. return: its pods "
             "tolerate the cordon. failure: it is needed to survive a failure. drain: its drain does not "
-            "complete. trials: the search reached its limit."
+            "complete. trials: the search reached its limit. autoscaler: another scale-down rule protects it."
         ),
     ]
     text: Annotated[str, doc("The reason in a sentence.")]

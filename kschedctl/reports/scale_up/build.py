@@ -91,6 +91,7 @@ def _no_node_groups(tasks: Sequence[Task]) -> Iterator[NoNodeGroup]:
             workloads=list(dict.fromkeys(str(task.workload) for task in members)),
             pods=[task.name for task in members],
             reasons=[_reason(reason) for reason in reasons],
+            event=next((reason.event for reason in reasons if reason.event), None),
         )
 
 

@@ -28,8 +28,7 @@ def scale_up(world: World, pending: Sequence[Task]) -> ScaleUp:
 def autoscaler_of(world: World) -> ClusterAutoscaler:
     """Return the flags and node groups of a world's autoscaler."""
     assert world.session is not None
-    version = world.session.scheduler.configuration.version
-    return discover(world.autoscaling, int(version.minor.partition(".")[2]))
+    return discover(world.autoscaling, world.session.scheduler.configuration.version)
 
 
 def trial_cluster(world: World) -> TrialCluster:
