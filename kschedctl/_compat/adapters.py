@@ -123,3 +123,10 @@ def other_scheduler(message: str) -> str:
     """Return the schedulerName from a "no profile" message, or an empty string for any other message."""
     before, _, name = message.partition("no profile handles schedulerName ")
     return "" if before else name
+
+
+def amount_of(resource: str, text: str) -> str:
+    """Join a formatted amount and its resource. Superseded by `amount_phrase`."""
+    if text == "1" and resource.startswith("attachments "):
+        return f"1 attachment {resource.partition(' ')[2]}"
+    return f"{text} of {resource}" if text.endswith(("byte", "bytes")) else f"{text} {resource}"

@@ -74,6 +74,7 @@ MOVED: Final = {
     "objects.pod:ResourceClaimStatus": "objects.pod:PodResourceClaimStatus",
     "objects.pod:VsphereVolume": "objects.pod_volumes",
     "objects.pod:WeightedPodAffinityTerm": "objects.constraints",
+    "objects.units:amount_of": "_compat.adapters",
     "planning:capacity": "_compat.adapters",
     "planning:drain": "_compat.adapters",
     "planning:head_of": "questions.heads",

@@ -10,6 +10,7 @@ from kschedctl.errors import UsageError
 
 COSTS: Final[Mapping[str, float]] = {
     "wait": 0.5,
+    "autoscale": 0.5,
     "typo": 0.8,
     "uncordon": 1,
     "cordon": 1,
@@ -18,6 +19,7 @@ COSTS: Final[Mapping[str, float]] = {
     "device-plugin": 1.5,
     "rollout": 1.5,
     "new-node": 1.8,
+    "pool-limit": 1.8,
     "scale-up": 2,
     "pdb": 2,
     "toleration": 2,

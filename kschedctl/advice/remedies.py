@@ -114,7 +114,7 @@ class Remedies:
                     for change in islice(departures(situation, rows, plugins, scaling=self._disruptive), 6)
                 )
                 break
-        for found in (new_nodes(situation), priorities(situation), profiles(situation)):
+        for found in (new_nodes(situation, self._closed), priorities(situation), profiles(situation)):
             yield from ((change,) for change in found)
 
     def _for_nodes(self, plugins: frozenset[str], rows: Ints) -> Iterator[Measures]:

@@ -152,15 +152,18 @@ class Search:
         ordered = sorted(fixes.values(), key=_rank)
         if any(not fix.proof.remaining and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
             ordered = [fix for fix in ordered if not fix.proof.remaining]
-        needed = [
-            f
-            for f in ordered
-            if not any(
-                len(o.changes) < len(f.changes) and not o.proof.remaining and _contains(f.changes, o.changes)
-                for o in ordered
-            )
-        ]
-        return needed[: limits.enough]
+        return [fix for fix in ordered if not any(self._supersedes(o, fix) for o in ordered)][: limits.enough]
+
+    def _supersedes(self, other: Suggestion, fix: Suggestion) -> bool:
+        """Return whether `other` is a part of `fix`, or by default, a cheaper alternative to a workaround."""
+        if other.proof.remaining:
+            return False
+        kind, milder = fix.changes[0].kind, not self._limits.disruptive and other.cost < fix.cost
+        if milder and (
+            kind in ("spread-drop", "pod-limit") or kind == other.changes[0].kind == "spread-relax"
+        ):
+            return True
+        return len(other.changes) < len(fix.changes) and _contains(fix.changes, other.changes)
 
     def _verified(self, changes: Measures) -> Suggestion | None:
         """Check a candidate for one pod, then for the pods that it evicts, then for the whole workload."""
@@ -211,7 +214,7 @@ def _contains(changes: Measures, known: Measures) -> bool:
 
 def _covers(change: Measure, other: Measure) -> bool:
     """Return whether a change implies another, as a deeper request cut does."""
-    if change.kind == other.kind == "request" and change.topic == other.topic:
+    if change.kind == other.kind in ("request", "node-repair") and change.topic == other.topic:
         return change.size >= other.size
     return change.text == other.text
 

@@ -19,7 +19,7 @@ _SHOWN = 4
 """How many devices or ResourceClaims to name before counting the rest."""
 
 Holders = Mapping[DeviceId, Sequence[str]]
-"""Maps a device to the ResourceClaims that it is allocated to."""
+"""Maps a device to the ResourceClaims that it is allocated to, each with the pods that use it."""
 
 
 class ClaimSentence(Struct, frozen=True):
@@ -41,8 +41,10 @@ def holders(claims: Iterable[ResourceClaim]) -> Holders:
     """Map each allocated device to its ResourceClaims."""
     found: dict[DeviceId, list[str]] = {}
     for claim in claims:
+        pods = [user.name for user in claim.status.reserved_for if user.resource == "pods"]
+        users = f" (pod{'s' if pods[1:] else ''} {names_text(pods, 2)})" if pods else ""
         for device in _devices(claim.status.allocation):
-            found.setdefault(device, []).append(claim.full_name)
+            found.setdefault(device, []).append(claim.full_name + users)
     return found
 
 
@@ -53,7 +55,7 @@ def explain(claims: PodClaims, node: Node, answer: NodeMisfit, held: Holders) ->
     sentences = tuple(
         ClaimSentence(
             request_text(trace, _counted, _in_use),
-            _other_holders(trace, held) + request_text(trace, _names, _holding(held)),
+            request_text(trace, _names, _holding(held)) + _other_holders(trace, held),
         )
         for trace in (answer.cycle.explain(node) if answer.cycle is not None else ())
     )
@@ -66,7 +68,7 @@ def _other_holders(trace: RequestTrace, held: Holders) -> str:
         d for refusal in trace.refusals if refusal.reason != IN_USE for d in refusal.devices if d in held
     ]
     noun, verb = ("Devices", "are") if devices[1:] else ("Device", "is")
-    return f"{noun} {_names(devices)} {verb} {_holding(held)(devices)}. " if devices else ""
+    return f". {noun} {_names(devices)} {verb} {_holding(held)(devices)}" if devices else ""
 
 
 def found_on(claims: PodClaims, node: Node, fit: NodeFit) -> Iterator[FoundDevices]:
@@ -94,12 +96,12 @@ def request_text(
     parts = [f"ResourceClaim {ask.claim_name}, request {ask.result_name}: needs {_wanted(ask)}"]
     if trace.taken:
         parts.append(f"can allocate {named(tuple(trace.taken))}")
-    parts += [_refusal(refusal, named, in_use) for refusal in trace.refusals]
+    refusals = [refusal for refusal in trace.refusals if not trace.irrelevant.issuperset(refusal.devices)]
     if len(trace.taken) >= ask.count and trace.conflicts:
         parts += [f"but not together: {_refusal(r, named, in_use)}" for r in trace.conflicts[:1]]
-    if len(parts) == 1:
+    if len(parts) == 1 and not refusals:
         parts.append("no candidate devices")
-    return "; ".join(parts)
+    return ". ".join(["; ".join(parts), *(f"Cannot use {_refusal(r, named, in_use)}" for r in refusals)])
 
 
 def _refusal(

@@ -24,7 +24,7 @@ from kschedctl.dra.problem import CelProblem
 from kschedctl.dra.requests import MAX_DEVICES, Ask, AskedSelector, ClaimAsk
 from kschedctl.dra.selection import Selection
 from kschedctl.dra.symmetry import likeness, order_is_indifferent
-from kschedctl.dra.trace import SearchTrace
+from kschedctl.dra.trace import SearchTrace, SelectorMismatch
 from kschedctl.dra.usage import PoolUsage
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.node import Node
@@ -219,7 +219,7 @@ class DeviceSearch:
             if verdict.problem is not None:
                 raise AllocationError(self._selector_error(selector, verdict.problem, position))
             if self._trace is not None:
-                self._attempt.note(ask, position, partial(_not_selected, selector))
+                self._attempt.note(ask, position, SelectorMismatch(partial(_not_selected, selector)))
             return False
         return not position.slice.per_device or self._serves(ask, position)
 

@@ -20,6 +20,16 @@ Reason = str | Callable[[PoolView, DeviceEntry], str]
 """A rejection reason, or a function that builds it if the text differs between equivalent nodes."""
 
 
+class SelectorMismatch(Struct, frozen=True):
+    """The `Reason` for a device that a selector does not match."""
+
+    describe: Callable[[PoolView, DeviceEntry], str]
+
+    def __call__(self, view: PoolView, device: DeviceEntry) -> str:
+        """Describe the mismatch."""
+        return self.describe(view, device)
+
+
 class RefusedDevices(Struct, frozen=True):
     """Devices that were rejected for one reason."""
 
@@ -35,6 +45,8 @@ class RequestTrace(Struct, frozen=True):
     """Devices that were placed at least once, even if taken back later."""
     refused: tuple[tuple[DeviceId, str], ...]
     """First reason per device."""
+    irrelevant: frozenset[DeviceId] = frozenset()
+    """The devices that a selector does not match, if a matching device was rejected too."""
 
     @property
     def refusals(self) -> tuple[RefusedDevices, ...]:
@@ -80,7 +92,12 @@ class SearchTrace(Struct):
                 (device_at(pools, place), _text(pools, place, reason))
                 for place, reason in met.refused.items()
             )
-            yield RequestTrace(ask, taken, refused)
+            # Pool problems (callables) and IN_USE are found before the selectors run, so they prove no match.
+            matched = any(isinstance(why, str) and why != IN_USE for why in met.refused.values())
+            unselected = (
+                p for p, why in met.refused.items() if matched and isinstance(why, SelectorMismatch)
+            )
+            yield RequestTrace(ask, taken, refused, frozenset(device_at(pools, p) for p in unselected))
 
 
 def device_at(pools: Sequence[PoolView], place: Place) -> DeviceId:

@@ -14,6 +14,8 @@ _ABSURD: Final = 10**30
 """Larger amounts use scientific notation. Their digits are unreadable, and a float overflows at 10**308."""
 STORAGE_OF_CLASS: Final = "storage of class "
 """The pseudo-resource prefix for a StorageClass's provisioning capacity. The class name follows it."""
+ATTACHMENTS_OF: Final = "attachments of "
+"""The pseudo-resource prefix for a CSI driver's volume attachments."""
 _BYTES_OF: Final = ("hugepages-", STORAGE_OF_CLASS)
 
 
@@ -43,11 +45,14 @@ def amount_texts(resource: str, amounts: Iterable[int]) -> list[str]:
             finer[amount] += 1
 
 
-def amount_of(resource: str, text: str) -> str:
-    """Return an amount with its resource: `2 cpu`, `7Gi memory`, `1 byte of memory`, `1 attachment of a driver`."""
-    if text == "1" and resource.startswith("attachments "):
-        return f"1 attachment {resource.partition(' ')[2]}"
-    return f"{text} of {resource}" if text.endswith(("byte", "bytes")) else f"{text} {resource}"
+def amount_phrase(resource: str, amount: int, *, more: bool = False) -> str:
+    """Name an amount and its resource: `2 cpu`, `7Gi more memory`, `1 byte of memory`."""
+    gap = " more " if more else " "
+    if amount == 1 and resource.startswith(ATTACHMENTS_OF):
+        return f"1{gap}attachment of {resource.removeprefix(ATTACHMENTS_OF)}"
+    if 0 < amount < 1024 and (resource in _IN_BYTES or resource.startswith(_BYTES_OF)):
+        return f"{amount}{gap}{'byte' if amount == 1 else 'bytes'} of {resource}"
+    return f"{amount_text(resource, amount)}{gap}{resource}"
 
 
 @lru_cache(maxsize=2**16)  # large reports repeat a few amounts many times

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import Final
 
 import numpy as np
 import numpy.typing as npt
@@ -20,6 +19,7 @@ from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, R
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import Mask, Verdicts, first_of
+from kschedctl.objects.units import ATTACHMENTS_OF
 from kschedctl.plugins.hints.volumes import LIMITS
 from kschedctl.plugins.signatures import Fragments, of_volumes
 from kschedctl.volumes.attached import AttachedVolumes
@@ -32,10 +32,6 @@ from kschedctl.volumes.csi_nodes import NO_LIMIT, Counted
 REASON = "node(s) exceed max volume count"
 
 Ints = npt.NDArray[np.int64]
-
-
-ATTACHMENTS_OF: Final = "attachments of "
-"""The pseudo-resource prefix for attached volumes. The driver name follows it."""
 
 
 class _Wanted(Struct, frozen=True):

@@ -52,6 +52,10 @@ def add_suggestions(
     limit = _MAX_SEARCHES if result.session.cluster.nodes.count <= _FEW_NODES else _MAX_SEARCHES_IF_LARGE
     for tasks in list(groups.values())[:limit]:
         fixes, first = _suggested(result, tasks[0], cluster, draining, release), tasks[0].inspected
+        if fixes and tasks[1:] and tasks[0].workload.kind == "Pod":
+            from kschedctl.reports.suggest.build import for_one_of_several
+
+            fixes = list(map(for_one_of_several, fixes))
         report = replace(first, suggestions=fixes)
         report = replace(report, searched="briefly") if isinstance(report, Explanation) else report
         for task in tasks:

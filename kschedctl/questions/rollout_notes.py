@@ -92,7 +92,7 @@ def _of_surge(cluster: Cluster, options: SchedulingOptions, plan: Plan, found: S
     changed = [key_of(new) for new, old in zip(manifests, plan.manifests, strict=True) if new is not old]
     return [
         f"{key} is blocked by its own old pods. Set maxSurge: 0 and maxUnavailable: 1 to complete the rollout "
-        "(trade-off: one replica is down at a time)"
+        "(trade-off: one replica is down at a time, which is an outage if it is the only one)"
         for key in changed
         if key not in left
     ]

@@ -25,6 +25,13 @@ FULL: Final = frozenset({Medium.WIDE, Medium.HTML})
 """Media that show everything."""
 
 
+DEFAULT: Final = frozenset({Medium.TABLE})
+"""The default terminal view, which should fit one screen."""
+
+
+NOT_DEFAULT: Final = frozenset(Medium) - DEFAULT
+
+
 Limits = Mapping[Medium, int]
 """The maximum number of entries per medium. A medium that is not listed shows all."""
 

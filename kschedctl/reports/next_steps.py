@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.framework.cause import Cause, CauseCode
-
 FAILURE_ADVICE: Final = (
-    "To see fixes, reproduce the failure: kschedctl simulate --fail-domain KEY=VALUE "
-    "(the zone or hostname label), with the same inputs and --fail-mode"
+    "Check the spare capacity, spread constraints and volumes of the pods that cannot be rescheduled. "
+    "For verified fixes, use the same inputs and --fail-mode with: "
+    "kschedctl simulate --fail-domain topology.kubernetes.io/zone=ZONE (or kubernetes.io/hostname=NODE)"
 )
 
 ADVICE_BY_RULE: Final = MappingProxyType(
@@ -18,23 +16,14 @@ ADVICE_BY_RULE: Final = MappingProxyType(
         "headroom": "Add nodes or lower requests to restore the headroom",
         "survives": FAILURE_ADVICE,
         "drainable": "To see fixes for a blocked drain: kschedctl drain NODE",
+        "no-preemption": "Add nodes before the release, or check that its pods need their PriorityClass",
+        "on-nodes": "Restrict the workload to the expected nodes with a nodeSelector or node affinity",
+        "spread": "Check the workload's topologySpreadConstraints, and that each domain has free capacity",
+        "nodes-needed": "Check the release's replicas and requests, or allow more nodes in the scenario",
+        "cost": "Check the release's replicas and requests, or allow a higher cost in the scenario",
+        "no-unread": "Describe the pod templates of these kinds with --pod-templates",
+        "served": "Move the manifests to an API version that the cluster serves",
         "upgradable": "To see the steps and fixes: kschedctl drain -l POOL --replace",
     }
 )
 """Next steps for failed gate expectations."""
-
-_ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
-    CauseCode.INSUFFICIENT_RESOURCE: "Add a node with more {key}, or request less if the workload allows it",
-    CauseCode.STORAGE_CAPACITY: "Add storage capacity for the StorageClass, or request a smaller volume",
-    CauseCode.NO_MATCHING_VOLUME: "Create a PersistentVolume that matches the PVC",
-    CauseCode.VOLUME_ATTACH_LIMIT: "Add nodes, or use an instance type that allows more attached volumes",
-    CauseCode.DEVICES: "Add a node with matching devices, or wait until other ResourceClaims release theirs",
-}
-
-
-def general_advice(causes: Iterable[Cause]) -> Iterator[tuple[str, str]]:
-    """Yield a next step for the first cause that has one."""
-    for cause in causes:
-        if advice := _ADVICE_BY_CAUSE.get(cause.code):
-            yield "next step", f"{advice.format(key=cause.key)} (not simulated)"
-            return

@@ -29,7 +29,7 @@ def _lines(report: Gate, root: Path) -> Iterator[str]:
                 "error", scenario.source, f"{scenario.name} could not be run", scenario.error, root
             )
         for expectation in scenario.expectations:
-            title = f"{scenario.name}: {expectation.title}"
+            title = f"{scenario.name}: not met: {expectation.title}"
             for finding in expectation.findings:
                 source, message = annotated(finding, expectation)
                 yield _command("error", source, title, message, root)

@@ -47,8 +47,8 @@ def _racks(cpu="2"):
 def test_a_smaller_minimum_is_the_largest_that_fits(version):
     nodes = [node(f"n{i}", cpu="2") for i in range(3)]
     objects = [*nodes, group("g", 5, version=version.minor)]
-    found = _texts(objects, members("g", 5, cpu="2"), version=version)
-    assert "Lower minCount to 3" in found
+    fixes = {fix.text: fix for fix in _advice(objects, members("g", 5, cpu="2"), version=version).found}
+    assert bool(fixes["Lower minCount to 3"].changes[0].command) is (version is V1_37)  # immutable before
 
 
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=lambda version: version.minor)

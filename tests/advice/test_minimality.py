@@ -12,14 +12,23 @@ from builders import Data, made, node, pod, session
 from kschedctl.admission.invalid import Invalid
 from kschedctl.advice import search
 from kschedctl.advice.costs import COSTS, cost_of
-from kschedctl.advice.json_patch import add, add_within, document_of, remove
+from kschedctl.advice.json_patch import add, add_within, document_of, patched, remove
 from kschedctl.advice.limits import Limits
-from kschedctl.advice.measure import Departure, Measure, Measures, ObjectPatch, PodPatch, Reference
+from kschedctl.advice.measure import (
+    Departure,
+    Measure,
+    Measures,
+    ObjectPatch,
+    PodPatch,
+    Reference,
+    pod_patches,
+)
 from kschedctl.advice.proof import Prover
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.search import suggestions
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse
 from kschedctl.plugins.spread_constraints import HARD
 from kschedctl.scheduling.decision import Outcome
@@ -216,13 +225,28 @@ def _of_requests(prover: Prover):
             written = f"{amount}m" if name == "cpu" else str(amount)
             patch = PodPatch((add(written, "spec", "containers", 0, "resources", "requests", name),))
             size = round(0.5 + 1.5 * (1 - amount / need), 2)
-            yield Measure("request", f"{name} {written}", (patch,), size=size)
+            yield Measure("request", f"{name} {written}", (patch,), size=size, topic=name)
+
+
+def _prove(prover: Prover, changes: Measures, **options):
+    """Verify changes. A lowered request counts only on a node of which it takes at most 90%."""
+    proof, cuts = prover.prove(changes, **options), tuple(c for c in changes if c.kind == "request")
+    if proof is None or not cuts:
+        return proof
+    document = patched(document_of(prover.pod), [op for patch in pod_patches(cuts) for op in patch])
+    requests = pod_requests(msgspec.convert(document, Pod).spec)
+    sizes = [n.status.allocatable for n in prover.session.cluster.nodes.objects if n.name in proof.nodes]
+
+    def leaves_a_tenth(size, name):
+        return 10 * to_resource_units(name, requests[name]) <= 9 * to_resource_units(name, parse(size[name]))
+
+    return proof if any(all(leaves_a_tenth(size, cut.topic) for cut in cuts) for size in sizes) else None
 
 
 def _cheapest(prover: Prover) -> tuple[float, str] | None:
     found = []
     for change in _single_changes(prover):
-        proof = prover.prove((change,), preempting=change.kind == "priority")
+        proof = _prove(prover, (change,), preempting=change.kind == "priority")
         if proof is not None:
             lost = sum(move.target is None for move in proof.moves) if change.kind == "move" else 0
             cost = cost_of((change,)) + 3 * lost + 0.5 * len(proof.victims)
@@ -280,7 +304,7 @@ def test_no_pair_of_changes_is_cheaper(part):
         for pair in combinations(singles, 2):
             if cost_of(pair) < best - 1e-6 and not _of_the_same(*pair):
                 tried += 1
-                proof = prover.prove(pair)
+                proof = _prove(prover, pair)
                 lost = 0 if proof is None else sum(move.target is None for move in proof.moves)
                 assert proof is None or cost_of(pair) + 3 * lost >= best - 1e-6, f"seed {seed}: {pair}"
     assert tried > 500
@@ -297,7 +321,7 @@ def _of_the_same(*pair: Measure) -> bool:
 
 @pytest.mark.parametrize("part", range(3))
 def test_a_request_is_as_large_as_fits(part, monkeypatch):
-    """With one more millicore or Mi, the pod is unschedulable."""
+    """With one more millicore or Mi, the pod is unschedulable or takes over 90% of its node."""
     monkeypatch.setitem(COSTS, "request", 0.1)
     asked = 0
     for seed, loaded, candidate, decision in _undecided(range(part, _CLUSTERS, 3)):
@@ -306,7 +330,7 @@ def test_a_request_is_as_large_as_fits(part, monkeypatch):
             if [change.kind for change in one.changes] != ["request"]:
                 continue
             asked += 1
-            assert prover.prove(_one_more(one.changes[0])) is None, f"seed {seed}: {one.text}"
+            assert _prove(prover, _one_more(one.changes[0])) is None, f"seed {seed}: {one.text}"
     assert asked > 10
 
 
@@ -317,4 +341,4 @@ def _one_more(change: Measure) -> Measures:
     name = change.topic
     units = to_resource_units(name, parse(operation["value"])) + (1 if name == "cpu" else 2**20)
     more = dict(operation) | {"value": f"{units}m" if name == "cpu" else str(units)}
-    return (Measure(change.kind, change.text, (PodPatch((more,)),)),)
+    return (Measure(change.kind, change.text, (PodPatch((more,)),), topic=name),)

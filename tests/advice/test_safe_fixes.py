@@ -13,6 +13,8 @@ from kschedctl.advice.costs import COSTS
 from kschedctl.advice.measure import Reference
 from kschedctl.advice.risk import EFFECTS
 from kschedctl.advice.typos import intended
+from kschedctl.framework.cause import CauseCode
+from kschedctl.reports.suggest import unverified
 from tests.consistency import cli
 from tests.consistency import manifests as m
 
@@ -101,7 +103,7 @@ def test_disruptive_fixes_need_suggest_and_come_last(fixes, taint):
             pod("p", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
             "Create PVC data with StorageClass zonal",
         ),
-        ([node("a", memory="7291996Ki")], pod("p", memory="7Gi"), "Lower the memory request to 7121Mi"),
+        ([node("a", memory="7291996Ki")], pod("p", memory="7Gi"), "Lower the memory request to 6408Mi"),
     ],
 )
 def test_fix_addresses_the_cause(fixes, cluster, candidate, expected):
@@ -260,7 +262,7 @@ def test_piped_manifest_gets_an_edit_instead_of_a_command(tmp_path):
     stdin = io.BytesIO(json.dumps(pod("p", cpu="4200m")).encode())
     (fix,) = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
     assert fix.commands == []
-    assert fix.changes[0].edits[0].words == ['spec.containers[0].resources.requests.cpu: "4"']
+    assert fix.changes[0].edits[0].words == ['spec.containers[0].resources.requests.cpu: "3600m"']
 
 
 def test_names_are_quoted():
@@ -281,3 +283,94 @@ def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     cluster = [m.node("a", cpu=3200), *web]
     assert texts(fixes("explain pod/web-2 -n shop", cluster)) == ["Add 1 node to pool general"]
     assert "stops all" in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
+
+
+@pytest.fixture
+def shown(fixes):
+    """Return the default output on one line."""
+
+    def run(command, cluster, *manifests):
+        fixes(command, cluster, *manifests)
+        return " ".join(
+            cli.run(*command.split(), *["new.json"] * bool(manifests), "-c", "cluster.json").stdout.split()
+        )
+
+    return run
+
+
+def with_gpu(item):
+    item["status"]["allocatable"][GPU] = "1"
+    return item
+
+
+ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.ZONE))
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+@pytest.mark.parametrize(
+    ("cluster", "spec", "step"),
+    [
+        ([m.node("a")], m.pod_spec(100, nodeSelector={"pool": "search"}), "Check the required labels"),
+        (
+            [m.node("a"), *deployed("db", 100, "a")],
+            m.pod_spec(100, **ZONE_APART),
+            f"differ in the label {m.ZONE}",
+        ),
+        ([m.node("a")], m.pod_spec(5000), "Add a node type with more allocatable cpu"),
+        ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), "other pods on a can move"),
+        ([node("a", taints=["karpenter.sh/disrupted:NoSchedule"])], m.pod_spec(100), "out of service"),
+    ],
+)
+def test_next_step_replaces_a_reckless_fix(shown, command, cluster, spec, step):
+    output = shown(command, cluster, m.pod("p", spec))
+    assert "Fix:" not in output
+    assert step in output.partition("Next step:")[2]
+
+
+def test_every_cause_has_a_next_step():
+    assert set(unverified._ADVICE_BY_CAUSE) == set(CauseCode)
+
+
+def test_gpu_node_is_not_the_first_choice(shown):
+    cluster = [with_gpu(m.node("a")), pod("busy", "a", more={GPU: "1"})]
+    output = shown("explain", cluster, pod("p", more={GPU: "1"}))
+    assert f"to free {GPU} Fix: Add 1 node to pool general (trade-off" in output
+
+
+def test_no_node_is_added_in_an_evacuated_zone(fixes):
+    cluster = [m.node("a1"), m.node("a2"), m.node("b1", "b"), *deployed("web", 4000, "a1", "a2", "b1")]
+    assert texts(fixes("drain a1 a2", cluster)) == ["Add 2 nodes to pool general in b"]
+
+
+@pytest.mark.parametrize(
+    ("pdbs", "step"),
+    [
+        ([m.pdb("db", minAvailable=1)], "switch over"),
+        ([m.pdb("db", name, maxUnavailable=1) for name in "xy"], "only one selects each pod"),
+        ([m.pdb("db")], "set minAvailable or maxUnavailable"),
+    ],
+)
+def test_pdb_without_a_fix_has_a_next_step(shown, pdbs, step):
+    output = shown(
+        "drain a", [m.node("a"), m.node("b"), *deployed("db", 100, "a", kind="StatefulSet"), *pdbs]
+    )
+    assert "Fix:" not in output
+    assert step in output.partition("Next step:")[2]
+
+
+@pytest.mark.parametrize(
+    ("command", "manifests"),
+    [
+        ("explain", [m.deployment("web", 300, m.pod_spec(4000))]),
+        ("simulate", [m.deployment("web", 300, m.pod_spec(4000))]),
+        ("simulate", [pod(name, cpu="4") for name in "xyz"]),
+    ],
+)
+def test_fix_that_covers_one_pod_says_so(shown, command, manifests):
+    assert "verified for one pod only" in shown(command, [m.node("a"), pod("busy", "a", cpu="4")], *manifests)
+
+
+def test_free_range_covers_only_eligible_nodes(shown):
+    cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
+    assert "requests 4, 1 free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
+    assert "requests 4, 1 to 3 free" in shown("explain -o wide", cluster, pod("p", cpu="4"))

@@ -211,15 +211,15 @@ def test_a_fault_is_not_to_be_tolerated():
 
 def test_two_changes_where_one_is_not_enough():
     found = _suggested([node("n1", cpu="2", cordoned=True)], pod("new", cpu="3"))
-    assert found[0].text == "Lower the cpu request to 2 and uncordon n1"
+    assert found[0].text == "Lower the cpu request to 1800m and uncordon n1"
     assert found[0].proof.node == "n1"
 
 
 def test_no_change_that_is_not_needed():
     objects = [node("n1", cpu="2", cordoned=True), node("n2", cpu="1")]
     assert _texts(objects, pod("new", cpu="3")) == [
-        "Lower the cpu request to 1",
-        "Lower the cpu request to 2 and uncordon n1",
+        "Lower the cpu request to 900m",
+        "Lower the cpu request to 1800m and uncordon n1",
     ]
 
 
@@ -351,7 +351,8 @@ def test_of_a_claim_for_more_devices_than_a_claim_gets_only_what_it_can_get_is_t
     texts = _texts(objects, pod("train", cpu="2", resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
 
     assert (
-        texts[0] == "Lower the cpu request to 1 and lower request r of ResourceClaim c from 2147483647 to 30"
+        texts[0]
+        == "Lower the cpu request to 900m and lower request r of ResourceClaim c from 2147483647 to 30"
     )
 
 

@@ -174,7 +174,7 @@ def test_annotations_escape_what_would_end_them(run, tmp_path):
     done = run("gate", path, *CLUSTER, "-o", "github")
 
     assert (
-        "title=a%2C b%3A 100%25%3A 5%25 of example.com/gpu stays free::no schedulable node has any"
+        "title=a%2C b%3A 100%25%3A not met%3A 5%25 of example.com/gpu stays free::no schedulable node has any"
         in done.out
     )
 

@@ -15,8 +15,8 @@ _EXPLAINED = {
     "04-affinity-only-node-is-pod-full": ["is at its limit of", "maxPods on n1 to at least 5"],
     "06-affinity-to-lower-priority-victim": [
         "Blocked by: default/filler-0",
-        "Make the pod affinity to app=cache",
-        "preemption removes them all first",
+        "matches default/cache-0 on n1",
+        "the pod that the affinity needs",
     ],
     "08-spread-nodetaintspolicy-honor": [
         "can be scheduled on w3",
@@ -54,7 +54,7 @@ _EXPLAINED = {
     ],
     "44-quantity-suffixes": ["cpu"],
     "46-cpu-fragmentation": ["at most 1 on one node", "default/t1 requests 7 cpu"],
-    "48-reasons-hidden-by-aggregation": ["Uncordon n2", "add 1 node like n2"],
+    "48-reasons-hidden-by-aggregation": ["Uncordon n2", "add 1 node like n5"],
     "50-bin-packing-second-profile": ["packed can be scheduled on n1", "spread can be scheduled on n2"],
     "52-besteffort-pods-count-in-score": ["can be scheduled on n2"],
     "54-percentage-of-nodes-small-cluster": [
@@ -88,7 +88,7 @@ _OTHERS = {
     ),
     "05-drain-unready-budget": (
         ("drain", "n1"),
-        ["is not ready, so unhealthyPodEvictionPolicy: AlwaysAllow"],
+        ["Set unhealthyPodEvictionPolicy: AlwaysAllow"],
     ),
     "07-descheduler-zone-vs-host-loop": (
         ("explain", "pod/api-r1-4"),
@@ -97,7 +97,7 @@ _OTHERS = {
     "15-rollout-rwo-multiattach": (
         ("simulate", "pod.yaml", "--rollout", "rolling"),
         [
-            "claim state is ReadWriteOnce and in use by backend-r1-a on n1 (Multi-Attach)",
+            "PVC state is ReadWriteOnce and in use by backend-r1-a on n1 (Multi-Attach)",
             "Set maxSurge: 0 and maxUnavailable: 1",
         ],
     ),
@@ -118,7 +118,7 @@ _OTHERS = {
         ("drain", "n4"),
         [
             "can be emptied, but 1 pod stays pending until the node is deleted",
-            "nodeTaintsPolicy: Honor in the constraint",
+            "nodeTaintsPolicy: Honor in the spread constraint",
         ],
     ),
 }

@@ -136,7 +136,7 @@ def test_scores_count_alternatives_of_allocated_claims_too() -> None:
     assert score(claims, answer, earlier) == DeviceClaimProblem("error", text, fault)
 
 
-def test_explanation_names_selector_value_taint_and_counter() -> None:
+def test_explanation_names_taint_and_counter_and_omits_unselected_devices() -> None:
     uses = [{"counterSet": "set", "counters": {"mem": {"value": "3Gi"}}}]
     sets = [{"name": "set", "counters": {"mem": {"value": "1Gi"}}}]
     good = {"model": "a"}
@@ -160,14 +160,13 @@ def test_explanation_names_selector_value_taint_and_counter() -> None:
     answer = filter_node(claims, node("n1"), {}, book)
     assert isinstance(answer, NodeMisfit)
     (found,) = explain(claims, node("n1"), answer, holders(book.claims.values()))
-    assert found.text.split("; ") == [
+    assert found.text.split(". Cannot use ") == [
         "ResourceClaim d/C, request r: needs 1 device of class any",
-        'p1/wrong: selector #0 of claim d/C is false for model=b (device.attributes["drv"].model == "a")',
         "p1/held: in use by claim d/used",
         "p1/tainted: untolerated taint k:NoSchedule",
         "p1/hungry: other devices use too much of the shared set (mem: 2Gi short)",
     ]
-    assert found.subject.split("; ")[2:] == [
+    assert found.subject.split(". Cannot use ")[1:] == [
         "1 device: in use by another claim",
         "1 device: untolerated taint k:NoSchedule",
         "1 device: other devices use too much of the shared set (mem: 2Gi short)",

@@ -61,6 +61,9 @@ class Cluster:
             "/apis/storage.k8s.io/v1/storageclasses",
             "/apis/scheduling.k8s.io/v1/priorityclasses"
             "?fieldSelector=metadata.name!=system-node-critical,metadata.name!=system-cluster-critical",
+            "/apis/resource.k8s.io/v1/namespaces/{}/resourceclaims",
+            "/apis/resource.k8s.io/v1/resourceslices",
+            "/apis/resource.k8s.io/v1/deviceclasses",
             "/api/v1/nodes",
         ):
             path = template.format(self.namespace)

@@ -21,7 +21,7 @@ _CONTROLLERS = (
     "daemonset", "deployment", "disruption", "ephemeral-volume", "garbage-collector", "job", "namespace",
     "node-lifecycle", "persistentvolume-binder", "persistentvolume-protection", "persistentvolumeclaim-protection",
     "pod-garbage-collector", "replicaset", "resourcequota", "serviceaccount", "statefulset", "taint-eviction",
-    "horizontal-pod-autoscaler",
+    "horizontal-pod-autoscaler", "resourceclaim",
 )  # fmt: skip
 _QUEUE_METRICS = {
     "kube-controller-manager": (
@@ -38,6 +38,7 @@ class ControlPlane:
     def __init__(self, binaries: Path, directory: Path) -> None:
         self.binaries, self.directory = binaries, directory
         self.kubeconfig = directory / "kubeconfig"
+        self.scheduler_config = directory / "scheduler.json"
         self._processes: dict[str, subprocess.Popen] = {}
         self._ports = _free_ports([*_COMPONENTS, "etcd-peer"])
         self._http = requests.Session()
@@ -154,9 +155,26 @@ class ControlPlane:
             "--pvclaimbinder-sync-period=1s",
             "--resource-quota-sync-period=2s",
         )
-        self._start_server("kube-scheduler", *client)
+        self._write_scheduler_config()
+        self._start_server("kube-scheduler", *client, f"--config={self.scheduler_config}")
         self._wait_until_healthy("kube-controller-manager", "/healthz")
         self._wait_until_healthy("kube-scheduler", "/readyz")
+
+    def _write_scheduler_config(self):
+        """Configure the default profile, and a `batch` profile that is confined to the batch pool."""
+        terms = [{"matchExpressions": [{"key": "pool", "operator": "In", "values": ["batch"]}]}]
+        affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+        plugin = {"name": "NodeAffinity", "args": {"addedAffinity": affinity}}
+        config = {
+            "apiVersion": "kubescheduler.config.k8s.io/v1",
+            "kind": "KubeSchedulerConfiguration",
+            "clientConnection": {"kubeconfig": str(self.kubeconfig), "qps": 200},
+            "profiles": [
+                {"schedulerName": "default-scheduler"},
+                {"schedulerName": "batch", "pluginConfig": [plugin]},
+            ],
+        }
+        self.scheduler_config.write_text(json.dumps(config))
 
     def _start_server(self, name, *flags):
         address = (f"--bind-address={HOST}", f"--secure-port={self._ports[name]}")

@@ -7,6 +7,7 @@ import pytest
 from tests.consistency import manifests as m
 
 from .cluster import Pods
+from .node_agents import UNREADY_IMAGE
 
 KINDS = ("Pod", "Deployment", "StatefulSet", "DaemonSet", "Job")
 MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
@@ -21,7 +22,7 @@ def web(kind, spec):
     return m.stateful_set("web", 1, spec) if kind == "StatefulSet" else m.workload(kind, "web", spec)
 
 
-def run_fix(cluster, *kinds):
+def run_fix(cluster, *kinds, flags=()):
     """Run the commands of the fix of these kinds for a pending pod of `web`."""
 
     def pending():
@@ -30,7 +31,7 @@ def run_fix(cluster, *kinds):
     cluster.settle(pending)
     report = (
         cluster.snapshot()
-        .predict("explain", f"pod/{pending()[0]}", "-n", cluster.namespace, "--suggest")
+        .predict("explain", f"pod/{pending()[0]}", "-n", cluster.namespace, "--suggest", *flags)
         .report
     )
     fixes = {
@@ -189,13 +190,153 @@ def test_volume_in_a_lost_zone(cluster, fix):
     cluster.expect(web=Pods(running=1))
 
 
-@pytest.mark.parametrize(("replicas", "minimum"), [(1, 1), (2, "100%")])
-def test_pdb_that_blocks_a_drain(cluster, replicas, minimum):
-    cluster.add_nodes("a1")
-    cluster.apply(m.deployment("web", replicas, m.pod_spec(500)), m.pdb("web", minAvailable=minimum))
+def run_drain_fix(cluster, kind):
+    """Run the commands of the only fix for a blocked drain of a1, then drain it."""
     cluster.add_nodes("b1")
     (fix,) = cluster.snapshot().predict("drain", "a1").report["suggestions"]
+    assert fix["changes"][0]["kind"] == kind
     cluster.shell("\n".join(fix["commands"]))
-    cluster.settle()
+    cluster.expect(web=Pods(running=2))
     assert cluster.drain("a1") == "drained"
     cluster.expect(web=Pods(running=2))
+    return fix["text"]
+
+
+@pytest.mark.parametrize(("fix", "replicas", "minimum"), [("scale-up", 1, 1), ("pdb", 2, "100%")])
+def test_pdb_that_blocks_a_drain(cluster, fix, replicas, minimum):
+    cluster.add_nodes("a1")
+    cluster.apply(m.deployment("web", replicas, m.pod_spec(500)), m.pdb("web", minAvailable=minimum))
+    run_drain_fix(cluster, fix)
+
+
+def test_raise_hpa_minimum(cluster):
+    cluster.add_nodes("a1")
+    spec = {
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+        "maxReplicas": 5,
+    }
+    hpa = m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec)
+    cluster.apply(m.deployment("web", 1, m.pod_spec(500)), m.pdb("web", minAvailable=1), hpa)
+    assert "minReplicas" in run_drain_fix(cluster, "scale-up")
+
+
+def test_always_allow_unready_pods(cluster):
+    cluster.add_nodes("a1")
+    cluster.apply(m.deployment("web", 2, m.pod_spec(500, image=UNREADY_IMAGE)), m.pdb("web", minAvailable=1))
+    assert "AlwaysAllow" in run_drain_fix(cluster, "pdb")
+
+
+def test_other_profile(cluster):
+    cluster.add_nodes("a1")
+    cluster.apply(web("DaemonSet", m.pod_spec(500, schedulerName="batch")))
+    run_fix(cluster, "profile", flags=("--scheduler-config", str(cluster.plane.scheduler_config)))
+    cluster.expect(web=Pods(running=1))
+
+
+def test_cordon_rival_node(cluster):
+    cluster.add_nodes("a1", cpu=16000)
+    cluster.add_nodes("b1")
+    pod = web("Pod", m.pod_spec(2000))
+    (story,) = cluster.snapshot().predict("explain", cluster.write(pod), "--node", "b1").report["stories"]
+    (fix,) = [fix for fix in story["helps"] if fix["changes"][0]["kind"] == "cordon"]
+    cluster.shell("\n".join(fix["commands"]))
+    cluster.settle()
+    cluster.apply(pod)
+    assert cluster.nodes_of("web") == ["b1"]
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Job", "StatefulSet"])
+def test_patch_local_manifest(cluster, kind):
+    cluster.add_nodes("a1")
+    manifest, path = (
+        web(kind, m.pod_spec(500, nodeSelector={"pool": "genral"})),
+        cluster.directory / "my web.json",
+    )
+    manifest["metadata"]["namespace"] = cluster.namespace
+    path.write_text(json.dumps(manifest))
+    (fix,) = cluster.snapshot().predict("explain", str(path)).report["suggestions"]
+    (command,) = fix["commands"]
+    cluster.shell(f"{command} | kubectl apply -f -")
+    cluster.expect(web=Pods(running=1))
+
+
+@pytest.mark.parametrize(
+    ("kind", "source"), [("Job", "ResourceClaim"), *((kind, "ResourceClaimTemplate") for kind in KINDS[:3])]
+)
+def test_fewer_devices(cluster, kind, source):
+    cluster.add_nodes("a1")
+    api, pool = "resource.k8s.io/v1", {"name": "a1", "generation": 1, "resourceSliceCount": 1}
+    devices = {"driver": "gpu.example.com", "nodeName": "a1", "pool": pool, "devices": [{"name": "gpu-0"}]}
+    claim = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu", "count": 2}}]}}
+    cluster.apply(
+        m.manifest(api, "DeviceClass", "gpu", spec={}),
+        m.manifest(api, "ResourceSlice", "a1", spec=devices),
+        m.manifest(
+            api, source, "gpu", m.NAMESPACE, spec=claim if source == "ResourceClaim" else {"spec": claim}
+        ),
+        web(kind, m.pod_spec(500, resourceClaims=[{"name": "gpu", f"r{source[1:]}Name": "gpu"}])),
+    )
+    run_fix(cluster, "devices")
+    cluster.expect(web=Pods(running=1))
+    assert "count: 2" in backups(cluster)
+
+
+def wait_for_phase(cluster, name, phase):
+    cluster.kubectl("wait", name, f"--for=jsonpath={{.status.phase}}={phase}")
+
+
+@pytest.mark.parametrize("problem", ["Released", "Available"])
+def test_reuse_persistent_volume(cluster, problem):
+    """The volume still refers to a deleted PVC, or lacks the label that the PVC selects."""
+    cluster.add_nodes("a1")
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", cluster.namespace, spec=dict(m.CLAIM_SPEC))
+    volume = m.zonal_volume(claim | {"metadata": claim["metadata"] | {"uid": "old"}}, "a")
+    if problem == "Available":
+        del volume["spec"]["claimRef"]
+        claim["spec"]["selector"] = m.selector("web")
+    cluster.apply(m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner"}, volume)
+    wait_for_phase(cluster, "pv/pvc-old", problem)
+    cluster.apply(claim, web("Deployment", m.pod_spec(500, **MOUNT)))
+    run_fix(cluster, "claim")
+    cluster.settle()  # Its node update requeues the pod, which can otherwise wait for minutes.
+    cluster.expect(web=Pods(running=1))
+    wait_for_phase(cluster, "pv/pvc-old", "Bound")
+
+
+def test_lost_pvc(cluster):
+    cluster.add_nodes("a1")
+    claim = m.manifest(
+        "v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "gone"}
+    )
+    claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
+    cluster.apply(m.storage_class(), claim)
+    wait_for_phase(cluster, "pvc/data", "Lost")
+    cluster.apply(web("Deployment", m.pod_spec(500, **MOUNT)))
+    assert run_fix(cluster, "claim")["risk"] == "disruptive"
+    cluster.expect(web=Pods(running=1))
+    assert "volumeName: gone" in backups(cluster)
+
+
+@pytest.mark.parametrize(("fix", "scheduled"), [("min-count", 3), ("topology-key", 4)])
+def test_pod_group(cluster, fix, scheduled):
+    """This control plane predates PodGroups, so kubectl patches the manifest and kschedctl schedules it."""
+    cluster.add_nodes("a1", "a2")
+    snapshot, path = cluster.snapshot(), cluster.directory / "group.yaml"
+    spec = {
+        "schedulingPolicy": {"gang": {"minCount": 4}},
+        "schedulingConstraints": {"topology": [{"key": m.HOSTNAME}]},
+    }
+    path.write_text(
+        json.dumps(m.manifest("scheduling.k8s.io/v1beta1", "PodGroup", "web", cluster.namespace, spec=spec))
+    )
+    pods = cluster.write(
+        *(m.pod(f"web-{i}", m.pod_spec(1200, schedulingGroup={"podGroupName": "web"})) for i in range(4))
+    )
+    gates = "--feature-gates=GenericWorkload=true,TopologyAwareWorkloadScheduling=true"
+    arguments = ("-f", str(path), "-f", pods, "--kubernetes-version=1.37", gates)
+    fixes = snapshot.predict("explain", *arguments).report["items"][0]["suggestions"]
+    (command,) = next(f["commands"] for f in fixes if f["changes"][0]["kind"] == fix)
+    path.write_text(cluster.shell(command))
+    assert (
+        sum(bool(pod["node"]) for pod in snapshot.predict("simulate", *arguments).report["pods"]) == scheduled
+    )

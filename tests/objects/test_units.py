@@ -4,7 +4,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kschedctl.objects.units import amount_of, amount_text, amount_texts
+from kschedctl.objects.units import amount_phrase, amount_text, amount_texts
 
 KI, MI, GI = 2**10, 2**20, 2**30
 
@@ -97,4 +97,4 @@ def test_texts_are_equal_where_amounts_are_and_only_there(resource, amounts):
     ("amount", "text"), [(1, "1 byte of memory"), (512, "512 bytes of memory"), (GI, "1Gi memory")]
 )
 def test_an_amount_is_told_with_its_unit(amount, text):
-    assert amount_of("memory", amount_text("memory", amount)) == text
+    assert amount_phrase("memory", amount) == text

@@ -290,7 +290,7 @@ def test_details_are_about_the_row() -> None:
         "n1": ["ResourceClaim d/c, request r: needs 2 devices of class any; can allocate n1/a"],
         "n2": [
             (
-                "ResourceClaim d/c, request r: needs 2 devices of class any; n2/a: untolerated taint "
+                "ResourceClaim d/c, request r: needs 2 devices of class any. Cannot use n2/a: untolerated taint "
                 "k:NoSchedule"
             )
         ],
@@ -305,7 +305,7 @@ def test_nodes_that_are_alike_share_a_subject() -> None:
     decision = decide(session(*slices, held, claim("c", exactly("r", 2))), pod("p", "c"))
     subjects = [detail.subject for row in range(3) for detail in decision.details_of(row)]
     wants = "ResourceClaim d/c, request r: needs 2 devices of class any; can allocate 1 device"
-    assert subjects == [wants, wants, f"{wants}; 1 device: in use by another claim"]
+    assert subjects == [wants, wants, f"{wants}. Cannot use 1 device: in use by another claim"]
 
 
 @pytest.mark.parametrize("cpu", ["1", "9"], ids=["feasible", "nowhere feasible"])
@@ -356,9 +356,9 @@ def test_equal_nodes_are_searched_once_for_people_and_told_their_own_devices(
     searched = searches(monkeypatch)
     texts = [detail.text for row in range(2) for detail in decision.details_of(row)]
     assert texts == [
-        "ResourceClaim d/c, request r: needs 1 device of class any; "
-        f"b-{on}/x: pool drv/b-{on}: 1 of 2 slices of generation 1; "
-        f"{on}/a: selector #0 of claim d/c is false for serial={on}-a ({selector}); "
+        "ResourceClaim d/c, request r: needs 1 device of class any. Cannot use "
+        f"b-{on}/x: pool drv/b-{on}: 1 of 2 slices of generation 1. Cannot use "
+        f"{on}/a: selector #0 of claim d/c is false for serial={on}-a ({selector}). Cannot use "
         f"{on}/b: in use by claim d/x-{on}"
         for on in ("n1", "n2")
     ]

@@ -56,7 +56,11 @@ def missing(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Ite
             new_claim(use.key.namespace, use.key.name, "standard", None),
         )
         text = f"Create PVC {made.name} and a StorageClass for it"
-        yield replace(change, text=text, edits=(*change.edits, Addition((made,))))
+        edits, note = (
+            (*change.edits, Addition((made,))),
+            "only if the cluster lacks them; the volume starts empty",
+        )
+        yield replace(change, text=text, edits=edits, note=note, risk=Risk.TRADE_OFF)
     names = [key.name for key in catalog.claims if key.namespace == use.key.namespace]
     right = None if named_by_set else intended(use.key.name, names)
     if right:

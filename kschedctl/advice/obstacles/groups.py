@@ -16,7 +16,7 @@ from kschedctl.advice.obstacles.resources import lowered
 from kschedctl.advice.risk import risk_of_cut
 from kschedctl.advice.situation import Ints, Situation
 from kschedctl.cluster.state import ClusterState
-from kschedctl.objects.groups import Workload
+from kschedctl.objects.groups import PodGroup, Workload
 from kschedctl.scheduling.group_answer import GroupAnswer
 
 _PROPERTIES: Final = ("kubernetes.io/os", "kubernetes.io/arch", "node.kubernetes.io/instance-type", "beta.")
@@ -45,12 +45,18 @@ def smaller_minimum(cluster: ClusterState, group: GroupAnswer, minimum: int) -> 
         where = ("spec", "podGroups", at, "policy", "gang")
     assert group.minimum is not None
     target, operation = Reference(kind, namespace, name), put(minimum, *where, field)
+    # The minimum of a PodGroup is mutable from the API versions of Kubernetes 1.37 on.
+    own = cluster.objects.find(PodGroup, name, namespace) if kind == "PodGroup" else None
+    mutable = own is not None and not own.api_version.endswith("/v1alpha2")
     return Measure(
         "min-count",
         f"Lower {field} to {minimum}",
         (ObjectPatch(target, (operation,)),),
         size=round(0.5 + 1.5 * (1 - minimum / group.minimum), 2),
-        command=kubectl.patch(target, [operation]),
+        command=kubectl.patch(target, [operation]) if mutable else "",
+        note=""
+        if mutable
+        else f"the group can start with fewer pods; an existing {kind} may have to be recreated",
         risk=risk_of_cut(group.minimum, minimum),
         topic="minimum",
     )

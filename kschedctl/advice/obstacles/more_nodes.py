@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from typing import Final
 
@@ -31,35 +32,38 @@ from kschedctl.workloads.controllers import is_daemon
 
 _MOST_SHAPES: Final = 4
 _STORAGE: Final = ("VolumeBinding", "VolumeZone")
+_ACCELERATOR: Final = re.compile(r"gpu|\btpu|nvidia\.com/mig|neuron|gaudi")
 
 
-def new_nodes(situation: Situation) -> Iterator[Measure]:
-    """Add one node of each suitable type. Verification raises the count to cover all replicas."""
+def new_nodes(situation: Situation, closed: Collection[str] = ()) -> Iterator[Measure]:
+    """Add one node of each suitable type. Verification raises the count to cover all replicas.
+
+    None is added in a zone that is being evacuated: it has all the `closed` nodes, and no other suitable one.
+    """
     if is_daemon(situation.record.pod):
         return
-    place = _place_of_volumes(situation)
-    elsewhere = _refused_for_volumes(situation)
-    nodes, shapes = (
-        situation.cluster.nodes.objects,
-        _shapes(situation, np.arange(situation.cluster.nodes.count)),
-    )
+    nodes, spec = situation.cluster.nodes.objects, situation.spec
+    rows = _suitable(situation, np.arange(len(nodes)))
+    closing = {_zone(node) for node in nodes if node.name in closed}
+    staying = {_zone(nodes[row]) for row in rows if nodes[row].name not in closed}
+    evacuated = closing - staying if staying and len(closing) == 1 < len(closed) else set()
+    shapes = _shapes(situation, [row for row in rows if _zone(nodes[row]) not in evacuated])
+    place, elsewhere = _place_of_volumes(situation), _rejected(situation, *_STORAGE)
+    spreads = _spreads_over_zones(situation)
+    zonal = spreads or bool(place or evacuated) or ZONE in str((spec.node_selector, spec.affinity))
     for row in shapes[:_MOST_SHAPES]:
-        like = nodes[row]
-        if elsewhere[row] and place:
-            yield _sized(situation, [(_moved(like, place), like)], True, 1)
-        else:
-            peers = {like.metadata.labels.get(ZONE): like}
-            for node in (nodes[other] for other in shapes if _spreads_over_zones(situation)):
-                if _pool(node) == _pool(like) and node.status.allocatable.get(
-                    "cpu"
-                ) == like.status.allocatable.get("cpu"):
-                    peers.setdefault(node.metadata.labels.get(ZONE), node)
-            zonal = (
-                _spreads_over_zones(situation)
-                or bool(place)
-                or ZONE in str((situation.spec.node_selector, situation.spec.affinity))
-            )
-            yield _sized(situation, [(node, node) for node in peers.values()], zonal, 1)
+        like, moves = nodes[row], elsewhere[row] and place
+        shape = _moved(like, place) if moves else like
+        models = {_zone(shape): (shape, like)}
+        for node in (nodes[other] for other in shapes if spreads and not moves):
+            if len({(_pool(n), n.status.allocatable.get("cpu")) for n in (node, like)}) == 1:
+                models.setdefault(_zone(node), (node, node))
+        if _zone(shape) not in evacuated:
+            yield _sized(situation, list(models.values()), zonal, 1)
+
+
+def _zone(node: Node) -> str | None:
+    return node.metadata.labels.get(ZONE)
 
 
 def _spreads_over_zones(situation: Situation) -> bool:
@@ -99,21 +103,21 @@ def _sized(situation: Situation, models: list[tuple[Node, Node]], zonal: bool, c
         "new-node", text, tuple(edits), topic="shape", resized=partial(_sized, situation, models, zonal)
     )
     nodes = (situation.cluster.nodes.objects[row] for row in np.flatnonzero(situation.cluster.present.mask))
-    up = {
-        node.metadata.labels.get(ZONE)
-        for node in nodes
-        if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)
-    }
-    if down := [
-        zone for shape, _ in models[:count] if (zone := shape.metadata.labels.get(ZONE)) and zone not in up
-    ]:
+    up = {_zone(node) for node in nodes if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)}
+    if down := [zone for shape, _ in models[:count] if (zone := _zone(shape)) and zone not in up]:
         return replace(change, size=2, risk=Risk.TRADE_OFF, note=f"only if zone {down[0]} is available")
+    if _needs_devices(situation):
+        return replace(change, size=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive")
     return change
+
+
+def _needs_devices(situation: Situation) -> bool:
+    return bool(situation.spec.resource_claims) or any(map(_ACCELERATOR.search, situation.needs))
 
 
 def more_nodes(situation: Situation, rows: Ints, count: int, within: str) -> Measure | None:
     """Add nodes of the smallest suitable type among `rows`. `within` is appended to the text."""
-    shapes = _shapes(situation, rows)
+    shapes = _shapes(situation, _suitable(situation, rows))
     if not shapes:
         return None
     like = situation.cluster.nodes.objects[shapes[0]]
@@ -121,47 +125,48 @@ def more_nodes(situation: Situation, rows: Ints, count: int, within: str) -> Mea
     return Measure("new-node", _text(like, count) + within, (added,), size=count, topic="shape")
 
 
-def _shapes(situation: Situation, rows: Ints) -> list[int]:
-    """Return one row per usable node type: first those in a suitable location, then the smallest."""
-    cluster = situation.cluster
+def _suitable(situation: Situation, rows: Ints) -> list[int]:
+    """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
+    cluster, nodes = situation.cluster, situation.cluster.nodes.objects
     possible = required_node_mask(situation.spec, cluster) & cluster.present.mask
     for name, need in situation.needs.items():
         possible &= situation.total(name) >= need
-    elsewhere, unlike = _refused_for_volumes(situation), situation.refusals.get("NodeAffinity", possible)
-    zonal, nowhere = _spreads_over_zones(situation), np.zeros_like(possible)
-    crowded = situation.refusals.get("PodTopologySpread", nowhere) | situation.refusals.get(
-        "InterPodAffinity", nowhere
-    )
-    shapes: dict[tuple[object, ...], int] = {}
-    for row in rows[possible[rows]].tolist():
-        node = cluster.nodes.objects[row]
-        labels = node.metadata.labels
-        if node.spec.taints and any(
-            not t.key.startswith("node.kubernetes.io/") for t in untolerated(situation, node)
-        ):
-            continue
-        if not any(key in labels for key in CONTROL_PLANE):
-            amounts = tuple(sorted(node.status.allocatable.items(), key=str))
-            shapes.setdefault(
-                (amounts, zonal and labels.get(ZONE), unlike[row], elsewhere[row], crowded[row]), row
-            )
-    size, names = situation.total("cpu"), cluster.nodes.names
-    ordered = sorted(
-        shapes.values(),
-        key=lambda row: (bool(elsewhere[row]), bool(crowded[row]), int(size[row]), names[row]),
-    )
+    if not _needs_devices(situation):
+        for name in filter(_ACCELERATOR.search, {name for node in nodes for name in node.status.allocatable}):
+            possible &= situation.total(name) == 0
+        slices = (s.spec for s in cluster.objects.all(ResourceSlice).values())
+        with_gpus = {spec.node_name for spec in slices if _ACCELERATOR.search(spec.driver)}
+        possible &= np.array([node.name not in with_gpus for node in nodes], bool)
+    constraints = [mask for name, mask in situation.refusals.items() if name != "NodeResourcesFit"]
+    rows, distance = rows[possible[rows]], sum(constraints) + situation.shortfall() / 2
+    return [
+        row
+        for row in rows[distance[rows].argsort(kind="stable")].tolist()
+        if all(t.key.startswith("node.kubernetes.io/") for t in untolerated(situation, nodes[row]))
+        and not any(key in nodes[row].metadata.labels for key in CONTROL_PLANE)
+    ]
+
+
+def _shapes(situation: Situation, rows: list[int]) -> list[int]:
+    """Return one row per node type: first those in a suitable location, then the smallest."""
+    elsewhere, unlike = _rejected(situation, *_STORAGE), _rejected(situation, "NodeAffinity")
+    crowded = _rejected(situation, "PodTopologySpread", "InterPodAffinity")
+    zonal, shapes = _spreads_over_zones(situation), dict[object, int]()
+    for row in rows:
+        node = situation.cluster.nodes.objects[row]
+        amounts = tuple(sorted(node.status.allocatable.items(), key=str))
+        shapes.setdefault((amounts, zonal and _zone(node), unlike[row], elsewhere[row], crowded[row]), row)
+    size = situation.total("cpu")
+    ordered = sorted(shapes.values(), key=lambda row: (elsewhere[row], crowded[row], size[row]))
     # DaemonSet pods may leave too little on the small types, so the largest is always among those tried.
     largest = sorted(ordered, key=lambda row: -size[row])[:1]
     return list(dict.fromkeys([*ordered[: _MOST_SHAPES - 1], *largest, *ordered]))
 
 
-def _refused_for_volumes(situation: Situation) -> Mask:
-    """Return the mask of nodes that the pod's volumes cannot reach."""
-    found = np.zeros(situation.cluster.nodes.count, bool)
-    for plugin in _STORAGE:
-        if plugin in situation.refusals:
-            found |= situation.refusals[plugin]
-    return found
+def _rejected(situation: Situation, *plugins: str) -> Mask:
+    """Return the mask of nodes that any of the plugins rejects."""
+    nowhere = np.zeros(situation.cluster.nodes.count, bool)
+    return np.asarray(np.any([situation.refusals.get(name, nowhere) for name in plugins], axis=0))
 
 
 def _place_of_volumes(situation: Situation) -> Mapping[str, str]:

@@ -47,25 +47,21 @@ def node_affinity(situation: Situation, rows: Ints) -> Iterator[Measures]:
     satisfiable = bool(required_node_mask(situation.spec, situation.cluster).any())
     if typos := () if satisfiable else tuple(_typos(situation)):
         yield typos
-    # A pod whose nodes exist belongs on them, and one with a typo needs only the correction.
-    misplaced = bool(typos) or (satisfiable and selects_pool(situation.spec))
-    platform = [
-        (key, values) for key, values, _ in _required_labels(situation.spec) if key.endswith(_PLATFORM)
-    ]
+    # If the pod's pool exists, a label would move an unrelated node into it.
+    has_pool = satisfiable and selects_pool(situation.spec)
     seen: set[str] = set()
     labels = 0
     for row in situation.nearest(rows, _MOST_KINDS).tolist():
         node = situation.cluster.nodes.objects[row]
-        foreign = any(node.metadata.labels.get(key) not in values for key, values in platform)
         for changes in _of_pod(situation, node):
             text = " and ".join(change.text for change in changes)
             if text not in seen:
                 seen.add(text)
-                yield _disruptive(changes) if misplaced or foreign else changes
+                yield changes
         made = None if typos else _labelling(situation, node, row)
         if made and labels < _MOST_LABELLED:
             labels += 1
-            yield _disruptive(made) if misplaced else made
+            yield tuple(replace(change, risk=Risk.DISRUPTIVE) for change in made) if has_pool else made
 
 
 def is_managed_label(key: str) -> bool:
@@ -109,10 +105,6 @@ def _typos(situation: Situation) -> Iterator[Measure]:
                 yield Measure(
                     "typo", f"Change {field} {key} from {value} to {right}", (PodPatch((operation,)),)
                 )
-
-
-def _disruptive(changes: Measures) -> Measures:
-    return tuple(replace(change, risk=Risk.DISRUPTIVE) for change in changes)
 
 
 def _of_pod(situation: Situation, node: Node) -> Iterator[Measures]:
@@ -183,10 +175,10 @@ def _relaxed(at: int, group: str, i: int, entry: NodeSelectorRequirement, node: 
         bound = _bound(entry, value)
         if bound is None:
             return None
-        text, operation = (
-            f"Change node affinity to {entry.key} {entry.operator} {bound}",
-            put([str(bound)], *where),
-        )
+        text = f"Change node affinity to {entry.key} {entry.operator} {bound}"
+        operation = put([str(bound)], *where)
+        if _FRACTION.fullmatch(entry.values[0]) and abs(float(entry.values[0]) - bound) < 1:
+            return Measure("typo", text, (PodPatch((operation,)),), note="the same bound as an integer")
     elif entry.operator == "In":
         text, operation = f"Allow {entry.key}={value} in the node affinity", add(value, *where, "-")
     elif entry.operator == "NotIn" and value in entry.values and len(entry.values) > 1:

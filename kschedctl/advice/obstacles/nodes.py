@@ -51,7 +51,7 @@ def node_name(situation: Situation, rows: Ints) -> Iterator[Measure]:
     name = situation.document["spec"].get("nodeName")
     if name:
         patch = PodPatch((remove("spec", "nodeName"),))
-        yield Measure("selector-drop", f"Remove nodeName: {name}", (patch,))
+        yield Measure("selector-drop", f"Remove nodeName: {name}", (patch,), risk=Risk.TRADE_OFF)
 
 
 def uncordoning(situation: Situation, rows: Ints) -> Iterator[Measures]:
@@ -138,7 +138,7 @@ def _removing(node: Node, wrong: tuple[Taint, ...], row: int) -> Iterator[Measur
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         places = [at for at, taint in enumerate(node.spec.taints) if taint.key == key]
         edit = ObjectPatch(_reference(node), tuple(remove("spec", "taints", at) for at in reversed(places)))
-        yield Measure("node-repair", f"{_FAULTS[key]} {node.name}", (edit,), row=row)
+        yield Measure("node-repair", f"{_FAULTS[key]} {node.name}", (edit,), row=row, topic=key)
     for at, taint in reversed(list(enumerate(node.spec.taints))):
         if taint not in wrong or taint.key in _FAULTS:
             continue

@@ -25,11 +25,17 @@ def requests(situation: Situation, rows: Ints) -> Iterator[Measures]:
     """Change node settings, or lower each set of insufficient requests to fit the closest node."""
     yield from _node_settings(situation, rows)
     for lacking, row in _best_rows(situation, rows):
-        limits = {name: max(0, int(situation.free(name)[row])) for name in lacking}
+        limits = {name: int(_usable(situation, name)[row]) for name in lacking}
         changes = [lowered(situation, name, limit) for name, limit in limits.items()]
         found = tuple(change for change in changes if change is not None)
         if found and len(found) == len(changes):
             yield found
+
+
+def _usable(situation: Situation, name: str) -> Ints:
+    """Return the largest request to suggest for each node. One pod must leave 10% of it to system pods."""
+    total = situation.total(name)
+    return situation.free(name).clip(0, total if _must_be_equal(name) else total + total // -10)
 
 
 def lowered(situation: Situation, name: str, limit: int) -> Measure | None:
@@ -37,10 +43,10 @@ def lowered(situation: Situation, name: str, limit: int) -> Measure | None:
     if name in ("memory", "ephemeral-storage"):
         limit -= limit % 2**20
     spec, need = situation.spec, situation.needs[name]
-    operations = _operations(spec, situation.document, name, limit) if limit else None
-    if operations is None or any(operation["value"] == "0" for operation in operations):
+    after = (_lower(spec, name, limit) if limit else None) or spec
+    operations = tuple(_differences(spec, after, situation.document, name))
+    if not operations or any(operation["value"] == "0" for operation in operations):
         return None
-    after = _lower(spec, name, limit) or spec
     pairs = zip(
         (*spec.containers, *spec.init_containers), (*after.containers, *after.init_containers), strict=True
     )
@@ -55,14 +61,16 @@ def lowered(situation: Situation, name: str, limit: int) -> Measure | None:
     values = " and ".join(
         quantity_text(name, new) + (f" for {owner}" if named else "") for owner, _, new in cuts
     )
+    _, before, now = min(cuts, key=lambda cut: cut[2] / cut[1])
+    percent = max(1, round(100 * (1 - now / before)))
     return Measure(
         "request",
         f"Lower the {name} request to {values}",
         (PodPatch(operations),),
         size=round(0.5 + 1.5 * (1 - limit / need), 2),
-        note=f"{max(1, round(100 * (1 - limit / need)))}% less {name}, so check actual usage",
+        note=f"{percent}% less than {quantity_text(name, before)}, so check actual usage",
         topic=name,
-        risk=Risk.DISRUPTIVE if _must_be_equal(name) else max(risk_of_cut(old, new) for _, old, new in cuts),
+        risk=Risk.DISRUPTIVE if _must_be_equal(name) else risk_of_cut(before, now),
     )
 
 
@@ -96,8 +104,8 @@ def _best_rows(situation: Situation, rows: Ints) -> Iterator[tuple[tuple[str, ..
     rows = rows[room]
     names = list(situation.needs)
     short = np.array([situation.free(name)[rows] < situation.needs[name] for name in names], bool)
-    shares = [(situation.needs[name] - situation.free(name)[rows]) / situation.needs[name] for name in names]
-    lack = np.clip(np.array(shares), 0.0, 1.0).sum(axis=0)
+    shares = [1 - _usable(situation, name)[rows] / situation.needs[name] for name in names]
+    lack = (np.array(shares) * short).sum(axis=0)
     best: dict[tuple[str, ...], int] = {}
     for at in range(len(rows)):
         lacking = tuple(name for name, one in zip(names, short, strict=True) if one[at])
@@ -108,14 +116,6 @@ def _best_rows(situation: Situation, rows: Ints) -> Iterator[tuple[tuple[str, ..
             best[lacking] = at
     for lacking, at in sorted(best.items(), key=lambda item: (len(item[0]), lack[item[1]])):
         yield lacking, int(rows[at])
-
-
-def _operations(
-    spec: PodSpec, document: dict[str, Any], name: str, limit: int
-) -> tuple[Operation, ...] | None:
-    """Return the patch that lowers the pod's total request to `limit`, if any."""
-    changed = _lower(spec, name, limit)
-    return None if changed is None else tuple(_differences(spec, changed, document, name)) or None
 
 
 def _lower(spec: PodSpec, name: str, limit: int) -> PodSpec | None:

@@ -67,7 +67,9 @@ def _relaxed(
     domains = int(hard.present.sum())
     if constraint.min_domains and constraint.min_domains > max(domains, 1):
         text = f"Lower minDomains to {max(domains, 1)} for {over}"
-        yield Measure("spread-relax", text, (PodPatch((add(max(domains, 1), *place, "minDomains"),)),))
+        note = f"only if you cannot provide nodes in {constraint.min_domains} domains"
+        patch = PodPatch((add(max(domains, 1), *place, "minDomains"),))
+        yield Measure("spread-relax", text, (patch,), note=note)
     for field, value in (
         ("nodeTaintsPolicy", constraint.node_taints_policy),
         ("nodeAffinityPolicy", constraint.node_affinity_policy),

@@ -8,6 +8,7 @@ from typing import Any
 from kschedctl.advice import kubectl
 from kschedctl.advice.json_patch import add, add_within, remove
 from kschedctl.advice.measure import Measure, Measures, ObjectPatch, PodPatch, Reference
+from kschedctl.advice.risk import Risk
 from kschedctl.advice.situation import Situation
 from kschedctl.advice.typos import intended
 from kschedctl.cluster.state import ClusterState
@@ -63,7 +64,8 @@ def winning(document: Any, node: Node, rivals: Sequence[Node]) -> Iterator[Measu
         term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [hostname]}]}
         operation = add_within(document, {"weight": 100, "preference": term}, *wished)
         text = f"Add a preferred node affinity for {node.name} (weight 100)"
-        yield (Measure("affinity-relax", text, (PodPatch((operation,)),), note="favors one node by name"),)
+        edits = (PodPatch((operation,)),)
+        yield (Measure("affinity-relax", text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),)
     if rivals:
         yield tuple(
             Measure(

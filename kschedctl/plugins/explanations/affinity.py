@@ -151,6 +151,7 @@ def filter_backgrounds(state: FilterState, cluster: ClusterState) -> Iterator[Ba
     terms = state.terms
     for term, counter in zip(terms.required, state.affinity, strict=True):
         notes = [
+            *_partners(counter, cluster),
             *_elsewhere(term, counter, cluster),
             *_first_pod(state),
             *quirk_notes(term, cluster, state.keeps_namespace_selector),
@@ -173,6 +174,14 @@ def filter_backgrounds(state: FilterState, cluster: ClusterState) -> Iterator[Ba
             continue
         title = f"Running pods with anti-affinity to this pod per {counter.key}"
         yield _table(BackgroundOf.FILTER, title, "repels", counter, cluster, [], state.towards)
+
+
+def _partners(counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
+    """Name a running pod that satisfies an affinity term."""
+    domains = np.flatnonzero(counter.counts)
+    if len(domains) and (pod := counter.example(int(domains[0]), cluster)) is not None:
+        others = int(counter.counts.sum()) - 1
+        yield f"The pod affinity matches {pod_text(pod, cluster)}{f' and {others} more' if others else ' only'}."
 
 
 def _first_pod(state: FilterState) -> Iterator[str]:

@@ -9,6 +9,7 @@ from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.head import cluster_facts
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate.causes import QUOTA_ADVICE
+from kschedctl.reports.suggest.unverified import next_steps
 
 MOST_NAMED: Final = 4
 """With more workloads than this, they get their own table."""
@@ -78,6 +79,8 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         rows.append(("next step", QUOTA_ADVICE))
     elif missing and report.target and not report.target.shapes:
         rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
+    elif not report.sets and report.target is None:
+        rows += [("next step", text) for text in next_steps(report.reasons)]
     rows += [
         (
             "DaemonSet",

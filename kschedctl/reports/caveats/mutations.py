@@ -52,9 +52,9 @@ def scheduler_name_caveats(pods: Sequence[PodRecord], session: Session) -> Itera
                 yield Caveat(code="platform-scheduler", message=text, may_change_answer=False)
         elif not record.pod.node_name:
             text = (
-                f"no profile for schedulerName {name}; with the default filters, {record.full_name} "
-                f"{_default_verdict(record, session)}. To simulate it, pass --scheduler-config with a profile "
-                "of that name"
+                f"no profile for schedulerName {name}, so its decision is unknown (see --scheduler-config). "
+                f"For comparison only: if it used default-scheduler, {record.full_name} "
+                f"{_default_verdict(record, session)}"
             )
             # Such a pod never counts as scheduled, so it cannot cause a false pass.
             yield Caveat(code="unknown-scheduler", message=text, may_change_answer=False)
@@ -71,7 +71,7 @@ def _default_verdict(record: PodRecord, session: Session) -> str:
         )
         decision = Scheduler(defaults, SchedulingOptions(preemption=False)).decide(copy, cluster)
         if decision.feasible is None or not len(decision.feasible):
-            return f"is unschedulable ({(decision.event or decision.message).rstrip('. ')})"
-        return f"fits on {names_text([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
+            return f"would be unschedulable ({(decision.event or decision.message).rstrip('. ')})"
+        return f"would fit on {names_text([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
     finally:
         cluster.undo_to(mark)

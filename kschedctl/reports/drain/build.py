@@ -19,6 +19,7 @@ from kschedctl.reports.simulate.build import (
 from kschedctl.reports.simulate.groups import groups_of_pods
 from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
 from kschedctl.simulation.controllers.node_drainer import Drained
+from kschedctl.simulation.disruption_budgets import Budget
 from kschedctl.whatif.disruption.after_removal import after_removal
 from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
 from kschedctl.workloads.readiness import is_ready
@@ -82,25 +83,39 @@ def _pod(drained: Drained) -> DrainedPod:
 
 
 def _held(deadlock: Deadlock, pods: Sequence[Drained]) -> HeldByBudget:
-    alone = f"allows no disruption: {deadlock.state}{_unready(deadlock, pods)}"
-    why = SEVERAL_BUDGETS if deadlock.several else alone
+    names = set(deadlock.pods)
+    held = [drained for drained in pods if drained.pod.full_name in names]
+    why = f"allows no disruption: {deadlock.state}"
+    if unready := [drained.pod.name for drained in held if not is_ready(drained.pod)]:
+        why += f". {names_text(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected"
     return HeldByBudget(
         budget=deadlock.budget,
         pods=list(deadlock.pods),
-        why=why,
+        why=SEVERAL_BUDGETS if deadlock.several else why,
         waits_for=list(deadlock.waiting),
         overlapping=deadlock.several,
+        next_step=_next_step(deadlock, held[0].waited_for),
     )
 
 
-def _unready(deadlock: Deadlock, pods: Sequence[Drained]) -> str:
-    """Name the unready pods that a PDB blocks, and the policy that would allow their eviction."""
-    held = set(deadlock.pods)
-    names = [d.pod.name for d in pods if d.pod.full_name in held and not is_ready(d.pod)]
-    if not names:
-        return ""
-    verb, them = ("is", "it") if len(names) == 1 else ("are", "them")
-    return (
-        f". {names_text(names)} {verb} not ready, so unhealthyPodEvictionPolicy: AlwaysAllow would exempt "
-        f"{them} from the PDB"
-    )
+def _next_step(deadlock: Deadlock, blocking: Sequence[Budget]) -> str:
+    if deadlock.several:
+        return f"Change PDBs {names_text([b.name for b in blocking])} so that only one selects each pod"
+    budget = next(budget for budget in blocking if budget.name == deadlock.budget)
+    spec, pdb = budget.source.spec, f"PDB {budget.name}"
+    if deadlock.waiting:
+        return "Get the pending pods scheduled first; their PDBs wait for them"
+    if spec.min_available is None and spec.max_unavailable is None:
+        return f"Ask the owner of {pdb} to set minAvailable or maxUnavailable"
+    if not budget.expected:
+        return f"Check the events of {pdb}. If its pods' owner cannot be scaled, use an integer minAvailable"
+    if budget.healthy > budget.desired:
+        return f"Check the status of {pdb} for recent evictions, then try again"
+    if budget.healthy < budget.expected:
+        return f"Find out why some pods of {pdb} are missing or not ready, and repair them first"
+    if budget.expected == 1:
+        return (
+            f"{pdb} protects a single pod. If it is a primary, switch over to a replica on another node first. "
+            "Otherwise, agree on downtime with its owner"
+        )
+    return f"Ask the owner of {pdb} whether it can allow one disruption"

@@ -68,11 +68,7 @@ def _blocks(report: Drain) -> Iterator[Block]:
             *(row for fix in report.suggestions for row in fits_if([fix])),
             *quota_fixes(report.not_created),
             *group_fixes(report.groups),
-            *(
-                [("next step", "If the drained nodes are being retired, delete them once they are empty")]
-                if waiting
-                else []
-            ),
+            *(("next step", text) for text in sentences.next_steps(report)),
             *pending_fixes([group for group in report.pending if not waiting.issuperset(group.pods)]),
         ]
     )

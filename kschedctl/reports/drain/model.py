@@ -70,6 +70,7 @@ class HeldByBudget(ReportObject, frozen=True):
     overlapping: Annotated[bool, doc("Whether the pods are blocked because several PDBs select them.")] = (
         False
     )
+    next_step: Annotated[str, doc("What to do if no fix unblocks this PDB. Not verified by simulation.")] = ""
 
 
 class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):

@@ -17,6 +17,7 @@ from kschedctl.reports.simulate.other_schedulers import left_to_others
 from kschedctl.reports.simulate.sentences import not_created, refused
 from kschedctl.reports.upgrade.document import upgrade_verdict
 
+_MAX_PDB_STEPS = 5
 _NOT_RESCHEDULED = {
     "delete": ("deleted", "permanently: no controller"),
     "finished": ("deleted", "already completed"),
@@ -123,19 +124,15 @@ def blockers(report: Drain) -> Iterator[tuple[str, str]]:
         has, them = ("has", "it") if len(unmanaged) == 1 else ("have", "them")
         yield "blocked", f"{listed(unmanaged)} {has} no controller; --force would delete {them} permanently"
     yield from (("blocked", text) for text in _blocking_pdbs(report))
-    nodes, counts = (
-        ("node is", "a cordoned node still counts")
-        if len(report.nodes) == 1
-        else ("nodes are", "cordoned nodes still count")
-    )
-    for waiting in report.waits_for_removal:
+    if waiting := report.waits_for_removal:
+        keys = " and ".join(dict.fromkeys(key for entry in waiting for key in entry.topology_keys))
+        nodes, are = ("node", "is") if len(report.nodes) == 1 else ("nodes", "are")
         text = (
-            f"{waiting.pod} stays pending until the drained {nodes} deleted, because {counts} for "
-            f"topology spread over {' and '.join(waiting.topology_keys)}. "
-            f"The pod is then scheduled on {waiting.node}."
+            f"{listed([entry.pod for entry in waiting], 2)} cannot be rescheduled until the drained {nodes} {are} "
+            f"deleted. Topology spread over {keys} still counts the cordoned {nodes}, where the fewest replicas "
+            "run, so any other node would exceed maxSkew."
         )
-        fix = " Set nodeTaintsPolicy: Honor in the constraint to avoid the wait."
-        yield "waiting", text + (fix if waiting.avoided_by_honor else "")
+        yield "waiting", text
     if report.returning:
         reason = "the pod template tolerates the cordon or sets spec.nodeName"
         yield "returning", f"{listed(report.returning)} would be recreated on a drained node: {reason}"
@@ -152,7 +149,22 @@ def _blocking_pdbs(report: Drain) -> Iterator[str]:
             waiting = f". It is waiting for {listed(pdb.waits_for)} to be scheduled" if pdb.waits_for else ""
             yield f"Cannot evict {listed(pdb.pods)}. PDB {pdb.budget} {pdb.why}{waiting}."
     for pods, pdbs in overlapping.items():
-        yield f"Cannot evict {listed(pods)}: {SEVERAL_BUDGETS}. Make the selectors of {listed(pdbs)} disjoint."
+        yield f"Cannot evict {listed(pods)}: {SEVERAL_BUDGETS} ({listed(pdbs)})."
+
+
+def next_steps(report: Drain) -> Iterator[str]:
+    """Yield what to do about the blockers that have no verified fix."""
+    fixed = {fix.unblocks for fix in report.suggestions}
+    steps = (pdb.next_step for pdb in report.deadlocks if pdb.next_step and pdb.budget not in fixed)
+    yield from list(dict.fromkeys(steps))[:_MAX_PDB_STEPS]
+    if report.treated("refuse"):
+        yield "Ask the owners of the pods without a controller to move them, or to agree to --force"
+    if report.returning:
+        yield "Remove spec.nodeName or narrow the tolerations in the template of the returning pods"
+    if report.waits_for_removal and not report.deadlocks:
+        yield "If the drained nodes are being retired, delete them once they are empty"
+        if all(entry.avoided_by_honor for entry in report.waits_for_removal):
+            yield "To avoid the wait, set nodeTaintsPolicy: Honor in the spread constraint before draining"
 
 
 def notes(report: Drain) -> list[tuple[str, str]]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import amount_of, amount_texts
+from kschedctl.objects.units import amount_phrase, amount_texts
 from kschedctl.reports.explain.model import Closest, Failure, FailureDetail, NodeReport
 from kschedctl.reports.explain.reasons import is_taint_of_cordon, refused_alike
 
@@ -73,5 +73,5 @@ def _short_of(detail: FailureDetail) -> str:
     if free < 0:
         missing, asked, whole = amount_texts(what, (needs - free, total - free, total))
         return f"needs {missing} more {what} (its pods request {asked} of {whole})"
-    missing, left, whole = amount_texts(what, (needs - free, free, total))
-    return f"needs {amount_of(what, missing).replace(' ', ' more ', 1)} ({left} of {whole} free)"
+    left, whole = amount_texts(what, (free, total))
+    return f"needs {amount_phrase(what, needs - free, more=True)} ({left} of {whole} free)"

@@ -37,11 +37,11 @@ from kschedctl.reports.explain.holders import remarks
 from kschedctl.reports.explain.model import Explanation, Failure, Holder, NodeReport, PreemptionCandidate
 from kschedctl.reports.explain.not_started import not_started_document
 from kschedctl.reports.explain.notes import event_notes, notes
-from kschedctl.reports.explain.reasons import natural_key
+from kschedctl.reports.explain.reasons import eligible_first, natural_key
 from kschedctl.reports.explain.stories import story_blocks
 from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import explain_key_figures
-from kschedctl.reports.medium import BRIEF, FULL, UNLIMITED, Medium
+from kschedctl.reports.medium import BRIEF, DEFAULT, FULL, NOT_DEFAULT, UNLIMITED, Medium
 from kschedctl.reports.rooms.histogram import room_blocks
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import tally
@@ -143,8 +143,9 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         yield _scores(report, registry)
     if report.reasons:
         title = "filtered out" if report.scheduled else "reason"
-        whys = Reasons.plain(title, report.reasons, report.cluster.nodes)
-        yield whys
+        table = partial(Reasons.plain, title, total=report.cluster.nodes)
+        yield Only(DEFAULT, lambda: table(eligible_first(report.reasons)))
+        yield Only(NOT_DEFAULT, lambda: table(report.reasons))
     yield Only(BRIEF, lambda: FactList.of(notes(report)))
     yield Only(FULL, lambda: FactList.of(notes(report, complete=True)))
     if report.searched == "fully":
@@ -159,9 +160,9 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         yield Only(FULL, partial(_holders, report.holders))
     if report.preemption is not None and report.preemption.candidates:
         yield Only(FULL, partial(_candidates, report.preemption.candidates, report.preemption.nominated))
-    yield Only(frozenset(Medium) - {Medium.TABLE}, lambda: FactList.of(event_notes(report)))
+    yield Only(NOT_DEFAULT, lambda: FactList.of(event_notes(report)))
     if not report.scheduled or report.written is not None:
-        yield Only(frozenset({Medium.TABLE}), lambda: FactList.of(event_notes(report, complete=False)))
+        yield Only(DEFAULT, lambda: FactList.of(event_notes(report, complete=False)))
 
 
 def _scores(report: Explanation, registry: Registry) -> Table:

@@ -10,7 +10,7 @@ from kschedctl.cluster.start_times import start_of
 from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
-from kschedctl.objects.units import amount_of, amount_text
+from kschedctl.objects.units import amount_phrase, amount_text
 from kschedctl.reports.explain.model import Explanation, FailureDetail, Holder, NodeReport
 from kschedctl.reports.explain.requests import parts_text
 from kschedctl.reports.sentences import duration, listed
@@ -145,4 +145,4 @@ def _amounts(held: Sequence[Holder]) -> str:
     total: dict[str, int] = {}
     for holder in held:
         total[holder.resource] = total.get(holder.resource, 0) + holder.amount
-    return " and ".join(amount_of(name, amount_text(name, amount)) for name, amount in total.items())
+    return " and ".join(amount_phrase(name, amount) for name, amount in total.items())

@@ -97,6 +97,13 @@ class ReasonGroup(ReportObject, frozen=True, kw_only=True):
     needs: Annotated[int | None, doc("For quantities: the request (millicores, bytes or a count).")] = None
     min_free: Annotated[int | None, doc("For quantities: the least that is free on these nodes.")] = None
     max_free: Annotated[int | None, doc("For quantities: the most that is free on these nodes.")] = None
+    eligible_text: Annotated[
+        str,
+        doc("`text` without the nodes that taints, cordons or node selection exclude. Empty if the same."),
+    ] = ""
+    too_large: Annotated[
+        bool, doc("For quantities: whether those remaining nodes are too small even when empty.")
+    ] = False
 
 
 class ScoreGap(ReportObject, frozen=True, kw_only=True):
@@ -198,6 +205,16 @@ class Victim(ReportObject, frozen=True, kw_only=True):
     name: Annotated[str, doc("Name.")]
     priority: Annotated[int, doc("Priority.")]
     breaks_budget: Annotated[bool, doc("Whether its eviction violates a PodDisruptionBudget.")]
+    unmanaged: Annotated[bool, doc("Whether it has no controller to recreate it.")] = False
+
+
+class SparedPod(ReportObject, frozen=True, kw_only=True):
+    """A pod that a PodDisruptionBudget keeps from being the victim."""
+
+    pod: Annotated[str, doc("namespace/name.")]
+    node: Annotated[str, doc("Its node.")]
+    priority: Annotated[int, doc("Priority.")]
+    pdb: Annotated[str, doc("namespace/name of the PDB.")]
 
 
 class PreemptionCandidate(ReportObject, frozen=True, kw_only=True):
@@ -229,6 +246,7 @@ class PreemptionReport(ReportObject, frozen=True, kw_only=True):
         list[PreemptionFailure], doc("Nodes on which preemption was tried and does not help. Empty with -q.")
     ]
     message: Annotated[str, doc("kube-scheduler's message if no node is nominated.")]
+    spared: Annotated[list[SparedPod], doc("Up to two protected pods of lower priority than a victim.")] = []
 
 
 class ReasonDifference(ReportObject, frozen=True):

@@ -10,9 +10,9 @@ from kschedctl.reports.explain.holders import in_the_way
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.rollout import rollout_notes
 from kschedctl.reports.explain.room import room_texts
-from kschedctl.reports.next_steps import general_advice
 from kschedctl.reports.sentences import listed, pod_notes
 from kschedctl.reports.suggest.sentences import fits_if
+from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
 
 _MAX_CONTEXT: Final = 2
 _SUGGESTIONS: Final = 3
@@ -40,21 +40,23 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
         rows.append(("preemption", sentences.preemption(report.preemption)))
         rows += [("", text) for text in sentences.preemption_remarks(report.preemption)]
     rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
-    fixes = list(fits_if(report.suggestions[:_SUGGESTIONS]))
-    unexplained = report.outcome == "Unschedulable" and report.predecessors is None and report.advice is None
-    rows += fixes or general_advice(group.cause for group in report.reasons if unexplained)
-    if report.outcome == "NoProfile":
-        rows.append(
-            (
-                "next step",
-                "Pass that scheduler's configuration with --scheduler-config, or check its own logs",
-            )
-        )
+    rows += [("next step", text) for text in _next_steps(report)]
+    rows += fits_if(report.suggestions[:_SUGGESTIONS])
     if report.queue is not None and (complete or report.outcome != "Unschedulable"):
         rows.append(("queue", report.queue.text))
     rows += pod_notes(report.pod, report.cluster, complete=complete, in_group=report.group is not None)
     rows += [("caveat", caveat.message) for caveat in report.cluster.caveats]
     return rows
+
+
+def _next_steps(report: Explanation) -> list[str]:
+    """Say what to do, unless a hint, the rollout or preemption already does."""
+    if report.advice or report.predecessors or (report.preemption and report.preemption.nominated):
+        return []
+    if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
+        return [ADVICE_BY_OUTCOME[report.outcome]]
+    rejected = report.outcome == "Unschedulable" and not report.feasible
+    return list(next_steps(report.reasons, report.suggestions)) if rejected else []
 
 
 def event_notes(report: Explanation, *, complete: bool = True) -> list[tuple[str, str]]:
@@ -97,9 +99,10 @@ def _comparison(report: Explanation) -> list[tuple[str, str]]:
 def _obstacles(report: Explanation, *, complete: bool) -> list[tuple[str, str]]:
     """Describe the closest node, the pods that occupy it, and the remaining capacity."""
     rows = [] if complete else [("context", note) for note in _constraint_notes(report)[:_MAX_CONTEXT]]
-    if report.closest is not None and (complete or _closest_adds_detail(report)):
-        rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
-    rows += in_the_way(report)
+    if complete or not _fix_uses_another_node(report):
+        if report.closest is not None and (complete or _closest_adds_detail(report, report.closest.node)):
+            rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
+        rows += in_the_way(report)
     return rows + [("" if i else "capacity", text) for i, text in enumerate(room_texts(report.room))]
 
 
@@ -110,10 +113,21 @@ def _constraint_notes(report: Explanation) -> list[str]:
     return list(dict.fromkeys(note for table in tables for note in table.notes))
 
 
-def _closest_adds_detail(report: Explanation) -> bool:
-    """Check whether the nodes differ. If not, the closest node would only repeat the reasons table."""
-    return bool(report.holders) or any(
-        node.all_failures != report.nodes[0].all_failures for node in report.nodes
+def _fix_uses_another_node(report: Explanation) -> bool:
+    """Check whether the first fix is about an existing node other than the closest one."""
+    fix = next((fix for fix in report.suggestions if fix.risk != "disruptive"), None)
+    if fix is None or report.closest is None or report.closest.node in fix.nodes:
+        return False
+    return any(node.name == fix.node for node in report.nodes)
+
+
+def _closest_adds_detail(report: Explanation, closest: str) -> bool:
+    """Check whether describing the closest node would do more than repeat the reasons table."""
+    failures = next(node.all_failures for node in report.nodes if node.name == closest)
+    shown = {reason.eligible_text or reason.text for reason in report.reasons}
+    return bool(report.holders) or (
+        any(node.all_failures != failures for node in report.nodes)
+        and any(detail.text not in shown for failure in failures for detail in failure.details)
     )
 
 

@@ -2,8 +2,18 @@
 
 from __future__ import annotations
 
-from kschedctl.preemption.result import Candidate
-from kschedctl.reports.explain.model import PreemptionCandidate, PreemptionFailure, PreemptionReport, Victim
+from collections.abc import Iterator
+from itertools import islice
+
+from kschedctl.preemption.budget_index import BudgetIndex
+from kschedctl.preemption.result import Candidate, PreemptionResult
+from kschedctl.reports.explain.model import (
+    PreemptionCandidate,
+    PreemptionFailure,
+    PreemptionReport,
+    SparedPod,
+    Victim,
+)
 from kschedctl.reports.explain.reasons import natural_key
 from kschedctl.reports.model import rejection_code
 from kschedctl.scheduling.decision import Decision
@@ -41,6 +51,7 @@ def preemption_report(decision: Decision) -> PreemptionReport | None:
             if (status := found.failed.get(row)) is not None
         ],
         message=found.message,
+        spared=list(islice(_spared(found, decision), 2)),
     )
 
 
@@ -52,6 +63,24 @@ def _victims(candidate: Candidate, decision: Decision) -> list[Victim]:
             name=record.name,
             priority=record.priority,
             breaks_budget=record.id in candidate.breaking,
+            unmanaged=record.pod.metadata.controller is None,
         )
         for record in records
     ]
+
+
+def _spared(result: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
+    """Yield PDB-protected pods that rank below a victim, starting on the nominated node."""
+    chosen = None if result.nominated is None else result.candidates.get(result.nominated)
+    if chosen is None or not chosen.victims or chosen.violations:
+        return
+    cluster = decision.cluster
+    index, pods = BudgetIndex.of(cluster), cluster.pods
+    highest = max(pods.records[pod].priority for pod in chosen.victims)
+    elsewhere = [pod for candidate in result.candidates.values() for pod in sorted(candidate.breaking)]
+    for pod in (*cluster.usage.pods[chosen.row], *elsewhere):
+        record, node = pods.records[pod], cluster.nodes.names[pods.node[pod]]
+        pdbs = [n for n in index.covering(pods.classes.group[pods.pod_class[pod]]) if index.allowed[n] <= 0]
+        if pdbs and record.priority < highest and pod not in chosen.victims:
+            pdb = index.budgets[pdbs[0]].full_name
+            yield SparedPod(pod=record.full_name, node=node, priority=record.priority, pdb=pdb)

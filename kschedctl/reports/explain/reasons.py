@@ -8,12 +8,23 @@ from functools import lru_cache
 from typing import Final
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from kschedctl.framework.cause import Cause, CauseCode, repeats_cordon
+from kschedctl.objects.phrases import names_text
 from kschedctl.objects.units import amount_text, amount_texts
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport, ReasonGroup
 
 _DIGITS: Final = re.compile(r"([0-9]+)")
+EXCLUDING: Final = (
+    CauseCode.NODE_NAME,
+    CauseCode.NODE_SELECTOR,
+    CauseCode.NODE_AFFINITY,
+    CauseCode.UNTOLERATED_TAINT,
+    CauseCode.CORDONED,
+)
+"""Causes that rule out a node whatever runs on it, the most fundamental first. Other nodes are *eligible*."""
+_MAX_TAINT_ROWS: Final = 2
 
 
 class _Group(Struct):
@@ -21,6 +32,7 @@ class _Group(Struct):
     subject: str
     nodes: list[str] = field(default_factory=list)
     details: list[FailureDetail] = field(default_factory=list)
+    eligible_details: list[FailureDetail] = field(default_factory=list)
 
 
 def group_reasons(nodes: Iterable[NodeReport]) -> list[ReasonGroup]:
@@ -33,7 +45,7 @@ def reason_groups(refused: Iterable[tuple[list[Failure], list[str]]]) -> list[Re
     groups: dict[tuple[str, str], _Group] = {}
     for failures, names in refused:
         found = [(f.plugin, subject, detail) for f in failures for subject, detail in _subjects(f)]
-
+        eligible = not any(detail and detail.cause.code in EXCLUDING for _, _, detail in found)
         entered = set()
         for plugin, subject, detail in found:
             if detail is not None and is_taint_of_cordon(detail, failures):
@@ -44,8 +56,30 @@ def reason_groups(refused: Iterable[tuple[list[Failure], list[str]]]) -> list[Re
                 group.nodes += names
             if detail is not None:
                 group.details.append(detail)
+                if eligible:
+                    group.eligible_details.append(detail)
     ordered = sorted(groups.values(), key=lambda group: -len(group.nodes))
     return [_reason_group(group) for group in ordered]
+
+
+def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
+    """Shorten reasons for one screen: why the eligible nodes fail, then what excludes the other nodes."""
+    excluding = [reason for reason in reasons if reason.cause.code in EXCLUDING]
+    excluded = {node for reason in excluding for node in reason.nodes}
+    deciding = [
+        replace(reason, text=reason.eligible_text or reason.text, nodes=nodes)
+        for reason in reasons
+        if (nodes := [node for node in reason.nodes if node not in excluded])
+    ]
+    if not deciding:
+        return list(reasons)
+    taints = [reason for reason in excluding if reason.cause.code == CauseCode.UNTOLERATED_TAINT]
+    if len(taints) > _MAX_TAINT_ROWS:
+        keys = names_text(list(dict.fromkeys(reason.cause.key for reason in taints)), 2)
+        nodes = sorted({node for reason in taints for node in reason.nodes}, key=natural_key)
+        excluding = [reason for reason in excluding if reason not in taints]
+        excluding.append(replace(taints[0], text=f"Untolerated taints {keys}", nodes=nodes))
+    return [*sorted(deciding, key=lambda reason: -len(reason.nodes)), *excluding]
 
 
 def is_taint_of_cordon(detail: FailureDetail, failures: Iterable[Failure]) -> bool:
@@ -82,9 +116,14 @@ def natural_key(name: str) -> tuple[tuple[int, str], ...]:
 def _reason_group(group: _Group) -> ReasonGroup:
     causes = list(dict.fromkeys(detail.cause for detail in group.details)) or [Cause()]
     free = [detail.free for detail in group.details if detail.free is not None]
+    eligible = group.eligible_details or group.details
+    text = _text(group)
+    eligible_text = _text(replace(group, details=eligible)) if len(eligible) < len(group.details) else text
     return ReasonGroup(
         plugin=group.plugin,
-        text=_text(group),
+        text=text,
+        eligible_text="" if eligible_text == text else eligible_text,
+        too_large=bool(eligible) and all(d.total is not None and d.total < (d.needs or 0) for d in eligible),
         nodes=sorted(group.nodes, key=natural_key),
         reason=group.details[0].reason if group.details else group.subject,
         cause=causes[0] if len(causes) == 1 else Cause(causes[0].code, causes[0].key),

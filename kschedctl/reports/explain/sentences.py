@@ -128,14 +128,13 @@ def preemption_remarks(found: PreemptionReport) -> list[str]:
     """Say that a nominated pod needs no action, and whether PDBs decided the choice."""
     if found.nominated is None:
         return []
-    fewest = min((candidate.pdb_violations for candidate in found.candidates), default=0)
-    avoided = (c for c in found.candidates if c.pdb_violations > fewest)
-    spared = [f"{v.namespace}/{v.name} on {c.node}" for c in avoided for v in c.victims if v.breaks_budget]
-    by_pdb = [
-        f"Pods that a PDB protects, such as {name}, are spared even at a lower priority"
-        for name in spared[:1]
+    spared = [
+        f"{pod.pod} on {pod.node} has a lower priority ({pod.priority}), but PDB {pod.pdb} protects it"
+        for pod in found.spared
     ]
-    return [*by_pdb, "This is automatic, and a victim without a controller is lost"]
+    lost = [v.name for c in found.candidates if c.node == found.nominated for v in c.victims if v.unmanaged]
+    loss = f"; no controller recreates {listed(lost)}" if lost else ""
+    return [*spared, f"This happens automatically, and the pod is then scheduled{loss}"]
 
 
 def _whom(found: PreemptionReport) -> str:
@@ -173,7 +172,7 @@ def _no_help(found: PreemptionReport) -> str:
 def _still(reason: str) -> str:
     """Return kube-scheduler's reason, spelling out the case in which eviction breaks pod affinity."""
     return (
-        "the pod has affinity to one of those, and preemption removes them all first"
+        "preemption tests a node with all of them removed, including the pod that the affinity needs"
         if reason == REASON_AFFINITY
         else reason
     )

@@ -85,7 +85,7 @@ def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
     checks = [
         CheckItem(
             expectation.passed,
-            expectation.title,
+            expectation.title if expectation.passed else f"expectation not met: {expectation.title}",
             [(finding.message, sentences.where(finding.source)) for finding in expectation.findings],
         )
         for expectation in scenario.expectations

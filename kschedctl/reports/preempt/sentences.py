@@ -195,6 +195,10 @@ def notes(answer: Preemption) -> list[tuple[str, str]]:
     if after is not None and (kept := [v.full_name for v in deep(after.victims) if v.keeps_claims]):
         told = f"{listed(kept)} {'is' if len(kept) == 1 else 'are'} evaluated with the old volumes or devices"
         rows.append(("note", f"{told}, which may tie {'it' if len(kept) == 1 else 'them'} to the old node"))
+    if answer.no_candidates and not answer.candidates:
+        rows.append(
+            ("next step", "For fixes that need no preemption, run the same pod through: kschedctl explain")
+        )
     rows += pod_notes(answer.pod, answer.cluster)
     rows += [("caveat", caveat.message) for caveat in answer.cluster.caveats]
     if answer.event and answer.outcome not in ("Preempts", "Scheduled"):

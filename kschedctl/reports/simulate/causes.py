@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 from typing import Final
 
-from kschedctl.reports.document import Block, Concerned, Reasons
-from kschedctl.reports.next_steps import general_advice
+from kschedctl.reports.document import Block, Concerned, Only, Reasons
+from kschedctl.reports.explain.reasons import eligible_first
+from kschedctl.reports.medium import DEFAULT, NOT_DEFAULT
+from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.groups import group_fixes
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, Rollout, Simulation
 from kschedctl.reports.simulate.other_schedulers import told
 from kschedctl.reports.suggest.sentences import fits_if
+from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
 
-_MAX_GROUPS_WITH_FIXES: Final = 3
+_MAX_GROUPS_WITH_FIXES: Final = 5
 QUOTA_ADVICE: Final = "Raise the ResourceQuota, or adjust the pods' requests and limits to satisfy it"
 
 
@@ -44,27 +48,36 @@ def pending_reasons(pending: Sequence[PendingGroup]) -> Iterator[Block]:
         (False, "pending pods and reasons"),
         (True, "already pending pods and reasons"),
     ):
-        groups = [
-            Concerned(sentences.who(group), sentences.who(group, 0), group.reasons, told(group))
-            for group in pending
-            if group.already_pending == already_pending
-        ]
-        if groups:
-            yield Reasons(title, groups)
+        if groups := [group for group in pending if group.already_pending == already_pending]:
+            yield Only(DEFAULT, partial(_reasons_table, title, groups, brief=True))
+            yield Only(NOT_DEFAULT, partial(_reasons_table, title, groups, brief=False))
+
+
+def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -> Reasons:
+    rows = []
+    for group in groups:
+        reasons = eligible_first(group.reasons) if brief else group.reasons
+        rows.append(Concerned(sentences.who(group), sentences.who(group, 0), reasons, told(group)))
+    return Reasons(title, rows)
 
 
 def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
-    """Yield the fixes for the first groups. Each was verified separately for its workload."""
+    """Yield next steps for the groups that lack a good fix, then the fixes for the first groups."""
+    steps: dict[str, dict[str, None]] = {}
+    for group in (group for group in pending if not group.already_pending):
+        by_outcome = ADVICE_BY_OUTCOME.get(group.outcome)
+        for step in [by_outcome] if by_outcome else next_steps(group.reasons, group.suggestions):
+            steps.setdefault(step, {})[group.workload] = None
+    for step, workloads in list(steps.items())[:_MAX_GROUPS_WITH_FIXES]:
+        yield "next step", f"{listed(list(workloads))}: {step}"
     groups = sorted(
         (group for group in pending if group.suggestions), key=lambda group: group.already_pending
     )
     for group in groups[:_MAX_GROUPS_WITH_FIXES]:
         for label, text in fits_if(group.suggestions):
             yield label, f"{group.workload}: {text}" if label else text
-    if not groups:
-        yield from general_advice(
-            r.cause for group in pending if not group.already_pending for r in group.reasons
-        )
+    if sum(group.suggestions[0].changes[0].kind == "new-node" for group in groups) > 1:
+        yield "", "Each node count is for that workload alone. For the total: kschedctl plan"
 
 
 def quota_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:

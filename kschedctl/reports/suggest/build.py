@@ -37,6 +37,8 @@ from kschedctl.reports.suggest.model import (
     TargetReference,
 )
 
+_ONE_POD = "verified for one pod only"
+
 
 def suggestion_reports(found: Sequence[Suggestion], home: PodHome) -> list[SuggestionReport]:
     """Report the fixes that can be made in the objects that define the pod."""
@@ -71,6 +73,11 @@ def object_fix_report(
     return replace(suggestion_reports([fix], PodHome(target))[0], change_in=change_in)
 
 
+def for_one_of_several(fix: SuggestionReport) -> SuggestionReport:
+    """Mark the fix of a pod without a controller that is reported together with equivalent pods."""
+    return replace(fix, remaining=None, consequence=f"{fix.consequence}; {_ONE_POD}")
+
+
 def _edits_workload(fix: Suggestion) -> bool:
     kinds = {change.kind for change in fix.changes}
     return "rollout" in kinds or ("gate" not in kinds and bool(pod_patches(fix.changes)))
@@ -100,7 +107,7 @@ def _consequences(fix: Suggestion, home: PodHome) -> Iterator[str]:
         state = f"waiting for {proof.waits_for}" if proof.waits_for else "unscheduled"
         yield f"leaves {plural(proof.remaining, 'replica')} {state}"
     elif proof.remaining is None and (home.target.kind != "Pod" or home.owner):
-        yield "verified for one pod only"
+        yield _ONE_POD
 
 
 def _move(move: Displacement) -> MoveReport:

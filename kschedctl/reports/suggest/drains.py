@@ -49,7 +49,7 @@ def pdb_fixes(plan: DrainPlan, options: DrainOptions) -> list[SuggestionReport]:
         workload = world.ownership.workload(world.ownership.scaled_by(held.pod))
         for candidate in _candidates(world, budget, workload):
             if nodes := _replacement_nodes(plan, options, budget, candidate):
-                fixes.append(_report(candidate, nodes))
+                fixes.append(msgspec.structs.replace(_report(candidate, nodes), unblocks=budget.name))
                 break
     return fixes
 
@@ -59,7 +59,13 @@ def _candidates(world: World, budget: Budget, workload: TopLevel | None) -> Iter
     if budget.healthy < budget.expected:
         text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
         operations = [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")]
-        yield _Candidate("pdb", text, pdb, operations, "unready pods lose their protection")
+        yield _Candidate(
+            "pdb",
+            text,
+            pdb,
+            operations,
+            "unready pods lose their protection, so check first why they are unready",
+        )
     if isinstance(workload, Deployment) and not _is_singleton(workload):
         yield from _scaled_up(world, workload, max(1, budget.desired - budget.healthy + 1))
     if budget.desired >= budget.expected > 1:

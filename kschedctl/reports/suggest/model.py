@@ -79,3 +79,4 @@ class SuggestionReport(ReportObject, frozen=True, kw_only=True):
     change_in: Annotated[
         str, doc("The owner, Helm release or GitOps source in which the change belongs, if any.")
     ] = ""
+    unblocks: Annotated[str, doc("namespace/name of the PDB that no longer blocks the drain, if any.")] = ""

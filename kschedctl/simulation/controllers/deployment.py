@@ -65,6 +65,6 @@ class DeploymentRollout(WorkloadRollout):
             if task.record and row is not None and (conflict := users.attached_elsewhere(task.record, row)):
                 claim, other = conflict
                 yield (
-                    f"{task.record.name} cannot start on {task.node}: claim {claim} is ReadWriteOnce and in use by "
+                    f"{task.record.name} cannot start on {task.node}: PVC {claim} is ReadWriteOnce and in use by "
                     f"{other.name} on {cluster.nodes.names[int(cluster.pods.node[other.id])]} (Multi-Attach)"
                 )

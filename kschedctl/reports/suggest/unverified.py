@@ -1,0 +1,95 @@
+"""Next steps for an unschedulable pod that has no good fix. They are not verified by simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from kschedctl.framework.cause import CauseCode
+from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.reports.explain.reasons import EXCLUDING
+from kschedctl.reports.node_names import nodes_phrase
+from kschedctl.reports.suggest.model import SuggestionReport
+
+ADVICE_BY_OUTCOME: Final[Mapping[str, str]] = {
+    "NoProfile": "Pass that scheduler's configuration with --scheduler-config, or check its own logs",
+    "Gated": "Check the controller that should remove the scheduling gate, or create the pod group and all its pods",
+    "Invalid": "Correct the manifest, which the API server would reject",
+}
+
+_SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
+_STATUS_TAINTS: Final = ("node.", "karpenter.sh/", "ToBeDeletedByClusterAutoscaler")
+"""Prefixes of taints that mark a faulty or departing node. No pod should tolerate them to get scheduled."""
+_NO_POOL: Final = (
+    "Check the required labels (kubectl get nodes --show-labels). If they are right, add nodes that have them"
+)
+_NO_DOMAIN: Final = (
+    "The pods need nodes that differ in the label {key}. Add such nodes, or run fewer of the pods"
+)
+_LARGER_NODE: Final = "Add a node type with more allocatable {key}, unless the request is a mistake"
+_UNKNOWN: Final = "Check each node's reasons with: kschedctl explain POD -o wide"
+_ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
+    CauseCode.INSUFFICIENT_RESOURCE: "Check whether other pods on {nodes} can move or finish to free {key}",
+    CauseCode.TOO_MANY_PODS: "Check whether other pods on {nodes} can move or finish",
+    CauseCode.CORDONED: "Only nodes that are out of service suit the pod. Replace them, or wait for their return",
+    CauseCode.UNTOLERATED_TAINT: "Check whether the pod belongs on the nodes with taint {key}. "
+    "If it does, tolerate the taint. If not, change the pod's node selection or add untainted nodes",
+    CauseCode.NODE_NAME: "Check that spec.nodeName names an existing node",
+    CauseCode.NODE_SELECTOR: _NO_POOL,
+    CauseCode.NODE_AFFINITY: _NO_POOL,
+    CauseCode.PROFILE_NODE_AFFINITY: "Check the pod's schedulerName against the profile's addedAffinity",
+    CauseCode.NODE_FEATURE: "Upgrade or configure a node's kubelet to support {key}",
+    CauseCode.HOST_PORT: "Check whether both pods need host port {key}. If so, they need separate nodes",
+    CauseCode.POD_AFFINITY: "Check that the pods that the affinity selects run on nodes that this pod can use",
+    CauseCode.POD_ANTI_AFFINITY: _NO_DOMAIN,
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: _NO_DOMAIN,
+    CauseCode.SPREAD_SKEW: "Check why the {key} domain with the fewest pods cannot take another. "
+    "If its nodes are out of service, set nodeTaintsPolicy: Honor in the spread constraint",
+    CauseCode.SPREAD_LABEL: "Check the spelling of topologyKey {key}, and why the nodes lack that label",
+    CauseCode.PVC_UNUSABLE: "Check the PVC's status and events (kubectl describe pvc)",
+    CauseCode.VOLUME_NOT_FOUND: "Check whether the PVC's PersistentVolume still exists (kubectl get pv)",
+    CauseCode.VOLUME_TOPOLOGY: "The volume cannot move, so the pod is down until a node can reach it. "
+    "Keep a node available there, or migrate the data first",
+    CauseCode.VOLUME_IN_USE: "Wait until the other pod releases the volume, or give each pod its own PVC",
+    CauseCode.STORAGE_CAPACITY: "Add storage capacity for the StorageClass, or request a smaller volume",
+    CauseCode.NO_MATCHING_VOLUME: "Create a PersistentVolume that matches the PVC",
+    CauseCode.VOLUME_ATTACH_LIMIT: "Add nodes, or use an instance type that allows more attached volumes",
+    CauseCode.DEVICES: "Check whether matching devices exist, and whether their users can release them "
+    "(kubectl get resourceslices,resourceclaims -A)",
+    CauseCode.RESIZE: "Check the pod's resize status (kubectl describe pod)",
+}
+
+
+def next_steps(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionReport] = ()) -> Iterator[str]:
+    """Yield what to do about the closest nodes' main reason, unless a verified fix addresses the cause."""
+    if not all(map(_is_last_resort, fixes)):
+        return
+    by_node: dict[str, list[ReasonGroup]] = {}
+    for reason in sorted(reasons, key=_depth, reverse=True):
+        for node in reason.nodes:
+            by_node.setdefault(node, []).append(reason)
+    if not by_node:
+        return
+    reason = min(by_node.values(), key=lambda own: list(map(_depth, own)))[0]
+    code, nodes = reason.cause.code, [node for node, own in by_node.items() if own[0] is reason]
+    advice = _ADVICE_BY_CAUSE.get(code, _UNKNOWN)
+    if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
+        advice = _LARGER_NODE
+    elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):
+        advice = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
+    elif code in _SHORTAGES and not fixes and all(r.cause.code != CauseCode.POD_AFFINITY for r in reasons):
+        advice += ", or add capacity that this pod can use"
+    yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
+
+
+def _depth(reason: ReasonGroup) -> int:
+    """Rank how hard a reason is to resolve: a shortage, a request that is too large, a constraint, an exclusion."""
+    code = reason.cause.code
+    if code in EXCLUDING:
+        return 2 + len(EXCLUDING) - EXCLUDING.index(code)
+    return int(reason.too_large) if code in _SHORTAGES else 2
+
+
+def _is_last_resort(fix: SuggestionReport) -> bool:
+    kinds = {change.kind for change in fix.changes}
+    return fix.risk == "disruptive" or (fix.risk != "safe" and kinds <= {"request", "pod-limit", "new-node"})
