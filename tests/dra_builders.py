@@ -27,7 +27,10 @@ Raw = dict[str, Any]
 DRIVER = "drv"
 
 
-def features_of(version: Version = V1_36, **gates: bool) -> Features:
+V1_36_3 = V1_36.at_patch(3)
+
+
+def features_of(version: Version = V1_36_3, **gates: bool) -> Features:
     """What a version does with its default gates, or with others."""
     return from_gates(feature_gates(version, gates).enabled, version.facts.devices)
 

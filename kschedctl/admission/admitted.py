@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
-from kschedctl.objects.pod_requests import RESIZE_PENDING
+from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON, RESIZE_PENDING
 
 
 class MutationNote(Struct, frozen=True):
@@ -77,8 +77,19 @@ class AdmittedPod(Struct, frozen=True, eq=False):
     @property
     def is_resize_deferred(self) -> bool:
         """Whether the pod is bound and its in-place resize is deferred until the node has capacity."""
+        if not self.node_name:
+            return False
         pending = next((c for c in self.status.conditions if c.type == RESIZE_PENDING), None)
-        return bool(self.node_name) and pending is not None and pending.reason == "Deferred"
+        return pending is not None and pending.reason == "Deferred"
+
+    @property
+    def awaits_resize_evaluation(self) -> bool:
+        """Whether its resize is deferred and the scheduler has not yet found that this generation fits."""
+        return self.is_resize_deferred and not any(
+            (c.type, c.status, c.reason, c.observed_generation)
+            == (RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, self.metadata.generation)
+            for c in self.status.conditions
+        )
 
     @property
     def nominated_node_name(self) -> str:

@@ -30,6 +30,10 @@ class AdmissionFacts(Struct, frozen=True, kw_only=True):
     """Projected volume sources have a `user` field."""
     shared_processes_are_told_at_spec: bool
     """shareProcessNamespace errors use the path under `spec` instead of `spec.securityContext`."""
+    integers_are_exact: bool = False
+    """The check for whole quantities does not overflow on very large ones."""
+    pod_network_exists: bool = False
+    """`spec.podNetwork` exists, even if its feature gate is off."""
 
 
 class GroupGates(Struct, frozen=True):
@@ -96,6 +100,12 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
     groups: GroupGates
     """The feature gates for pod groups."""
     facts: AdmissionFacts
+    init_container_limits: bool = False
+    """PodLevelResourcesFixInitContainerLimits: init container limits must be within the pod-level limits."""
+    mldsa_certificates: bool = False
+    """PodCertificateMLDSA: pod certificates may have ML-DSA keys."""
+    isolated_pods: bool = False
+    """NetworkIsolatedPods."""
 
     @classmethod
     def of(
@@ -126,4 +136,7 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
             strict_addresses=enabled("StrictIPCIDRValidation"),
             groups=groups or GroupGates(),
             facts=facts,
+            isolated_pods=enabled("NetworkIsolatedPods"),
+            init_container_limits=enabled("PodLevelResourcesFixInitContainerLimits"),
+            mldsa_certificates=enabled("PodCertificateMLDSA"),
         )

@@ -15,7 +15,9 @@ from kschedctl.objects.pod_requests import (
     host_ports,
     pod_non_zero_requests,
     pod_requests_with_status,
+    spec_before_resize,
     to_resource_units,
+    to_saturated_units,
 )
 from kschedctl.objects.quantity import Quantity
 
@@ -43,7 +45,14 @@ class Demand(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def requests(self) -> dict[str, int]:
         """`quantities` in scheduler units: millicores for cpu, whole units otherwise."""
-        return {name: to_resource_units(name, q) for name, q in self.quantities.items()}
+        units = to_saturated_units if self.rules.saturates else to_resource_units
+        return {name: units(name, q) for name, q in self.quantities.items()}
+
+    @cached_property
+    def growth(self) -> dict[str, int]:
+        """The part of `requests` that an in-place resize asks for but the kubelet has not allocated."""
+        before = Demand(spec_before_resize(self.spec, self.status), self.status, self.rules).requests
+        return {name: amount - before.get(name, 0) for name, amount in self.requests.items()}
 
     @cached_property
     def non_zero(self) -> tuple[int, int]:
@@ -78,10 +87,11 @@ class Demands:
 def resize_key(pod: AdmittedPod) -> bytes:
     """Encode the status fields that affect a pod's requests. The key is empty if none is set."""
     status = pod.status
-    by_devices = status.node_allocatable_resource_claim_statuses
+    by_devices = status.extra_node_allocatable_resources or status.node_allocatable_resource_claim_statuses
     if (
         not by_devices
         and status.resources is None
+        and not status.allocated_resources
         and all(c.resources is None and not c.allocated_resources for c in _containers(pod))
     ):
         return b""

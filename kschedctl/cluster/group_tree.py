@@ -18,6 +18,11 @@ MAX_DEPTH: Final = 4
 """The maximum number of hierarchy levels traversed."""
 
 
+def entity_key(group: AnyGroup) -> str:
+    """Name a group as kube-scheduler's messages do: `podgroup/NAMESPACE/NAME`."""
+    return f"{type(group).__name__.lower()}/{group.full_name}"
+
+
 def ancestry(cluster: ClusterState, key: GroupKey) -> list[AnyGroup]:
     """Return a group followed by its ancestors, stopping at the first one that does not exist."""
     found: list[AnyGroup] = []

@@ -148,7 +148,7 @@ class NodeTable:
 
     def _read_allocatable(self, rows: Sequence[int]) -> None:
         """Parse `status.allocatable` for these rows."""
-        amounts = [allocatable_of(self.objects[row]) for row in rows]
+        amounts = [allocatable_of(self.objects[row], self._resources) for row in rows]
         self.allowed_pods[rows] = [amount.pop("pods", 0) for amount in amounts]
         vectors = [self._resources.vector(amount) for amount in amounts]
         self._allocatable = widened(self._allocatable, len(self._resources))
@@ -223,9 +223,10 @@ class NodeTable:
         return self.label_columns.mask_of_equalities(pairs)
 
 
-def allocatable_of(node: Node) -> dict[str, int]:
+def allocatable_of(node: Node, resources: ResourceIndex | None = None) -> dict[str, int]:
     """Return a node's allocatable resources: millicores for cpu, whole units otherwise."""
-    return {name: to_resource_units(name, parse(raw)) for name, raw in node.status.allocatable.items()}
+    units = to_resource_units if resources is None else resources.units
+    return {name: units(name, parse(raw)) for name, raw in node.status.allocatable.items()}
 
 
 def _has_images_of(table: NodeTable, node: Node) -> bool:

@@ -16,7 +16,7 @@ from kschedctl.cluster.demand import Demands, resize_key
 from kschedctl.cluster.label_groups import LabelledGroups
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.resources import ResourceIndex, widened
-from kschedctl.objects.go import wrap_int64
+from kschedctl.objects.go import clamp_int64, wrap_int64
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.selectors import Selector
@@ -60,7 +60,7 @@ class PodClasses:
 
     def __init__(self, resizes: ResizeRules | None = _EACH_CONTAINER) -> None:
         """Start empty. Pass `resizes=None` if the InPlacePodVerticalScaling feature gate is disabled."""
-        self.resources = ResourceIndex()
+        self.resources = ResourceIndex(saturates=resizes is not None and resizes.saturates)
         self.groups = LabelledGroups()
         self._demands = Demands(resizes)
         self._classes: list[PodClass] = []
@@ -218,11 +218,16 @@ class PodClasses:
             for name, amount in demand.requests.items():
                 if (resource := self.resources.column(name)) is not None:
                     self._requests = widened(self._requests, resource + 1)
-                    self._requests[index, resource] = wrap_int64(amount)
+                    self._requests[index, resource] = self.resources.cell(amount)
             self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero)
             self._group[index], self._template[index] = pod_class.group, pod_class.template
             self._priority[index], self._has_ports[index] = pod_class.priority, bool(demand.ports)
         self._tabulated = count
+
+
+def saturated_sum(amounts: Ints) -> list[int]:
+    """Sum the rows of a table, int64 (k, c), stopping at the int64 limits."""
+    return [clamp_int64(sum(column)) for column in amounts.T.tolist()]
 
 
 def _status_key(pod: AdmittedPod) -> bytes:

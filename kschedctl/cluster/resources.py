@@ -8,10 +8,13 @@ import numpy as np
 import numpy.typing as npt
 
 from kschedctl.objects.go import wrap_int64
-from kschedctl.objects.pod_requests import is_scalar_resource
+from kschedctl.objects.pod_requests import is_scalar_resource, to_resource_units, to_saturated_units
+from kschedctl.objects.quantity import Quantity
 
 CPU, MEMORY, EPHEMERAL_STORAGE = 0, 1, 2
 _NAMED = ("cpu", "memory", "ephemeral-storage")
+_SAFE = 2**49
+"""Below this amount, neither a score nor the sum over 16,000 pods on a node overflows int64."""
 
 
 class ResourceIndex:
@@ -19,11 +22,17 @@ class ResourceIndex:
 
     Columns hold millicores for cpu and whole units otherwise. Apart from cpu, memory and ephemeral-storage,
     the scheduler tracks only scalar resources (`is_scalar_resource`), so other names get no column.
+
+    Attributes:
+        saturates: Whether amounts and their sums stop at the int64 limits instead of wrapping around.
+        may_saturate: Whether, in addition, an extreme amount has been seen. Sums and scores then need exact
+            arithmetic, which is slower.
     """
 
-    __slots__ = ("_columns", "names")
+    __slots__ = ("_columns", "may_saturate", "names", "saturates")
 
-    def __init__(self) -> None:
+    def __init__(self, *, saturates: bool = False) -> None:
+        self.saturates, self.may_saturate = saturates, False
         self.names: list[str] = list(_NAMED)
         self._columns: dict[str, int] = {name: i for i, name in enumerate(_NAMED)}
 
@@ -42,12 +51,23 @@ class ResourceIndex:
             self.names.append(name)
         return known
 
+    def units(self, name: str, quantity: Quantity) -> int:
+        """Convert a quantity to the int64 units of its column."""
+        return to_saturated_units(name, quantity) if self.saturates else to_resource_units(name, quantity)
+
+    def cell(self, amount: int) -> int:
+        """Return an amount as it is stored in a column, and note whether it is extreme."""
+        if 0 <= amount < _SAFE:
+            return amount
+        self.may_saturate = self.saturates
+        return wrap_int64(amount)
+
     def vector(self, amounts: Mapping[str, int]) -> npt.NDArray[np.int64]:
         """Convert amounts by name to an int64 (len(self),) vector, dropping ignored resources."""
         placed = [(c, amount) for name, amount in amounts.items() if (c := self.column(name)) is not None]
         row = np.zeros(len(self), np.int64)
         for c, amount in placed:
-            row[c] = wrap_int64(amount)
+            row[c] = self.cell(amount)
         return row
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
+from kschedctl.cluster.pod_classes import saturated_sum
 from kschedctl.cluster.ports import HostPort, UsedPorts
 
 if TYPE_CHECKING:
@@ -181,6 +182,8 @@ class HypotheticalRows(Rows):
         self.requested[rows] += sign * table.classes.requests[pod_class]
         self.pod_count[rows] += sign
         self._steps.append((sign, pods))
+        for row in rows.tolist() if table.classes.resources.may_saturate else ():
+            self.requested[row] = saturated_sum(table.classes.requests[table.pod_class[self.pods(row)]])
         holding = table.classes.has_ports[pod_class]
         for k in set(pod_class[holding].tolist()):
             for port in table.classes[k].ports:

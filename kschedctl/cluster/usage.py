@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
+from kschedctl.cluster.pod_classes import saturated_sum
 from kschedctl.cluster.pods import PodTable
 from kschedctl.cluster.ports import UsedPorts
 from kschedctl.cluster.resources import widened
@@ -44,6 +45,8 @@ class Usage:
             pods.place[pod] = len(listed)
             listed.append(pod)
         self._all: npt.NDArray[np.int64] | None = None
+        for node in range(nodes) if pods.classes.resources.may_saturate else ():
+            self._recount(node)
         self.ports = UsedPorts(nodes)
         for i in np.flatnonzero(pods.classes.has_ports[pod_class]):
             for port in pods.classes[pod_class[i]].ports:
@@ -86,9 +89,9 @@ class Usage:
 
     def add(self, pod: int, row: int) -> None:
         """Put a pod at the end of a node's list."""
-        self._sum(pod, row, 1)
         self._table.place[pod] = len(self.pods[row])
         self.pods[row].append(pod)
+        self._sum(pod, row, 1)
         for port in self._table.records[pod].pod_class.ports:
             self.ports.column(port)[row] = True
 
@@ -101,34 +104,33 @@ class Usage:
             row: The node.
             first: The id of the first copy. The others follow consecutively.
         """
-        for pod in pods:
-            self._sum(pod, row, rounds)
         listed, count = self.pods[row], rounds * len(pods)
         self._table.place[first : first + count] = np.arange(len(listed), len(listed) + count)
         listed.extend(range(first, first + count))
+        for pod in pods:
+            self._sum(pod, row, rounds)
 
     def take_off_equal(self, pods: Sequence[int], rounds: int, row: int) -> None:
         """Undo `add_equal`."""
+        del self.pods[row][-rounds * len(pods) :]
         for pod in pods:
             self._sum(pod, row, -rounds)
-        del self.pods[row][-rounds * len(pods) :]
 
     def remove(self, pod: int, row: int) -> int:
         """Remove a pod, move the node's last pod into its slot, and return that slot."""
-        self._sum(pod, row, -1)
         listed = self.pods[row]
         place = int(self._table.place[pod])
         last = listed.pop()
         if place < len(listed):
             listed[place] = last
             self._table.place[last] = place
+        self._sum(pod, row, -1)
         for port in self._table.records[pod].pod_class.ports:
             self.ports.column(port)[row] = False
         return place
 
     def put_back(self, pod: int, row: int, place: int) -> None:
         """Undo `remove`."""
-        self._sum(pod, row, 1)
         listed = self.pods[row]
         self._table.place[pod] = place
         if place < len(listed):
@@ -137,13 +139,15 @@ class Usage:
             listed[place] = pod
         else:
             listed.append(pod)
+        self._sum(pod, row, 1)
 
     def take_off(self, pod: int, row: int) -> None:
         """Undo `add`."""
-        self._sum(pod, row, -1)
         self.pods[row].pop()
+        self._sum(pod, row, -1)
 
     def _sum(self, pod: int, row: int, times: int) -> None:
+        """Update a node's totals after its pod list has changed."""
         self._all = None
         pod_class, classes = self._table.records[pod].pod_class.index, self._table.classes
         amounts = classes.requests[pod_class]
@@ -157,3 +161,11 @@ class Usage:
             requested += amounts if times == 1 else times * amounts
             non_zero += classes.non_zero[pod_class] if times == 1 else times * classes.non_zero[pod_class]
         self.pod_count[row] += times
+        if classes.resources.may_saturate:
+            self._recount(row)
+
+    def _recount(self, row: int) -> None:
+        """Sum a node's pods again, because subtracting from a saturated total gives a wrong result."""
+        classes, listed = self._table.classes, self._table.pod_class[self.pods[row]]
+        self.requested[row] = saturated_sum(classes.requests[listed])
+        self.non_zero[row] = saturated_sum(classes.non_zero[listed])

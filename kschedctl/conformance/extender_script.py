@@ -152,7 +152,7 @@ class ExtenderScript:
             part = self._node(rule, name)
             if part.get("drop"):
                 continue
-            pods: list[str] = victims[name]["pods"]
+            pods: list[str] = victims[name]["pods"] or []
             some = {"none": [], "first": pods[:1], "last": pods[-1:]}
             pods = some.get(part.get("victims") or "all", pods)
             violations = victims[name]["pdbViolations"] if part.get("pdb") is None else part["pdb"]
@@ -194,7 +194,7 @@ def _victims(request: Json) -> dict[str, Any]:
     by_uid = request["NodeNameToMetaVictims"]
     victims = {
         node: {
-            "pods": [pod["UID"] if by_uid is not None else _full_name(pod) for pod in part["Pods"]],
+            "pods": [pod["UID"] if by_uid is not None else _full_name(pod) for pod in part["Pods"]] or None,
             "pdbViolations": part["NumPDBViolations"],
         }
         for node, part in (request["NodeNameToVictims"] if by_uid is None else by_uid).items()

@@ -6,7 +6,7 @@ import io
 import json
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, Final
 
 import msgspec
 from msgspec import Struct
@@ -15,13 +15,16 @@ from kschedctl.conformance.compare import OtherKey, check_shape, other_expectati
 from kschedctl.conformance.emit import Result
 from kschedctl.conformance.timeline import TimeScenario, time_scenario
 from kschedctl.errors import InputError, Place, UnsupportedError
-from kschedctl.framework.versions import Version, parse_version, version_of
+from kschedctl.framework.versions import Version, parse_version
 from kschedctl.objects.kinds import BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.written import with_written
 from kschedctl.sources.content import Input
 from kschedctl.sources.foreign_json import json_value
+
+_RECORDED_PATCHES: Final = {"1.34": "1.34.4", "1.35": "1.35.4", "1.36": "1.36.2", "1.37": "1.37.2"}
+"""The releases that recorded the cases that name only a minor version."""
 
 
 class GoldenScenario(Struct, frozen=True):
@@ -116,15 +119,14 @@ def _case(data: Mapping[str, Any]) -> GoldenCase:
 
 
 def _scenario(data: Mapping[str, Any]) -> GoldenScenario:
+    version = data.get("kubernetesVersion") or "1.36"
     return GoldenScenario(
         name=data["name"],
         objects=tuple(_object(item) for item in data.get("objects") or ()),
         pods=tuple(with_written(msgspec.convert(item, Pod), item) for item in data["pods"]),
         config=data.get("config"),
         gates=data.get("featureGates") or {},
-        version=parse_version(data["kubernetesVersion"])
-        if data.get("kubernetesVersion")
-        else version_of("1.36"),
+        version=parse_version(_RECORDED_PATCHES.get(version, version)),
         sequence=bool(data.get("simulate")),
         native=bool(data.get("native")),
         time=time_scenario(data) if "timeline" in data else None,

@@ -14,7 +14,7 @@ from kschedctl.dra.attempt import DevicePlacement
 from kschedctl.dra.cel import DeviceSelectors
 from kschedctl.dra.class_counts import ClassCounts
 from kschedctl.dra.devices import DeviceId
-from kschedctl.dra.errors import AllocationError
+from kschedctl.dra.errors import AllocationError, NodeAllocationError
 from kschedctl.dra.features import Features
 from kschedctl.dra.node_keys import NodeKeys, RowKeys
 from kschedctl.dra.pools import SliceIndex
@@ -42,9 +42,10 @@ class NoSolution(Struct, frozen=True):
 
 
 class AllocatorFailure(Struct, frozen=True):
-    """An allocator error that fails the whole cycle, as opposed to a shortage of devices."""
+    """An allocator error, as opposed to a shortage of devices. Unless `node_only`, it fails the whole cycle."""
 
     text: str
+    node_only: bool = False
 
 
 Outcome = Solution | NoSolution | AllocatorFailure
@@ -126,7 +127,7 @@ class AllocationCycle:
                 if key is not None:
                     self._kind.outcomes[key] = known
         except AllocationError as error:
-            return AllocatorFailure(error.text)
+            return AllocatorFailure(error.text, isinstance(error, NodeAllocationError))
         return known
 
     def row_keys(self, nodes: Sequence[Node]) -> npt.NDArray[np.int64]:

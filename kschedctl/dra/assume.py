@@ -54,8 +54,7 @@ def post_filter(claims: PodClaims | None, unavailable: Iterable[int], pod: Admit
     """
     if claims is None:
         return Deallocation(NO_NEW_CLAIMS)
-    at = dict(claims.allocated)
-    free = [at[i].claim for i in sorted(set(unavailable)) if _only_for(at[i].claim, pod)]
+    free = [claim for claim in map(claims.stored, sorted(set(unavailable))) if _only_for(claim, pod)]
     if free:
         return Deallocation(DEALLOCATED, free[0], len(free))
     if claims.special is not None and claims.special.left_over:
@@ -77,11 +76,10 @@ def free_for_group(
     `members` pairs each pod's claims with the indices of those that were unavailable on some node.
     """
     for claims, unavailable in members:
-        at = dict(claims.allocated)
-        for position in sorted(set(unavailable)):
-            consumers = at[position].claim.status.reserved_for
+        for claim in map(claims.stored, sorted(set(unavailable))):
+            consumers = claim.status.reserved_for
             if not consumers or (len(consumers) == 1 and consumers[0].uid == group.uid):
-                return Deallocation(GROUP_DEALLOCATED, at[position].claim)
+                return Deallocation(GROUP_DEALLOCATED, claim)
     return None
 
 
@@ -140,9 +138,11 @@ def bind(
 def _allocate(claims: PodClaims, found: Sequence[AllocationResult], ledger: ClaimLedger) -> list[Undo]:
     """Assign an allocation result to each unallocated claim.
 
-    kube-scheduler lists new results before those of in-flight claims, but assigns them in claim order. If an
+    Some versions list new results before those of in-flight claims, but assign them in claim order. If an
     in-flight claim precedes a new one, the new claim gets the in-flight claim's devices.
     """
+    if not ledger.features.rules.in_flight_results_are_mixed_up:
+        return [ledger.allocate(claim, result) for claim, result in zip(claims.pending, found, strict=False)]
     under_way = dict(claims.in_flight)
     taken_over = [under_way[i].claim.status.allocation for i, _ in claims.unallocated if i in under_way]
     results = [*found, *(allocation for allocation in taken_over if allocation is not None)]

@@ -6,16 +6,23 @@ reproduced here.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.dra.capacity import Consumption, arithmetic_problem, consumption, shortage
+from kschedctl.dra.capacity import (
+    Consumption,
+    arithmetic_problem,
+    beyond_total,
+    consumption,
+    request_problem,
+    shortage,
+)
 from kschedctl.dra.compatibility import TakenGroups
-from kschedctl.dra.constraints import Constraint, Value, constraints
+from kschedctl.dra.constraints import UNKNOWN, Constraint, Value, constraints, without_build
 from kschedctl.dra.counters import AvailableCounters, TakenCounters
-from kschedctl.dra.devices import DeviceEntry, DeviceId, SliceEntry
+from kschedctl.dra.devices import DeviceEntry, DeviceId, SliceEntry, without_domain
 from kschedctl.dra.errors import AllocationError
 from kschedctl.dra.features import Features
 from kschedctl.dra.pools import PoolView
@@ -110,20 +117,34 @@ class Attempt:
         return len(self._placed[claim])
 
     def holders(self, position: DevicePosition) -> frozenset[int]:
-        """Return the indices of the claims that hold a device exclusively in this search."""
+        """Return the claims that hold an exclusive device in this search, as `_holder` numbers them."""
         return frozenset(self._held.get(position.index, ()))
+
+    def _holder(self, ask: Ask) -> int:
+        """Return the claim's index, or its bitwise complement if the device stays available to other claims."""
+        return ~ask.claim if ask.admin and not self._rules.admin_access_holds_devices else ask.claim
+
+    def _consumes(self, ask: Ask) -> bool:
+        return not ask.admin or self._rules.admin_access_consumes
+
+    def _capacity(self, ask: Ask, position: DevicePosition) -> Mapping[str, int]:
+        """Return the requested capacities under the names that the device uses."""
+        if ask.capacity and self._rules.driver_domain_is_implied:
+            return without_domain(ask.capacity, position.view.id.driver)
+        return ask.capacity
 
     def free(self, ask: Ask, position: DevicePosition) -> bool:
         """Return whether no existing allocation keeps the request from using the device."""
         holders = self._held.get(position.index, ())
         if ask.admin:
-            return ask.claim not in holders
+            return ask.claim not in holders and ~ask.claim not in holders
         if position.device.name in position.usage.exclusive:
             self.note(ask, position, IN_USE)
             return False
-        if holders:
+        if holders and (max(holders) >= 0 or ~ask.claim in holders):
             self.note(ask, position, "taken by an earlier request of the pod")
-        return not holders
+            return False
+        return True
 
     def roomy(self, ask: Ask, position: DevicePosition, *, unused: bool = False) -> bool:
         """Return whether the device has enough capacity. With `unused`, ignore what others consume.
@@ -134,15 +155,24 @@ class Attempt:
         if not self._features.consumable_capacity:
             return True
         fractional = self._features.fractional_capacity
-        if self._rules.capacity_is_checked:
-            problem = arithmetic_problem(position.device, ask.capacity, fractional=fractional)
-            if problem:
-                device = position.device.name if unused else position.id
-                raise AllocationError(f"{ask.label}: checking capacity for device {device}: {problem}")
+        capacity, consumes = self._capacity(ask, position), self._consumes(ask)
+        problem = (
+            request_problem(position.device, ask.capacity)
+            if capacity and self._rules.rejects_negative_amounts
+            else ""
+        )
+        if self._rules.capacity_is_checked and consumes and not problem:
+            problem = arithmetic_problem(position.device, capacity, fractional=fractional)
+        if problem:
+            device = position.device.name if unused else position.id
+            raise AllocationError(f"{ask.label}: checking capacity for device {device}: {problem}")
         committed = position.usage.consumed.get(position.device.name, _UNUSED)
         attempted = self._consumed.get(position.index, _UNUSED)
         used = () if unused else (committed, attempted)
-        problem = shortage(position.device, ask.capacity, *used, fractional=fractional)
+        if consumes:
+            problem = shortage(position.device, capacity, *used, fractional=fractional)
+        else:
+            problem = beyond_total(position.device, capacity)
         if problem:
             self.note(ask, position, problem)
         return not problem
@@ -155,10 +185,18 @@ class Attempt:
         """
         if not self.free(ask, position):
             return False
+        exclusive = not ask.admin and not position.device.multi
+        if (
+            exclusive
+            and self._rules.shares_block_exclusive_use
+            and position.usage.is_used(position.device.name)
+        ):
+            self.note(ask, position, IN_USE)
+            return False
         if position.device.counters and not self._features.partitionable_devices:
             self.note(ask, position, "uses shared counters, but DRAPartitionableDevices is disabled")
             return False
-        counted = self._needs_counters(position)
+        counted = self._needs_counters(position) and self._consumes(ask)
         if counted and not self._take_counters(ask, position):
             return False
         agreed = self._tolerated(ask, position) and self._constrain(ask, position, must)
@@ -227,13 +265,13 @@ class Attempt:
         """Record a successful placement."""
         consumed: Consumption | None = None
         before = self._consumed.get(position.index)
-        if position.device.multi:
+        if not position.device.multi:
+            self._held.setdefault(position.index, set()).add(self._holder(ask))
+        elif self._consumes(ask):
             fractional = self._features.fractional_capacity
-            consumed = consumption(position.device, ask.capacity, fractional=fractional)
+            consumed = consumption(position.device, self._capacity(ask, position), fractional=fractional)
             totals = before or _UNUSED
             self._consumed[position.index] = {k: totals.get(k, 0) + v for k, v in consumed.items()}
-        else:
-            self._held.setdefault(position.index, set()).add(ask.claim)
         placement = DevicePlacement(ask, position.place, consumed, counted, first_share=before is None)
         self._placed[ask.claim].append(placement)
 
@@ -266,7 +304,13 @@ class Attempt:
             return None
         found = self._selection.attribute(ask, position.device.facts, state.attribute)
         if not isinstance(found, CelProblem):
-            return found
+            if found is None or not self._rules.strict_constraints:
+                return found
+            if found[0] == UNKNOWN and not self._features.list_attributes:
+                raise AllocationError(
+                    f"device {position.id}: unsupported attribute value for {state.attribute}"
+                )
+            return without_build(found)
         derivation = f"derived attribute {state.attribute}"
         if found.kind == "compile":
             raise AllocationError(f"compile {derivation} failed: {found.text}")
@@ -280,7 +324,7 @@ class Attempt:
         if placement.counted and (tidy or placement.consumed is None):
             self._give_back(position)
         if placement.consumed is None:
-            self._held[position.index].discard(ask.claim)
+            self._held.get(position.index, set()).discard(self._holder(ask))
         elif placement.consumed or tidy:
             self._return_share(position, placement, forget=placement.first_share or not tidy)
 

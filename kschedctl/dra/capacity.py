@@ -53,6 +53,30 @@ def shortage(
     return ""
 
 
+def beyond_total(device: DeviceEntry, requested: Mapping[str, int]) -> str:
+    """Return why a request exceeds a device's total capacity, ignoring its use and request policies, or ""."""
+    totals = {offer.name: offer.value for offer in device.capacity}
+    for name, amount in requested.items():
+        if name not in totals:
+            return f"no capacity {name}"
+        if amount > totals[name].nano:
+            return f"needs {nano_text(amount - totals[name].nano)} more {name} (capacity {totals[name]})"
+    return ""
+
+
+def request_problem(device: DeviceEntry, requested: Mapping[str, int]) -> str:
+    """Return why a request for a device's capacities is ambiguous or negative, or ""."""
+    prefix = f"{device.facts.driver}/"
+    for name in requested:
+        if prefix + name in requested and _offers(device, name):
+            return f'capacity "{name}" requested both as "{name}" and as "{prefix}{name}"'
+    if not all(_offers(device, name.removeprefix(prefix)) for name in requested):
+        return ""
+    return next(
+        (f'capacity "{n}": capacity value is negative' for n, amount in requested.items() if amount < 0), ""
+    )
+
+
 def arithmetic_problem(device: DeviceEntry, requested: Mapping[str, int], *, fractional: bool = False) -> str:
     """Return why a request's amounts are not representable, or an empty string."""
     if not all(_offers(device, name) for name in requested):

@@ -20,6 +20,8 @@ class ClassIndex:
         listed = sorted(self._by_name.values(), key=lambda c: c.name)
         resources = _explicit_or_implicit if rules.explicit_name_is_the_only_one else _explicit_and_implicit
         self._by_resource = resources(listed)
+        if rules.losing_class_keeps_implicit_name:
+            self._by_resource |= {IMPLICIT_PREFIX + c.name: c for c in listed}
 
     def find(self, name: str) -> DeviceClass | None:
         """Return a class by name."""

@@ -224,6 +224,17 @@ def typed(attribute: DeviceAttribute) -> Value:
     return (UNKNOWN, lists)
 
 
+def without_build(value: Value) -> Value:
+    """Remove the build metadata from versions, so that `1.0.0+a` equals `1.0.0+b`."""
+    kind, content = value
+    if kind == "version":
+        return kind, str(content).partition("+")[0]
+    if kind != UNKNOWN:
+        return value
+    *others, versions = cast("tuple[Any, ...]", content)
+    return kind, (*others, versions and tuple(version.partition("+")[0] for version in versions))
+
+
 def _values(value: Value) -> Values:
     """Return an attribute's values as a set of `(type, value)` pairs."""
     kind, found = value

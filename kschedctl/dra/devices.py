@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import msgspec
 from msgspec import Struct, field
@@ -23,6 +23,14 @@ from kschedctl.objects.resource import (
     DeviceTaintRule,
     ResourceSlice,
 )
+
+T = TypeVar("T")
+
+
+def without_domain(values: Mapping[str, T], driver: str) -> dict[str, T]:
+    """Remove the driver's domain from the names. If both spellings are present, the qualified one wins."""
+    prefix = f"{driver}/"
+    return {name.removeprefix(prefix): values.get(prefix + name, value) for name, value in values.items()}
 
 
 class PoolId(NamedTuple):
@@ -190,6 +198,11 @@ class SliceCompiler(Struct):
         )
 
     def _device(self, pool: PoolId, device: Device) -> DeviceEntry:
+        if self.features.allocator.driver_domain_is_implied:
+            attributes = without_domain(device.attributes, pool.driver)
+            device = replace(
+                device, attributes=attributes, capacity=without_domain(device.capacity, pool.driver)
+            )
         taints = device.taints + tuple(self._rule_taints(pool, device.name))
         nameless = replace(device, name="", taints=taints)
         return DeviceEntry(

@@ -9,3 +9,7 @@ class AllocationError(Exception):
     def __init__(self, text: str) -> None:
         super().__init__(text)
         self.text = text
+
+
+class NodeAllocationError(AllocationError):
+    """An allocator error that rejects only the current node."""

@@ -16,7 +16,7 @@ from kschedctl.dra.devices import SliceCompiler
 from kschedctl.dra.extended import is_special
 from kschedctl.dra.features import Features
 from kschedctl.dra.pools import SliceIndex
-from kschedctl.dra.usage import DeviceUsage
+from kschedctl.dra.usage import DeviceUsage, negative_consumption
 from kschedctl.objects.resource import (
     AllocationResult,
     DeviceAllocationResult,
@@ -60,6 +60,8 @@ class ClaimLedger:
         for claim in claims:
             self._put((claim.namespace, claim.name), claim)
         self._usage = DeviceUsage.of_claims(features, self._claims.values())
+        checks = features.consumable_capacity and features.allocator.rejects_negative_amounts
+        self._negative = [key for key, c in self._claims.items() if negative_consumption(c)] if checks else []
         compiler = SliceCompiler(features, tuple(devices.rules))
         listed = sorted(devices.slices, key=lambda item: item.name)
         slices = SliceIndex(features, [compiler.compile(item) for item in listed])
@@ -73,6 +75,11 @@ class ClaimLedger:
     def find(self, namespace: str, name: str) -> ResourceClaim | None:
         """Return one claim as it is now."""
         return self._claims.get((namespace, name))
+
+    def negative_consumption(self) -> str:
+        """Return the error for a claim that consumes a negative capacity, in versions that reject it, or ""."""
+        texts = (negative_consumption(self._claims[key]) for key in self._negative if key in self._claims)
+        return next(filter(None, texts), "")
 
     def claims_of(self, pod: AdmittedPod) -> list[ResourceClaim]:
         """Return the claims that a pod uses or that were made for it, by name."""

@@ -6,10 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.dra.claims import DeviceClaimProblem, unresolvable
-from kschedctl.dra.devices import SliceEntry
+from kschedctl.dra.devices import SliceEntry, without_domain
 from kschedctl.dra.node_match import NodeSelectionError
 from kschedctl.dra.pod_claims import NodeFit, PodClaims
 from kschedctl.dra.rules import DeviceRules
@@ -24,6 +25,7 @@ from kschedctl.objects.quantity import ZERO, Quantity, parse
 from kschedctl.objects.resource import (
     AllocationResult,
     Device,
+    DeviceAllocation,
     DeviceAllocationResult,
     NodeAllocatableMapping,
     NodeAllocatableOverhead,
@@ -31,6 +33,12 @@ from kschedctl.objects.resource import (
 )
 
 Statuses = tuple[NodeAllocatableClaimStatus, ...]
+
+FEATURE = "DRAExtraNodeAllocatableResources"
+_UNDECLARED = (
+    f"node does not declare the {FEATURE} feature "
+    "(requires a kubelet with the DRANodeAllocatableResources feature gate enabled)"
+)
 
 
 class NodeAllocatable(Struct, frozen=True):
@@ -47,7 +55,10 @@ class NodeAllocatable(Struct, frozen=True):
         `neighbours` are the pods on the node.
         """
         on_node = list(neighbours)
-        for _, found in claims.allocated:
+        for _, found in (
+            *claims.allocated,
+            *(claims.in_flight if self.rules.node_costs_by_container else ()),
+        ):
             if not found.reachable(node):
                 continue
             text = self._sharing_text(claims, found.claim, on_node)
@@ -60,6 +71,8 @@ class NodeAllocatable(Struct, frozen=True):
         if self.rules.mapped_claims_have_overhead:
             own = {pod.uid, *([claims.group.uid] if claims.group is not None else [])}
             consumers = {consumer.uid for consumer in claim.status.reserved_for}
+            if self.rules.node_costs_by_container and any(_refers_to(other, claim) for other in on_node):
+                own = set()
             if not consumers or consumers & own or not self._is_mapped(claim):
                 return ""
             return "has a mapped device and cannot be shared across pods"
@@ -69,7 +82,10 @@ class NodeAllocatable(Struct, frozen=True):
         return "is already used by another pod" if users - {pod.uid} else ""
 
     def _is_mapped(self, claim: ResourceClaim) -> bool:
-        devices = (self._device(result, None) for result in _results(claim.status.allocation))
+        results = _results(claim.status.allocation)
+        if self.rules.node_costs_by_container:
+            results = tuple(result for result in results if not result.admin_access)
+        devices = (self._device(result, None) for result in results)
         return any(
             part.mapping is not None
             for device in devices
@@ -78,7 +94,9 @@ class NodeAllocatable(Struct, frozen=True):
         )
 
     def taken(self, claims: PodClaims, fit: NodeFit, node: Node) -> Statuses | DeviceClaimProblem:
-        """Return the `nodeAllocatableResourceClaimStatuses` that the pod would have on a node."""
+        """Return the node resources that the pod would consume on a node, by claim or by device."""
+        if self.rules.node_costs_by_container:
+            return self._by_device(claims, fit, node)
         statuses: list[NodeAllocatableClaimStatus] = []
         users = _containers_by_claim(claims)
         for claim, allocation in self._counted(claims, fit, node):
@@ -95,6 +113,33 @@ class NodeAllocatable(Struct, frozen=True):
             if lonely is not None:
                 text = "node-allocatable resource claim not referenced by any container within the pod"
                 return unresolvable(f"claim {lonely}: {text}")
+        return tuple(statuses)
+
+    def _by_device(self, claims: PodClaims, fit: NodeFit, node: Node) -> Statuses | DeviceClaimProblem:
+        """Return the node resources of each single device, with the containers that refer to its request."""
+        statuses: list[NodeAllocatableClaimStatus] = []
+        for claim, allocation in self._counted(claims, fit, node):
+            for result in _results(allocation):
+                device = None if result.admin_access else self._device(result, node)
+                if device is None or not device.node_allocatable_resources:
+                    continue
+                if FEATURE not in node.status.declared_features:
+                    return unresolvable(_UNDECLARED)
+                if (consumed := result.consumed_capacity) is not None:
+                    consumed = without_domain(consumed, result.driver)
+                    consumed |= {f"{result.driver}/{name}": amount for name, amount in consumed.items()}
+                alone = AllocationResult(
+                    devices=DeviceAllocation(results=(replace(result, consumed_capacity=consumed),))
+                )
+                if claim is fit.special:
+                    users = _extended_users(claims.pod, result.request)
+                else:
+                    users = _containers_by_claim(claims, result.request.partition("/")[0]).get(claim.name, ())
+                status = self._status(claim, alone, node, users)
+                if isinstance(status, DeviceClaimProblem):
+                    return status
+                if status is not None:
+                    statuses.append(status)
         return tuple(statuses)
 
     def _counted(
@@ -233,15 +278,29 @@ def _results(allocation: AllocationResult | None) -> tuple[DeviceAllocationResul
     return () if allocation is None else allocation.devices.results
 
 
-def _containers_by_claim(claims: PodClaims) -> Mapping[str, tuple[str, ...]]:
-    """Return the containers that use each claim, in start order."""
-    pod = claims.pod
+def _claim_names(pod: AdmittedPod) -> dict[str, str | None]:
     generated = {s.name: s.resource_claim_name for s in pod.status.resource_claim_statuses}
-    claim_of = {e.name: e.resource_claim_name or generated.get(e.name) for e in pod.spec.resource_claims}
+    return {e.name: e.resource_claim_name or generated.get(e.name) for e in pod.spec.resource_claims}
+
+
+def _refers_to(pod: AdmittedPod, claim: ResourceClaim) -> bool:
+    return pod.namespace == claim.namespace and claim.name in _claim_names(pod).values()
+
+
+def _extended_users(pod: AdmittedPod, request: str) -> tuple[str, ...]:
+    """Return the container for which a request of the extended resource claim was generated."""
+    containers = enumerate((*pod.spec.init_containers, *pod.spec.containers))
+    return tuple(container.name for i, container in containers if request.startswith(f"container-{i}-"))
+
+
+def _containers_by_claim(claims: PodClaims, request: str | None = None) -> Mapping[str, tuple[str, ...]]:
+    """Return the containers that use each claim, or only one `request` of it, in start order."""
+    pod = claims.pod
+    claim_of = _claim_names(pod)
     users: dict[str, tuple[str, ...]] = {}
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         for entry in container.resources.claims:
             name = claim_of.get(entry.name)
-            if name is not None:
+            if name is not None and (request is None or entry.request in ("", request)):
                 users[name] = (*users.get(name, ()), container.name)
     return users

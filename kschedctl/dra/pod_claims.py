@@ -26,7 +26,7 @@ from kschedctl.dra.ledger import ClaimLedger
 from kschedctl.dra.node_operations import FEATURE, declares_optional_operations, needs_optional_operations
 from kschedctl.dra.rules import DeviceRules
 from kschedctl.objects.node import Node
-from kschedctl.objects.resource import AllocationResult, ResourceClaim
+from kschedctl.objects.resource import AllocationResult, ResourceClaim, ResourceClaimStatus
 from kschedctl.objects.selectors import NodeTerm, SelectorError, parse_node_selector
 
 CANNOT_ALLOCATE = "cannot allocate all claims"
@@ -89,6 +89,12 @@ class PodClaims(Struct):
     cycles: dict[frozenset[str], AllocationCycle] = field(default_factory=dict)
     """Keyed by the extended resources that devices must provide on a node."""
 
+    def stored(self, index: int) -> ResourceClaim:
+        """Return an allocated claim as the API server has it, which does not know an in-flight allocation yet."""
+        if (allocated := dict(self.allocated).get(index)) is not None:
+            return allocated.claim
+        return replace(dict(self.in_flight)[index].claim, status=ResourceClaimStatus())
+
 
 class NodeFit(Struct, frozen=True):
     """A node can serve the claims."""
@@ -110,6 +116,8 @@ class NodeMisfit(Struct, frozen=True):
     """The allocation that failed, or None if none was tried."""
     fit: NodeFit | None = None
     """The devices found for the pending claims, if only already allocated claims caused the failure."""
+    names_pool: bool = False
+    """Whether the text may name a pool or device, and so differs between equivalent nodes."""
 
 
 NodeAnswer = NodeFit | NodeMisfit
@@ -152,6 +160,8 @@ def pre_filter(
             if under_way and in_flight_anywhere:
                 found = replace(found, terms=None)
             (in_flight if under_way else allocated).append((i, found))
+    if (special is not None or len(allocated) < len(claims)) and (text := ledger.negative_consumption()):
+        return DeviceClaimProblem("error", f"gather allocation state: {text}")
     known = {i for i, _ in allocated}
     return PodClaims(
         pod,
@@ -209,8 +219,8 @@ def filter_node(
             text = f"resource claim {claim.claim.full_name} allocation requires {FEATURE} feature on the node"
             return NodeMisfit(unresolvable(text))
     answer = _allocate(claims, node, served, ledger)
-    away = any(not claim.reachable(node) for _, claim in claims.in_flight)
-    if isinstance(answer, NodeFit) and (unavailable or away):
+    unavailable += tuple(i for i, claim in claims.in_flight if not claim.reachable(node))
+    if isinstance(answer, NodeFit) and unavailable:
         return NodeMisfit(unresolvable(NOT_AVAILABLE), unavailable, fit=answer)
     return answer
 
@@ -307,7 +317,8 @@ def _allocate(claims: PodClaims, node: Node, served: frozenset[str], ledger: Cla
     cycle = _cycle(claims, served, ledger)
     outcome = cycle.allocate(node)
     if isinstance(outcome, AllocatorFailure):
-        return NodeMisfit(DeviceClaimProblem("error", outcome.text), cycle=cycle)
+        problem = DeviceClaimProblem("unresolvable" if outcome.node_only else "error", outcome.text)
+        return NodeMisfit(problem, cycle=cycle, names_pool=True)
     if isinstance(outcome, NoSolution):
         problem = unresolvable(INVALID_POOLS if outcome.invalid_pools else CANNOT_ALLOCATE)
         return NodeMisfit(problem, cycle=cycle)

@@ -209,7 +209,10 @@ class SliceIndex:
                 names.add(device.name)
         if self._rules.counter_scope is CounterScope.SLICE or not self.features.partitionable_devices:
             return ""
-        return _counter_problem((*kept, *elsewhere))
+        entries = (*kept, *elsewhere)
+        return _counter_problem(entries) or (
+            _negative_counter(entries) if self._rules.rejects_negative_amounts else ""
+        )
 
 
 def _book(key: Hashable, entries: Sequence[SliceEntry]) -> CounterBook:
@@ -226,6 +229,15 @@ def _serves(entry: SliceEntry, node: Node) -> bool:
     except NodeSelectionError as error:
         text = f"gather pool information: failed to perform node selection for slice {entry.name}: {error}"
         raise AllocationError(text) from error
+
+
+def _negative_counter(entries: Sequence[SliceEntry]) -> str:
+    for entry in entries:
+        for name, values in chain(entry.counter_sets, *(device.counters for device in entry.devices)):
+            for counter, amount in values:
+                if amount < 0:
+                    return f"counter {counter} in counter set {name} is negative"
+    return ""
 
 
 def _counter_problem(entries: Sequence[SliceEntry]) -> str:

@@ -125,6 +125,11 @@ def _compile(claim: ResourceClaim, compiler: _Compiler) -> ClaimAsk:
         problem = (
             f"claim {claim.full_name}, constraint #{unknown}: empty constraint (unsupported constraint type?)"
         )
+    features = compiler.features
+    distinct = next((i for i, spec in enumerate(specs) if spec.distinct_attribute is not None), None)
+    if distinct is not None and features.allocator.strict_constraints and not features.consumable_capacity:
+        text = "has distinctAttribute, but the DRAConsumableCapacity feature is disabled"
+        problem = f"claim {claim.full_name}, constraint #{distinct}: {text}"
     requests = tuple(compiler.request(request) for request in claim.spec.devices.requests)
     return ClaimAsk(claim, requests, specs, problem)
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from enum import Enum, auto
+from typing import Any
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.fault import Fault
 
@@ -96,6 +98,20 @@ class AllocatorRules(Struct, frozen=True, kw_only=True):
     selector_errors_name_the_device: bool
     looks_at_node_operations: bool
     """Devices that skip node operations require a node that declares DRAOptionalNodeOperations."""
+    admin_access_holds_devices: bool = True
+    """A device picked with admin access is unavailable to the pod's later ordinary claims."""
+    admin_access_consumes: bool = True
+    """Admin access needs and consumes counters and capacity like any other request."""
+    broken_pools_fail_the_cycle: bool = True
+    """For `allocationMode: All`, an incomplete or invalid pool is an error instead of rejecting only the node."""
+    driver_domain_is_implied: bool = False
+    """The capacity or attribute names `x` and `DRIVER/x` are the same."""
+    rejects_negative_amounts: bool = False
+    """Negative counters make a pool invalid. Negative capacity requests and consumption are errors."""
+    shares_block_exclusive_use: bool = False
+    """A device that is no longer shareable is in use for as long as it has shares."""
+    strict_constraints: bool = False
+    """Constraints ignore the build metadata of versions, and fail on anything that needs a disabled feature."""
 
 
 class AllocatorImplementation(Struct, frozen=True, kw_only=True):
@@ -127,6 +143,8 @@ class ExtendedResourceRules(Struct, frozen=True, kw_only=True):
     """If a pod requests no extended resource, NodeResourcesFit ignores scalars that a node does not list."""
     containers_share: bool
     """Non-sidecar init containers reuse the devices of later containers."""
+    losing_class_keeps_implicit_name: bool = False
+    """A class keeps its implicit name even if another class has its `extendedResourceName`."""
 
 
 class DeviceRules(Struct, frozen=True, kw_only=True):
@@ -153,3 +171,15 @@ class DeviceRules(Struct, frozen=True, kw_only=True):
     """Derived attributes, compatibility groups and `skipNodeOperations` exist, even if their gates are off."""
     rule_needs_a_selector: bool
     """A DeviceTaintRule without a deviceSelector matches no device instead of all devices."""
+    in_flight_results_are_mixed_up: bool = True
+    """A group member's own claim may get the devices of a shared claim that an earlier member allocated."""
+    node_costs_by_container: bool = False
+    """Node resources of devices go to `status.extraNodeAllocatableResources`, and count in resource scores."""
+    declared_features_requeue: bool = False
+    """A node that starts to declare DRAOptionalNodeOperations requeues the pods that lacked devices."""
+
+    def with_allocator_rules(self, **rules: Any) -> DeviceRules:
+        """Return a copy with some `AllocatorRules` changed in every implementation."""
+        return replace(
+            self, allocators=tuple(replace(a, rules=replace(a.rules, **rules)) for a in self.allocators)
+        )

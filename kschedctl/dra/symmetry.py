@@ -43,7 +43,7 @@ def likeness(selection: Selection, position: DevicePosition, holders: frozenset[
         UnsupportedError: A selector uses an unsupported CEL feature.
     """
     device, usage = position.device, position.usage
-    if device.multi or device.name in usage.consumed:
+    if device.multi or device.name in usage.consumed or device.name in usage.shared:
         return None
     counters = position.view.books.get(position.slice.name) if device.counters else None
     return (selection.aspect(device), counters, device.name in usage.exclusive, holders)

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from kschedctl.cluster.change_log import ChangeLog
-from kschedctl.dra.devices import PoolId
+from kschedctl.dra.devices import PoolId, without_domain
 from kschedctl.dra.features import Features
 from kschedctl.errors import InputError
 from kschedctl.objects.quantity import QuantityError, parse
@@ -41,7 +41,10 @@ class PoolUsage(Struct, frozen=True, eq=False):
         if result.consumed_capacity is None:
             return PoolUsage(self.exclusive, shared, self.consumed)
         totals = dict(self.consumed.get(name, {}))
-        for capacity, amount in result.consumed_capacity.items():
+        amounts = result.consumed_capacity
+        if features.allocator.driver_domain_is_implied:
+            amounts = without_domain(amounts, result.driver)
+        for capacity, amount in amounts.items():
             totals[capacity] = totals.get(capacity, 0) + sign * parse(amount).nano
         consumed = {**self.consumed, name: totals}
         if name not in shared and not any(totals.values()):
@@ -101,6 +104,18 @@ class DeviceUsage(Struct):
         for pool, usage in mark.before:
             self._pools[pool] = usage
             self.changes.append(pool)
+
+
+def negative_consumption(claim: ResourceClaim) -> str:
+    """Return kube-scheduler's error for a claim's first negative `consumedCapacity`, or ""."""
+    for result in claim.status.allocation.devices.results if claim.status.allocation else ():
+        if result.admin_access or result.share_id is None:
+            continue
+        for name, amount in (result.consumed_capacity or {}).items():
+            if parse(amount).nano < 0:
+                text = f'consumed capacity "{name}" must not be negative, got {parse(amount)}'
+                return f"claim {claim.full_name}, device {result.device}: {text}"
+    return ""
 
 
 def _counted(counts: Mapping[str, int], name: str, sign: int) -> Mapping[str, int]:

@@ -5,7 +5,16 @@ from __future__ import annotations
 import numpy as np
 import numpy.typing as npt
 
+from kschedctl.objects.go import INT64_MAX, INT64_MIN
+
 Ints = npt.NDArray[np.int64]
+
+
+def saturating_add(left: Ints, right: Ints | int) -> Ints:
+    """Add, stopping at the int64 limits. Shapes broadcast."""
+    return np.asarray(
+        np.clip(left.astype(object) + np.asarray(right, object), INT64_MIN, INT64_MAX), np.int64
+    )
 
 
 def truncated_divide(dividend: Ints, divisor: Ints | int) -> Ints:

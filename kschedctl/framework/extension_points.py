@@ -24,6 +24,7 @@ class ExtensionPoint(StrEnum):
     PLACEMENT_GENERATE = "placementGenerate"
     PLACEMENT_SCORE = "placementScore"
     POD_GROUP_POST_FILTER = "podGroupPostFilter"
+    PLACEMENT_FEASIBLE = "placementFeasible"
 
     @property
     def plugin_type(self) -> str:

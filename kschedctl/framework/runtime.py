@@ -61,6 +61,7 @@ class Framework:
             unchanged. False if an out-of-tree plugin declares `Reads.ANYTHING`.
         may_look_behind_filters: Whether PostFilter may read pod fields that the filters do not.
         is_known: Whether all plugins are in-tree.
+        queues_resizes: Whether bound pods with a deferred resize enter the scheduling queue.
     """
 
     def __init__(
@@ -91,6 +92,16 @@ class Framework:
             _is_outside(type(plugin)) for plugin in self.at(ExtensionPoint.POST_FILTER)
         )
         self._pre_filtered = {plugin.name for plugin in self.at(ExtensionPoint.PRE_FILTER)}
+        self._evaluates_resizes = self._queues_deferred and version.facts.resizes_are_queued
+        points = profile.points_of("DeferredPodScheduling")
+        self.queues_resizes = self._evaluates_resizes and points >= {
+            ExtensionPoint.FILTER,
+            ExtensionPoint.BIND,
+        }
+
+    def is_resize(self, pod: PodRecord) -> bool:
+        """Return whether a cycle for this pod evaluates a deferred resize on its node instead of placing it."""
+        return self._evaluates_resizes and pod.pod.is_resize_deferred
 
     def _at(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
         return tuple(self._plugins[n] for n in self.profile.plugins(point) if n in self._plugins)
@@ -127,6 +138,8 @@ class Framework:
         """Run every plugin's PreFilter and merge the results (upstream `RunPreFilterPlugins`)."""
         phase = PreFilterPhase()
         deferred = self._queues_deferred and pod.pod.is_resize_deferred
+        if deferred and self._evaluates_resizes:
+            phase.skipped = {plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods}
         for plugin in self.at(ExtensionPoint.PRE_FILTER):
             if deferred and not plugin.spec.judges_deferred_pods:
                 phase.states[plugin.name] = None

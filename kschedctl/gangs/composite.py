@@ -67,6 +67,20 @@ class Tree(Struct, eq=False):
         for child in group.children or ():
             self._complete(child, own)
 
+    def blame_ancestors(self, group: Group, culprit: GroupResult | None = None) -> None:
+        """Complete the results below `group` like `complete`, but with a status that names the failed ancestor."""
+        own = self.results.setdefault(group, GroupResult(group, GroupStatus()))
+        if culprit is not None and culprit.status.code is Code.ERROR and own.status.code is not Code.ERROR:
+            own.status = failed(f'ancestor composite pod group "{culprit.group.key[1]}" encountered an error')
+        elif culprit is not None and own.status.succeeded:
+            own.status = unschedulable(
+                f'ancestor composite pod group "{culprit.group.key[1]}" is unschedulable'
+            )
+        elif not own.status.succeeded:
+            culprit = own
+        for child in group.children or ():
+            self.blame_ancestors(child, culprit)
+
 
 def run_tree(context: GroupContext, root: Group) -> Tree:
     """Try to place a root group, undo the changes, and return the results."""
@@ -75,7 +89,7 @@ def run_tree(context: GroupContext, root: Group) -> Tree:
     own = tree.results[root]
     if own.status.succeeded and not own.any_placed:
         # kube-scheduler reports success only if at least one pod was placed.
-        own.status = unschedulable(error=UNSCHEDULABLE)
+        own.status = unschedulable(error=context.failure_prefix or "no pods were schedulable")
     return tree
 
 
@@ -97,7 +111,7 @@ def _place(context: GroupContext, group: Group, scope: Ints | None) -> Tree:
     rows = context.cluster.present.order if scope is None else scope
     best = on_placements(context, group, rows, trial, assigned)
     tree = trees.get(id(best)) or Tree(group, {group: best})
-    if best.status.code is Code.ERROR:
+    if best.status.code is Code.ERROR and not context.facts.groups.failures_name_the_parent:
         tree = Tree(group, {group: best})
     if context.enabled("CompositePodGroup") and best.status.succeeded:
         for attempt in tree.placed():
@@ -128,12 +142,16 @@ def _place_children(context: GroupContext, group: Group, rows: Ints) -> Tree:
         tree.results |= below.results
         if found.status.code is Code.ERROR:
             text = f"composite pod group evaluation failed due to child error: {found.status.cause}"
+            if context.facts.groups.failures_name_the_parent:
+                cause = f'child "{child.key[1]}" error: {found.status.cause}'
+                text = f'composite pod group "{group.key[1]}" evaluation failed due to {cause}'
             own.status = failed(text)
             return tree
         own.any_placed = own.any_placed or found.any_placed
         remaining -= 1
         scheduled += found.status.succeeded
-        own.status, goes_on = feasibility(context, group, scheduled, remaining)
+        rejected = len(group.children) - scheduled - remaining
+        own.status, goes_on = feasibility(context, group, scheduled, remaining, rejected)
         if not goes_on:
             break
     if goes_on and not own.status.succeeded:

@@ -8,17 +8,20 @@ from functools import cached_property, partial
 from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 from msgspec import Struct, field
 
 from kschedctl.cluster.group_members import GroupKey, GroupMembers
 from kschedctl.cluster.journal import Mark
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import GroupScope
 from kschedctl.framework.runtime import Framework
 from kschedctl.framework.versions import Facts, GroupCycle
 from kschedctl.gangs.decision import GroupCondition
 from kschedctl.gangs.group import Group
+from kschedctl.gangs.status import UNSCHEDULABLE
 from kschedctl.objects.groups import PodGroup
 from kschedctl.plugins.gang_scheduling import GangScheduling
 from kschedctl.scheduling.cycle import Scheduler
@@ -36,6 +39,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
         cluster: The cluster. Each step undoes its own changes.
         conditions: The group conditions written by earlier cycles.
         inspect: Called with the decision for each unschedulable member, before the cluster changes.
+        node_ranks: Returns the rank of each node for the next member, int64 (N,). Set only during preemption.
     """
 
     scheduler: Scheduler
@@ -43,6 +47,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
     cluster: ClusterState
     conditions: Mapping[GroupKey, GroupCondition] = field(default_factory=dict)
     inspect: Inspect | None = None
+    node_ranks: Callable[[], npt.NDArray[np.int64]] | None = None
 
     def condition(self, group: PodGroup) -> GroupCondition | None:
         """Return a group's current scheduling condition, from an earlier cycle or from its status."""
@@ -69,7 +74,14 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
     @property
     def gangs(self) -> bool:
         """Whether the profile enables GangScheduling, which enforces minCount."""
-        return self.framework.has(GangScheduling.spec.name)
+        if ExtensionPoint.PLACEMENT_FEASIBLE in self.facts.unknown_points:
+            return self.framework.has(GangScheduling.spec.name)
+        return self.framework.runs(GangScheduling.spec.name, ExtensionPoint.PLACEMENT_FEASIBLE)
+
+    @property
+    def failure_prefix(self) -> str:
+        """The text that precedes the reasons of a group that does not fit."""
+        return "" if self.facts.groups.failures_name_the_parent else UNSCHEDULABLE
 
     @property
     def tests_feasibility(self) -> bool:

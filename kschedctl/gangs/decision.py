@@ -113,6 +113,19 @@ class GroupDecision(Struct, frozen=True, eq=False):
         minimum = group.minimum if gangs else None
         return minimum is not None and len(GroupMembers.of(self.cluster).scheduled(group.key)) < minimum
 
+    def outranked_nominees(self) -> list[PodRecord]:
+        """Return the lower-priority pods that lose their nominations to this group's preemption."""
+        if not (
+            self.victims
+            and self.framework
+            and self.framework.version.facts.groups.preemption_clears_nominations
+        ):
+            return []
+        nodes = sorted({member.nomination for member in self.members() if member.nomination})
+        records = self.cluster.pods.records
+        nominees = (records[pod] for node in nodes for pod in self.cluster.nominations.get(node, ()))
+        return [pod for pod in nominees if pod.priority < self.root.priority]
+
     def members(self) -> Iterator[MemberDecision]:
         """Yield all members, group by group."""
         for verdict in self.verdicts:

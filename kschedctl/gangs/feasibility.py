@@ -8,11 +8,12 @@ from kschedctl.gangs.status import GroupStatus, unschedulable
 
 
 def feasibility(
-    context: GroupContext, group: Group, scheduled: int, remaining: int
+    context: GroupContext, group: Group, scheduled: int, remaining: int, rejected: int = 0
 ) -> tuple[GroupStatus, bool]:
     """Return a group's status so far, and whether it can still succeed.
 
-    `scheduled` counts the members or child groups already placed, and `remaining` those still to be tried.
+    `scheduled` counts the members or child groups already placed, `remaining` those still to be tried, and
+    `rejected` those that did not fit.
     """
     if not context.gangs:
         return GroupStatus(), True
@@ -20,4 +21,7 @@ def feasibility(
     if scheduled >= minimum:
         return GroupStatus(), True
     text = f"minCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"
+    if context.facts.groups.failures_name_the_parent:
+        counts = f"{scheduled} scheduled, {rejected} unschedulable, {remaining} not-evaluated"
+        text = f"scheduling policy's minimum threshold ({minimum}) cannot be satisfied: {counts}"
     return unschedulable(text), scheduled + remaining >= minimum

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.cluster.group_members import GroupKey, group_of
 from kschedctl.cluster.group_tree import AnyGroup, children
@@ -58,6 +59,17 @@ class Group(Struct, frozen=True, eq=False):
                 return self.spec_of.spec.min_group_count
             case None:
                 return None
+
+    def by_age(self) -> Group:
+        """Return the hierarchy with each group's children ordered by creation time, name and kind."""
+
+        def order(child: Group) -> tuple[str, GroupKey, bool]:
+            created = child.spec_of.metadata.creation_timestamp if child.spec_of else None
+            return created or "", child.key, not child.is_composite
+
+        if self.children is None:
+            return self
+        return replace(self, children=tuple(child.by_age() for child in sorted(self.children, key=order)))
 
     def walk(self) -> Iterator[Group]:
         """Yield this group and its descendants, parents first."""

@@ -1,8 +1,9 @@
-"""The 1.37 pod group cycle, which stops once minCount is unreachable and preempts for the whole group."""
+"""The pod group cycle since 1.37, which stops once minCount is unreachable and preempts for the whole group."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -13,7 +14,8 @@ from kschedctl.gangs.composite import Tree, run_tree
 from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
 from kschedctl.gangs.group import Group
-from kschedctl.gangs.preemption import GroupPreemption, preempt_for_assignments
+from kschedctl.gangs.placements import NO_PLACEMENTS
+from kschedctl.gangs.preemption import GroupPreemption, preempt_for_assignments, with_node_ranks
 from kschedctl.gangs.result import GroupResult, MemberAttempt
 from kschedctl.gangs.status import UNSCHEDULABLE, GroupStatus, failed, unschedulable
 from kschedctl.gangs.submission import condition_of, outcome_of, rejected_before
@@ -23,6 +25,8 @@ from kschedctl.plugins.default_preemption import DefaultPreemption
 
 def decide_group(context: GroupContext, root: Group) -> GroupDecision:
     """Run the cycle. Only the cluster's search start index changes."""
+    if context.facts.groups.children_by_age:
+        root = root.by_age()
     if (text := problem_of_members(context, root)) is not None:
         return rejected_before(context, root, text, told=True)
     with context.in_flight(root.pods()):
@@ -33,17 +37,24 @@ def _decide(context: GroupContext, root: Group) -> GroupDecision:
     tree = run_tree(context, root)
     first = tree.results[root].status
     code = first.code
-    tree.complete()
+    if context.facts.groups.failures_name_the_parent:
+        tree.blame_ancestors(root)
+    else:
+        tree.complete()
     copies = {group: result.status.copy() for group, result in tree.results.items()}
     asks = code is Code.UNSCHEDULABLE and context.may_preempt
     preemption = _post_filter(context, root, tree) if asks else None
-    if preemption is not None:
+    if preemption is not None and (preemption.status.message or context.failure_prefix):
         _append(tree, preemption.status)
     waits = preemption is not None and preemption.status.succeeded
     verdicts = tuple(
         _verdict(context, tree.results[group], copies[group], preemption if waits else None)
         for group in root.listed()
     )
+    if context.facts.groups.failures_clear_nominations:
+        verdicts = tuple(
+            _with_nominations(verdict, root_failed=code is not Code.SUCCESS) for verdict in verdicts
+        )
     return GroupDecision(
         root,
         context.cluster,
@@ -53,6 +64,12 @@ def _decide(context: GroupContext, root: Group) -> GroupDecision:
         () if preemption is None else preemption.victims,
         None if preemption is None else preemption.carry_out,
     )
+
+
+def _with_nominations(verdict: GroupVerdict, *, root_failed: bool) -> GroupVerdict:
+    """Clear the nominations that preemption did not renew if the root group failed, and keep all otherwise."""
+    members = (replace(m, nomination=(m.nomination or "") if root_failed else None) for m in verdict.members)
+    return replace(verdict, members=tuple(members))
 
 
 def _append(tree: Tree, said: GroupStatus) -> None:
@@ -70,7 +87,9 @@ def _post_filter(context: GroupContext, root: Group, tree: Tree) -> GroupPreempt
     freed: list[Callable[[], None]] = []
     for name in context.framework.profile.plugins(ExtensionPoint.POD_GROUP_POST_FILTER):
         if name == DefaultPreemption.spec.name:
-            found = preempt_for_assignments(context, root, lambda: _again(context, root))
+            found = preempt_for_assignments(
+                context, root, partial(_again, with_node_ranks(context, root), root)
+            )
         else:
             found = _other(context, root, tree, name)
         if found.carry_out is not None:
@@ -104,7 +123,7 @@ def _other(context: GroupContext, root: Group, tree: Tree, name: str) -> GroupPr
 
 def _again(context: GroupContext, root: Group) -> tuple[GroupStatus, Sequence[MemberAttempt]]:
     tree = run_tree(context, root)
-    return tree.results[root].status, tree.found()
+    return tree.results[root].status, tree.found() if context.node_ranks is None else tree.placed()
 
 
 def _verdict(
@@ -137,12 +156,17 @@ def _member(
     pod: PodRecord,
     attempt: MemberAttempt | None,
 ) -> MemberDecision:
-    status = result.status
+    status, parent = result.status, f'parent pod group "{result.group.key[1]}"'
+    names_parent = context.facts.groups.failures_name_the_parent
     if status.code is Code.ERROR:
+        of_group = f"{parent} encountered an error" if names_parent else status.message
         own = attempt is not None and attempt.code is Code.ERROR
-        text = attempt.text if attempt is not None and own else status.message
+        text = attempt.text if attempt is not None and own else of_group
         return MemberDecision(pod, attempt, text=text, own=own, error=True, nomination="")
     nomination = _nomination(context, room, pod)
+    blameless = attempt.fits if attempt is not None else before.message != NO_PLACEMENTS
+    if names_parent and blameless and not status.succeeded:
+        return MemberDecision(pod, attempt, text=f"{parent} is unschedulable", nomination=nomination)
     if attempt is None:
         return MemberDecision(pod, None, text=before.message, nomination=nomination)
     if not attempt.fits:

@@ -32,8 +32,8 @@ def place_while_possible(context: GroupContext, leaf: Group, scope: Ints | None)
     scheduled, remaining = context.scheduled(leaf.key), len(leaf.members)
     status, goes_on = feasibility(context, leaf, scheduled, remaining)
     if not goes_on:
-        return GroupResult(leaf, GroupStatus(Code.UNSCHEDULABLE, status.reasons, UNSCHEDULABLE))
-    result = GroupResult(leaf, status)
+        return GroupResult(leaf, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix))
+    result, rejected = GroupResult(leaf, status), 0
     for pod in leaf.members:
         attempt = _attempt(context, pod, scope, ASK_NOBODY)
         result.attempts.append(attempt)
@@ -42,7 +42,8 @@ def place_while_possible(context: GroupContext, leaf: Group, scope: Ints | None)
             break
         remaining -= 1
         scheduled += attempt.fits
-        result.status, goes_on = feasibility(context, leaf, scheduled, remaining)
+        rejected += not attempt.fits
+        result.status, goes_on = feasibility(context, leaf, scheduled, remaining, rejected)
         if not goes_on:
             break
         result.any_placed = result.any_placed or attempt.fits
@@ -98,7 +99,10 @@ def _attempt(
     context: GroupContext, pod: PodRecord, scope: Ints | None, post_filter: PostFilterRule
 ) -> MemberAttempt:
     """Decide for one member, and assume it on its selected or nominated node."""
-    decision = context.scheduler.attempt(pod, context.cluster, scope=scope, post_filter=post_filter)
+    ranks = None if context.node_ranks is None else context.node_ranks()
+    decision = context.scheduler.attempt(
+        pod, context.cluster, scope=scope, post_filter=post_filter, ranks=ranks
+    )
     if decision.outcome is Outcome.SCHEDULED:
         return _placed(decision, preempts=False)
     inspected = None if context.inspect is None else context.inspect(decision)

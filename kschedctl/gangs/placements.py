@@ -8,18 +8,21 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.errors import UnsupportedError
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import Placement, PlacementTrial
 from kschedctl.framework.status import Code, Status
 from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.group import Group
 from kschedctl.gangs.result import GroupResult, MemberAttempt, PlacementResult
-from kschedctl.gangs.status import UNSCHEDULABLE, GroupStatus, failed, unschedulable
+from kschedctl.gangs.status import GroupStatus, failed, unschedulable
+from kschedctl.scheduling.options import Sampling
 
 Ints = npt.NDArray[np.int64]
 
 NOT_FOUND = 'podgroup.scheduling.k8s.io "{}" not found'
 NO_PLACEMENTS = "no feasible placements found"
+_NOMINATED_UNUSED = "nominated placement is feasible but no pending pod was scheduled"
 
 
 def on_placements(
@@ -43,7 +46,9 @@ def on_placements(
         return GroupResult(group, GroupStatus(placements.code, list(placements.reasons)))
     results: list[GroupResult] = []
     tried: list[PlacementResult] = []
-    for placement in placements:
+    feasible: list[int] = []
+    nominated, target = _nominated(context, group, placements), _target(context, placements)
+    for placement in sorted(placements, key=lambda placement: placement is not nominated):
         with context.trial():
             result = trial(placement)
         result.chosen = placement if result.feasible else None
@@ -52,10 +57,18 @@ def on_placements(
         if result.status.code is Code.ERROR:
             result.placements = tried
             return result
-    feasible = [at for at, result in enumerate(results) if result.feasible]
+        if result.feasible and (placement is not nominated or result.any_placed):
+            feasible.append(len(results) - 1)
+            if placement is nominated or len(feasible) >= target:
+                break
     if not feasible:
         first = results[0]
-        first.status = _none(context, len(placements), first.status)
+        if not first.feasible:
+            first.status = _none(context, len(placements), first.status)
+        elif not group.is_composite and not (
+            group.spec_of and group.spec_of.spec.parent_composite_pod_group_name
+        ):
+            first.status = _none(context, len(placements), unschedulable(_NOMINATED_UNUSED))
         first.placements = tried
         return first
     best = feasible[0]
@@ -73,9 +86,31 @@ def on_placements(
     return results[best]
 
 
+def _nominated(context: GroupContext, group: Group, placements: Sequence[Placement]) -> Placement | None:
+    """Return the only placement that contains all nominated nodes of the members, in versions that prefer it."""
+    cluster = context.cluster
+    rows = {cluster.row_of(node) for node in map(cluster.node_to_try_first, group.pods()) if node}
+    if not rows or not context.facts.groups.stops_placement_search:
+        return None
+    matching = [placement for placement in placements if rows.issubset(placement.rows.tolist())]
+    return matching[0] if len(matching) == 1 else None
+
+
+def _target(context: GroupContext, placements: Sequence[Placement]) -> int:
+    """Return how many feasible placements end the search (upstream `numFeasiblePlacementsToFind`)."""
+    if not context.facts.groups.stops_placement_search or context.scheduler.options.sampling is Sampling.OFF:
+        return len(placements)
+    if not context.framework.at(ExtensionPoint.PLACEMENT_SCORE):
+        return 1
+    own = context.framework.profile.percentage_of_placements_to_score
+    percentage = context.scheduler.configuration.percentage_of_placements_to_score if own is None else own
+    adaptive = max(5, 100 - sum(len(placement.rows) for placement in placements) * 9 // 500)
+    return max(1, len(placements) * (percentage or adaptive) // 100)
+
+
 def _none(context: GroupContext, count: int, first: GroupStatus) -> GroupStatus:
     text = f"0/{count} placements are available, first placement status: {first.cause}"
-    return unschedulable(text, error=UNSCHEDULABLE if context.tests_feasibility else "")
+    return unschedulable(text, error=context.failure_prefix if context.tests_feasibility else "")
 
 
 def _generated(context: GroupContext, group: Group, rows: Ints) -> tuple[Placement, ...] | Status:
@@ -84,6 +119,11 @@ def _generated(context: GroupContext, group: Group, rows: Ints) -> tuple[Placeme
         return (Placement("", rows),)
     if group.spec_of is None:
         return Status(Code.ERROR, (NOT_FOUND.format(group.key[1]),))
+    if len(generators) > 1:
+        raise UnsupportedError(
+            "cannot simulate more than one placementGenerate plugin",
+            hint="Disable all but one in the profile.",
+        )
     found = generators[0].generate_placements(context.scope_of(group), context.cluster, rows)
     return found or Status(Code.UNSCHEDULABLE, (NO_PLACEMENTS,))
 

@@ -6,11 +6,13 @@ from collections.abc import Callable, Mapping, Sequence
 
 import numpy as np
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from kschedctl.cluster.group_tree import effective_priority
 from kschedctl.framework.status import Code
 from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.group import Group
+from kschedctl.gangs.node_ranks import NodeRanks
 from kschedctl.gangs.result import GroupResult, MemberAttempt
 from kschedctl.gangs.status import GroupStatus, unschedulable
 from kschedctl.preemption.evaluator import is_preempted
@@ -93,7 +95,8 @@ def preempt_for_assignments(
         return _prefixed(GroupStatus(reasons=[ONGOING]), kept=True)
     potential = _potential(context, root, by_root=True)
     if not potential:
-        return _prefixed(GroupStatus(Code.UNRESOLVABLE, [NO_VICTIMS]))
+        resolvable = context.facts.groups.no_victims_is_resolvable
+        return _prefixed(GroupStatus(Code.UNSCHEDULABLE if resolvable else Code.UNRESOLVABLE, [NO_VICTIMS]))
     with context.trial():
         rows = take_out(context, potential)
         status, assigned = algorithm()
@@ -108,12 +111,21 @@ def preempt_for_assignments(
             return False
 
         violating, others, _ = split_by_budgets(
-            context.cluster, by_importance(potential), stops_at_first=False
+            context.cluster, by_importance(potential), stops_at_first=False, facts=context.facts
         )
         victims = _pods(by_importance(reprieve(violating, others, stays)))
     text = f"found a placement for podgroup, preempting {len(victims)} victims"
     nodes = {attempt.pod.id: attempt.placed for attempt in assigned if attempt.placed is not None}
     return _prefixed(GroupStatus(reasons=[text]), victims, nodes)
+
+
+def with_node_ranks(context: GroupContext, root: Group) -> GroupContext:
+    """Return the context for placing a group without its potential victims, which must not be removed yet."""
+    if not context.facts.groups.ranks_nodes_by_victims:
+        return context
+    return replace(
+        context, node_ranks=NodeRanks(context.cluster, _potential(context, root, by_root=True), context.facts)
+    )
 
 
 def _never(context: GroupContext, root: Group) -> bool:
@@ -130,7 +142,9 @@ def _is_under_way(context: GroupContext, root: Group) -> bool:
     for row in rows:
         for pod in cluster.usage.pods[row]:
             record = cluster.pods.records[pod]
-            if effective_priority(cluster, record) < root.priority and is_preempted(record):
+            as_pod = context.facts.groups.victims_keep_pod_priority
+            priority = record.priority if as_pod else effective_priority(cluster, record)
+            if priority < root.priority and is_preempted(record):
                 return True
     return False
 
@@ -161,7 +175,9 @@ def _prefixed(
 
 
 def _potential(context: GroupContext, root: Group, *, by_root: bool) -> list[VictimUnit]:
-    units = victim_units(context.cluster, context.cluster.present.order.tolist(), by_root=by_root)
+    units = victim_units(
+        context.cluster, context.cluster.present.order.tolist(), by_root=by_root, facts=context.facts
+    )
     return [unit for unit in units if unit.priority < root.priority]
 
 

@@ -125,6 +125,8 @@ class QueueRun:
                     row = member.attempt.placed
                     assert row is not None
                     self._make_room(member.attempt.decision, row, effects)
+        for nominee in decision.outranked_nominees():
+            self._cluster.drop_nomination(nominee.id)
         effects.evicted = list(dict.fromkeys([*effects.evicted, *decision.victims]))
         self._queue.cycle_ended(succeeded=decision.verdict.outcome is GroupOutcome.SCHEDULED)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from kschedctl.framework.status import Code
 from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.decision import GroupCondition, GroupDecision, GroupOutcome, GroupVerdict, MemberDecision
@@ -19,11 +21,13 @@ def outcome_of(status: GroupStatus, *, waits: bool) -> GroupOutcome:
     return GroupOutcome.WAITING if waits else GroupOutcome.UNSCHEDULABLE
 
 
-def condition_of(context: GroupContext, group: Group, status: GroupStatus) -> GroupCondition | None:
+def condition_of(
+    context: GroupContext, group: Group, status: GroupStatus, reason: str = ""
+) -> GroupCondition | None:
     """Return the condition to write, or None if it is unchanged or would revert a True condition."""
     if not isinstance(group.spec_of, PodGroup):
         return None
-    found = _condition(status)
+    found = replace(_condition(status), reason=reason) if reason else _condition(status)
     known = context.condition(group.spec_of)
     if known is not None and (known == found or (known.status == "True" and found.status != "True")):
         return None
@@ -39,13 +43,13 @@ def _condition(status: GroupStatus) -> GroupCondition:
 
 def rejected_before(context: GroupContext, root: Group, text: str, *, told: bool) -> GroupDecision:
     """End the cycle with an error before any member is evaluated. Write group conditions only if `told`."""
-    status = failed(text)
+    status, reason = failed(text), "PodGroupError" if context.facts.groups.validates_hierarchy else ""
     verdicts = tuple(
         GroupVerdict(
             group,
             GroupOutcome.ERROR,
             text,
-            condition_of(context, group, status) if told else None,
+            condition_of(context, group, status, reason) if told else None,
             members=tuple(
                 MemberDecision(p, None, text=text, error=True, nomination="") for p in group.members
             ),

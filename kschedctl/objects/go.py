@@ -46,6 +46,11 @@ def wrap_int64(x: int) -> int:
     return (x + 2**63) % 2**64 - 2**63
 
 
+def clamp_int64(x: int) -> int:
+    """Limit an integer to the int64 range."""
+    return min(max(x, INT64_MIN), INT64_MAX)
+
+
 def int64_of(x: float) -> int:
     """Return a float as int64, truncated; one that does not fit gives the smallest int64, as on amd64."""
     whole = math.trunc(x)

@@ -103,7 +103,7 @@ KINDS: tuple[Kind, ...] = (
         "CompositePodGroup",
         "compositepodgroups",
         True,
-        ("v1alpha3",),
+        ("v1beta1", "v1alpha3"),
     ),
     Kind(
         groups.Workload,

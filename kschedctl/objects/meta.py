@@ -52,6 +52,7 @@ class ObjectMeta(KubeObject, frozen=True):
     owner_references: tuple[OwnerReference, ...] = ()
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
+    generation: Int64 = 0
 
     @property
     def controller(self) -> OwnerReference | None:
@@ -114,6 +115,7 @@ class Condition(KubeObject, frozen=True):
     status: str = ""
     reason: str = ""
     message: str = ""
+    observed_generation: Int64 = 0
 
 
 Scope = Literal["Namespaced", "Cluster"]

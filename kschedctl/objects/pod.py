@@ -89,10 +89,15 @@ class ContainerStateWaiting(KubeObject, frozen=True):
     reason: str = ""
 
 
+class ContainerStateRunning(KubeObject, frozen=True):
+    """`state.running` of a container. Only its presence is read."""
+
+
 class ContainerState(KubeObject, frozen=True):
     """`state` of a container."""
 
     waiting: ContainerStateWaiting | None = None
+    running: ContainerStateRunning | None = None
 
 
 class ContainerStatus(KubeObject, frozen=True):
@@ -102,6 +107,11 @@ class ContainerStatus(KubeObject, frozen=True):
     resources: ResourceRequirements | None = None
     allocated_resources: ResourceList = {}
     state: ContainerState | None = None
+
+    @property
+    def is_running(self) -> bool:
+        """Whether `state.running` is set."""
+        return self.state is not None and self.state.running is not None
 
     @property
     def waiting_reason(self) -> str:
@@ -157,6 +167,14 @@ class NodeAllocatableClaimStatus(KubeObject, frozen=True):
     overhead: tuple[NodeAllocatableOverheadOfClaim, ...] = ()
 
 
+class ExtraNodeResources(KubeObject, frozen=True):
+    """Node resources that devices add to a container or, if the name is empty, to the whole pod."""
+
+    container_name: str = ""
+    requests: ResourceList = {}
+    limits: ResourceList = {}
+
+
 class PodStatus(KubeObject, frozen=True):
     """`status` of a pod."""
 
@@ -171,6 +189,8 @@ class PodStatus(KubeObject, frozen=True):
     resource_claim_statuses: tuple[PodResourceClaimStatus, ...] = ()
     extended_resource_claim_status: ExtendedResourceClaimStatus | None = None
     node_allocatable_resource_claim_statuses: tuple[NodeAllocatableClaimStatus, ...] = ()
+    extra_node_allocatable_resources: tuple[ExtraNodeResources, ...] = ()
+    """Replaces `node_allocatable_resource_claim_statuses` in 1.38."""
 
 
 class Pod(TopLevel, frozen=True):

@@ -10,11 +10,12 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.names import label_key_problems
-from kschedctl.objects.pod import PodSpec, PodStatus
+from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
 from kschedctl.objects.quantity import ZERO, Quantity, parse
 
 Resources = dict[str, Quantity]
@@ -29,6 +30,8 @@ DEFAULT_REQUESTS: Final[Mapping[str, Quantity]] = {CPU: parse("100m"), MEMORY: p
 """The requests that scoring assumes for a container that sets none."""
 
 RESIZE_PENDING: Final = "PodResizePending"
+RESIZE_EVALUATED: Final = "SchedulerEvaluationCompleted"
+RESIZE_EVALUATED_REASON: Final = "DeferredPodResize"
 
 
 def quantities(resources: ResourceList) -> Resources:
@@ -53,11 +56,21 @@ class ResizeRules(Struct, frozen=True):
         by_whole_pod: Sum the desired, allocated and actuated requests over the pod and then take the maximum,
             instead of taking the maximum per container.
         devices: Include node resources consumed through DRA devices (DRANodeAllocatableResources).
+        status_includes_overhead: Subtract `spec.overhead` from the pod's totals in its status.
+        allocated_is_enough: Read pod-level `status.allocatedResources` even without `status.resources`.
+        removed_containers: Count running containers that are in the status but not in the spec.
+        always_defaults: Apply the scoring defaults to containers even if the pod has pod-level requests.
+        saturates: Amounts and sums stop at the int64 limits instead of wrapping around.
     """
 
     pod_level: bool = True
     by_whole_pod: bool = False
     devices: bool = False
+    status_includes_overhead: bool = False
+    allocated_is_enough: bool = False
+    removed_containers: bool = False
+    always_defaults: bool = False
+    saturates: bool = False
 
 
 def pod_requests_with_status(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> Resources:
@@ -67,7 +80,9 @@ def pod_requests_with_status(spec: PodSpec, status: PodStatus, rules: ResizeRule
 
 def _status_repeats_spec(spec: PodSpec, status: PodStatus) -> bool:
     """Return whether the status cannot change the pod's requests, as is usual outside an in-place resize."""
-    if status.resources is not None or status.node_allocatable_resource_claim_statuses:
+    if status.resources is not None or (status.allocated_resources and spec.resources is not None):
+        return False
+    if status.node_allocatable_resource_claim_statuses or status.extra_node_allocatable_resources:
         return False
     containers = (*spec.containers, *spec.init_containers)
     requests = {container.name: container.resources.requests for container in containers}
@@ -83,11 +98,38 @@ def _status_repeats_spec(spec: PodSpec, status: PodStatus) -> bool:
 def pod_non_zero_requests(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> tuple[int, int]:
     """Return millicores and memory bytes for scoring, using `DEFAULT_REQUESTS` for missing requests."""
     missing: Mapping[str, Quantity] = DEFAULT_REQUESTS
-    if _resized_pod_level(spec, status, rules):
-        total = _in_use(spec, status, rules, {})
-        missing = {name: default for name, default in DEFAULT_REQUESTS.items() if name not in total}
+    if not rules.always_defaults and _resized_pod_level(spec, status, rules):
+        requested = _in_use(spec, status, rules, {})
+        missing = {name: default for name, default in DEFAULT_REQUESTS.items() if name not in requested}
     total = _in_use(spec, status, rules, missing)
-    return total.get(CPU, ZERO).milli_value(), total.get(MEMORY, ZERO).value()
+    units = to_saturated_units if rules.saturates else to_resource_units
+    return units(CPU, total.get(CPU, ZERO)), units(MEMORY, total.get(MEMORY, ZERO))
+
+
+def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
+    """Return the spec with the requests that the kubelet has allocated (upstream `podInfoWithAllocatedResources`)."""
+    allocated = {
+        container.name: container.allocated_resources
+        for container in (*status.init_container_statuses, *status.container_statuses)
+        if container.allocated_resources or container.is_running
+    }
+
+    def before(container: Container) -> Container:
+        requests = allocated.get(container.name, container.resources.requests)
+        return replace(container, resources=replace(container.resources, requests=requests))
+
+    level = spec.resources
+    if level is not None and status.allocated_resources:
+        totals = _without(status.allocated_resources, spec.overhead)
+        level = replace(
+            level, requests={name: str(totals[name]) for name in level.requests if name in totals}
+        )
+    return replace(
+        spec,
+        resources=level,
+        containers=tuple(map(before, spec.containers)),
+        init_containers=tuple(map(before, spec.init_containers)),
+    )
 
 
 def _in_use(
@@ -114,6 +156,9 @@ def fit_score_requests(spec: PodSpec) -> Resources:
 
 def taken_by_devices(status: PodStatus) -> Resources:
     """Return the node resources that a pod consumes through DRA devices, according to its status."""
+    for entry in status.extra_node_allocatable_resources:
+        if not entry.container_name:
+            return quantities(entry.requests)
     total: Resources = {}
     for claim in status.node_allocatable_resource_claim_statuses:
         add_to(total, {name: parse(amount) for name, amount in claim.resources.items()})
@@ -165,6 +210,11 @@ def container_totals(spec: PodSpec, entries: Callable[[Container], Resources]) -
 def to_resource_units(name: str, quantity: Quantity) -> int:
     """Convert a quantity to scheduler units: millicores for cpu, whole units otherwise."""
     return quantity.milli_value() if name == CPU else quantity.value()
+
+
+def to_saturated_units(name: str, quantity: Quantity) -> int:
+    """Convert like `to_resource_units`, but stop at the int64 limits instead of wrapping around."""
+    return quantity.saturated(-3 if name == CPU else 0)
 
 
 def is_extended_resource(name: str) -> bool:
@@ -242,11 +292,44 @@ def _largest_of_whole_pod(
         add_to(sums[0], by_devices)
     level = status.resources
     if rules.pod_level and status.allocated_resources and level is not None and level.requests:
-        sums += [quantities(status.allocated_resources), quantities(level.requests)]
+        sums += _status_totals(spec, status, rules)
     elif statuses or infeasible:
-        sums += [container_totals(spec, _filled(entries, missing)) for entries in (allocated, actuated)]
+        running = _with_removed_containers(spec, status) if rules.removed_containers else spec
+        listed = None if running is spec else {c.name for c in (*spec.containers, *spec.init_containers)}
+        sums += [
+            container_totals(running, _filled(entries, missing, listed)) for entries in (allocated, actuated)
+        ]
         add_to(sums[-2], by_devices)
     return _maximum(sums, ())
+
+
+def _with_removed_containers(spec: PodSpec, status: PodStatus) -> PodSpec:
+    """Append an empty container for each running one that only the status lists."""
+
+    def removed(containers: Iterable[Container], statuses: Iterable[ContainerStatus]) -> list[Container]:
+        names = {container.name for container in containers}
+        return [Container(name=s.name) for s in statuses if s.name not in names and s.is_running]
+
+    main = removed(spec.containers, status.container_statuses)
+    init = removed(spec.init_containers, status.init_container_statuses)
+    if not main and not init:
+        return spec
+    return replace(spec, containers=(*spec.containers, *main), init_containers=(*spec.init_containers, *init))
+
+
+def _status_totals(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> list[Resources]:
+    """Return the pod's actuated and allocated totals from its status."""
+    overhead = spec.overhead if rules.status_includes_overhead else {}
+    actuated = {} if status.resources is None else status.resources.requests
+    return [_without(actuated, overhead), _without(status.allocated_resources, overhead)]
+
+
+def _without(totals: ResourceList, overhead: ResourceList) -> Resources:
+    left = quantities(totals)
+    for name, amount in quantities(overhead).items():
+        if name in left:
+            left[name] = max(left[name] - amount, ZERO)
+    return left
 
 
 def _resized_requests(spec: PodSpec, status: PodStatus) -> Callable[[Container], Resources]:
@@ -278,12 +361,13 @@ def _pod_level_requests(spec: PodSpec) -> Resources:
 def _resized_pod_level(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> Resources:
     """Return the effective pod-level requests, which override the container totals."""
     own = _pod_level_requests(spec)
-    if not rules.pod_level or status.resources is None:
+    reported = status.resources is not None or (rules.allocated_is_enough and status.allocated_resources)
+    if not (own and rules.pod_level and reported):
         return own
     wanted = [] if _is_resize_infeasible(status) else [own]
-    held = _maximum(wanted, (status.resources.requests, status.allocated_resources))
+    held = _maximum([*wanted, *_status_totals(spec, status, rules)], ())
     if rules.by_whole_pod:
-        return {name: held[name] for name in held if own and is_pod_level_resource(name)}
+        return {name: held[name] for name in held if is_pod_level_resource(name)}
     return {name: held.get(name, ZERO) for name in own}
 
 
@@ -293,9 +377,10 @@ def _is_resize_infeasible(status: PodStatus) -> bool:
 
 
 def _filled(
-    requests: Callable[[Container], Resources], missing: Mapping[str, Quantity]
+    requests: Callable[[Container], Resources], missing: Mapping[str, Quantity], only: set[str] | None = None
 ) -> Callable[[Container], Resources]:
-    return lambda container: {**missing, **requests(container)}
+    """Add the `missing` defaults to each container, or `only` to the containers with these names."""
+    return lambda c: {**missing, **requests(c)} if only is None or c.name in only else requests(c)
 
 
 def _maximum(parsed: Iterable[Resources], raw: Iterable[ResourceList]) -> Resources:

@@ -6,6 +6,8 @@ from msgspec import field
 
 from kschedctl.objects.meta import Int32, KubeObject
 
+MLDSA_KEY_TYPES = ("MLDSA44", "MLDSA65", "MLDSA87")
+
 
 class PersistentVolumeClaimVolumeSource(KubeObject, frozen=True):
     """A volume backed by a PersistentVolumeClaim."""
@@ -113,6 +115,24 @@ class HostPathVolume(KubeObject, frozen=True):
     """A path on the node. Only its presence is read."""
 
 
+class PodCertificateProjection(KubeObject, frozen=True):
+    """A projected pod certificate."""
+
+    key_type: str = ""
+
+
+class VolumeProjection(KubeObject, frozen=True):
+    """One source of a projected volume."""
+
+    pod_certificate: PodCertificateProjection | None = None
+
+
+class ProjectedVolumeSource(KubeObject, frozen=True):
+    """A projected volume."""
+
+    sources: tuple[VolumeProjection, ...] = ()
+
+
 class Volume(KubeObject, frozen=True):
     """An entry of `spec.volumes`; kinds that scheduling does not read are all None."""
 
@@ -132,12 +152,24 @@ class Volume(KubeObject, frozen=True):
     portworx_volume: PortworxVolume | None = None
     config_map: ConfigurationVolume | None = None
     secret: ConfigurationVolume | None = None
+    projected: ProjectedVolumeSource | None = None
+
+    @property
+    def has_mldsa_certificate(self) -> bool:
+        """Whether it projects a pod certificate with an ML-DSA key, which only some kubelets support."""
+        for source in () if self.projected is None else self.projected.sources:
+            if source.pod_certificate is not None and source.pod_certificate.key_type in MLDSA_KEY_TYPES:
+                return True
+        return False
+
     empty_dir: EmptyDirVolume | None = None
     host_path: HostPathVolume | None = None
 
     @property
     def has_source(self) -> bool:
         """Whether the volume has a source that affects scheduling."""
+        if self.projected is not None:
+            return self.has_mldsa_certificate
         return self != Volume(
             name=self.name,
             config_map=self.config_map,

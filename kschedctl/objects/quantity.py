@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import force_setattr
 
-from kschedctl.objects.go import INT64_MAX, INT64_MIN, div, wrap_int64
+from kschedctl.objects.go import INT64_MAX, INT64_MIN, clamp_int64, div, wrap_int64
 
 FORMAT_ERROR: Final = (
     "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
@@ -84,6 +84,10 @@ class Quantity(Struct, frozen=True, eq=False):
     def milli_value(self) -> int:
         """Return a thousand times the value as int64, rounded up."""
         return self._scaled(-3)
+
+    def saturated(self, exponent: int = 0) -> int:
+        """Return the value in units of 10^exponent, rounded away from zero and limited to the int64 range."""
+        return clamp_int64(_divide_away(self.nano, 10 ** (exponent - _NANO)))
 
     def _scaled(self, target: int) -> int:
         shift = self.exponent - target

@@ -23,26 +23,31 @@ from kschedctl.objects import (
 from kschedctl.objects.meta import KubeObject
 
 _NAMES: Final[Mapping[type[KubeObject], str]] = {
-    meta.ObjectMeta: "clusterName deletionGracePeriodSeconds finalizers generation managedFields selfLink",
+    meta.ObjectMeta: "clusterName deletionGracePeriodSeconds finalizers managedFields selfLink",
     meta.OwnerReference: "blockOwnerDeletion",
     node.NodeSpec: "configSource externalID podCIDR podCIDRs",
     node.Taint: "timeAdded",
     pod.PodSpec: (
         "automountServiceAccountToken dnsConfig dnsPolicy enableServiceLinks ephemeralContainers "
         "evictionResponders hostAliases hostIPC hostPID hostnameOverride "
-        "imagePullSecrets os readinessGates securityContext serviceAccount "
+        "imagePullSecrets os podNetwork readinessGates securityContext serviceAccount "
         "serviceAccountName setHostnameAsFQDN shareProcessNamespace"
     ),
     containers.Container: (
         "args command env envFrom imagePullPolicy lifecycle livenessProbe readinessProbe resizePolicy "
         "securityContext startupProbe stdin stdinOnce terminationMessagePath terminationMessagePolicy "
-        "tty volumeDevices workingDir"
+        "tty volumeDevices workingDir hostCgroupNamespace"
     ),
     containers.VolumeMount: "mountPath mountPropagation name readOnly recursiveReadOnly subPath subPathExpr",
     containers.ContainerRestartRule: "exitCodes",
     pod_volumes.Volume: (
         "cephfs downwardAPI fc flexVolume flocker gitRepo glusterfs nfs "
-        "photonPersistentDisk projected quobyte scaleIO storageos"
+        "photonPersistentDisk quobyte scaleIO storageos"
+    ),
+    pod_volumes.ProjectedVolumeSource: "defaultMode defaultUser",
+    pod_volumes.VolumeProjection: "clusterTrustBundle configMap downwardAPI secret serviceAccountToken",
+    pod_volumes.PodCertificateProjection: (
+        "certificateChainPath credentialBundlePath keyPath maxExpirationSeconds signerName user userAnnotations"
     ),
     pod_volumes.EmptyDirVolume: "mode sizeLimit",
     pod_volumes.HostPathVolume: "path type",
@@ -101,6 +106,7 @@ _NAMES: Final[Mapping[type[KubeObject], str]] = {
     resource.OpaqueConfiguration: "parameters",
     resource.ResourceSliceSpec: "partitionTypeAttribute",
     resource.DeviceTaint: "timeAdded",
+    resource.DeviceTaintSelector: "all",
     groups.WorkloadSpec: "controllerRef",
     autoscaling.AutoscalerTarget: "apiVersion envSourceContainerName",
     autoscaling.HorizontalPodAutoscalerSpec: "behavior metrics targetCPUUtilizationPercentage",

@@ -14,8 +14,14 @@ class DefaultPreemption(Plugin[None, None]):
     spec = PluginSpec(
         name="DefaultPreemption",
         points=frozenset(
-            {ExtensionPoint.PRE_ENQUEUE, ExtensionPoint.POST_FILTER, ExtensionPoint.POD_GROUP_POST_FILTER}
+            {
+                ExtensionPoint.PRE_ENQUEUE,
+                ExtensionPoint.POST_FILTER,
+                ExtensionPoint.RESERVE,
+                ExtensionPoint.POD_GROUP_POST_FILTER,
+            }
         ),
         args=DefaultPreemptionArgs,
         reads=Reads.NODES,
+        judges_deferred_pods=True,
     )

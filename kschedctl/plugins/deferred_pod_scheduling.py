@@ -8,11 +8,13 @@ from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cause import Cause, CauseCode
+from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.framework.status import Code, Detail
-from kschedctl.framework.verdicts import Verdicts, first_of
+from kschedctl.framework.verdicts import PASS, Verdicts, first_of
+from kschedctl.plugins.signatures import Fragments
 
 REASON_OTHER_NODE = "pod assigned to different node"
 REASON_NO_PREEMPTION = "node had resize preemption disabled"
@@ -23,17 +25,38 @@ class DeferredPodScheduling(Plugin[str, None]):
 
     spec = PluginSpec(
         name="DeferredPodScheduling",
-        points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PERMIT}),
+        points=frozenset(
+            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PERMIT, ExtensionPoint.BIND}
+        ),
         reads=Reads.NODES,
         judges_deferred_pods=True,
     )
 
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments | None:
+        """Return an empty signature, or None for a resize and in versions in which the plugin prevents batching."""
+        return {} if self.context.facts.resizes_are_queued and not pod.pod.is_resize_deferred else None
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue when the pod's node starts to allow resize preemption."""
+        return (
+            Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY, _allows_preemption),
+        )
+
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[str]:
         """Compute the pod's node. Skips for all other pods."""
-        return PreFilterResult(pod.pod.node_name, skip=not pod.pod.is_resize_deferred)
+        if not pod.pod.is_resize_deferred or not self.context.gates.enabled(
+            "InPlacePodVerticalScalingSchedulerPreemption"
+        ):
+            return PreFilterResult("", skip=True)
+        node = pod.pod.node_name
+        return PreFilterResult(
+            node, nodes=frozenset({node}) if self.context.facts.resizes_are_queued else None
+        )
 
     def filter(self, state: str, rows: Rows) -> Verdicts:
         """Reject other nodes, and nodes that disable resize preemption."""
+        if not state:  # the profile disables PreFilter, which would have skipped the pod
+            return PASS
         nodes = rows.cluster.nodes
         forbids = np.array([bool(node.spec.forbids_resize_preemption) for node in nodes.objects], bool)
         other = np.asarray(rows.index != nodes.row_of.get(state, -1))
@@ -49,3 +72,10 @@ class DeferredPodScheduling(Plugin[str, None]):
             return (Detail(self.name, REASON_OTHER_NODE, text, text, cause=Cause(CauseCode.RESIZE)),)
         text = "Node sets spec.podPreemptionPolicy.disableResizePreemption"
         return (Detail(self.name, REASON_NO_PREEMPTION, text, text, cause=Cause(CauseCode.RESIZE)),)
+
+
+def _allows_preemption(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    was_forbidden = event.old is None or event.old.spec.forbids_resize_preemption
+    return bool(
+        event.new.name == pod.pod.node_name and was_forbidden and not event.new.spec.forbids_resize_preemption
+    )

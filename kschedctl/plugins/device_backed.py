@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 import numpy as np
 import numpy.typing as npt
+from msgspec.structs import replace
 
+from kschedctl.cluster.demand import Demand
+from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin import PluginContext
 from kschedctl.objects.pod_requests import is_extended_resource, is_scalar_resource
 from kschedctl.objects.resource import DeviceClass
 from kschedctl.plugins.node_offers import OfferIndex
+from kschedctl.plugins.packing import Packing
 
 if TYPE_CHECKING:
     from kschedctl.dra.class_counts import ClassCounts
+    from kschedctl.plugins.device_claims import DeviceClaims
 
 
 Ints = npt.NDArray[np.int64]
@@ -29,6 +35,34 @@ class DeviceBackedResources:
         self._enabled = context.gates.enabled("DRAExtendedResource")
         self._rules = context.facts.devices.extended
         self._offers = OfferIndex()
+        self._scores_node_costs = context.facts.devices.node_costs_by_container and context.gates.enabled(
+            "DRANodeAllocatableResources"
+        )
+
+    @cached_property
+    def _claims(self) -> DeviceClaims:
+        from kschedctl.plugins.device_claims import DeviceClaims
+
+        return DeviceClaims("DynamicResources", PluginContext(self._context.facts, self._context.gates, None))
+
+    def with_node_costs(
+        self,
+        state: tuple[Packing, ...],
+        pod: PodRecord,
+        cluster: ClusterState,
+        feasible: Ints,
+        requests: Callable[[Demand], Mapping[str, int]],
+    ) -> tuple[Packing, ...]:
+        """Add the node resources that the pod's devices consume on each feasible node, if they consume any."""
+        demands = self._claims.demands(pod, cluster, feasible) if self._scores_node_costs else None
+        if not demands:
+            return state
+        names = [cluster.resources.names[packing.column] for packing in state]
+        table = np.tile(np.array([packing.added for packing in state], np.int64), (cluster.nodes.count, 1))
+        for row, demand in demands.items():
+            amounts = requests(demand)
+            table[row] = [amounts.get(name, 0) for name in names]
+        return tuple(replace(packing, added_by_node=table[:, at]) for at, packing in enumerate(state))
 
     def left_to_devices(self, requests: Mapping[str, int], cluster: ClusterState) -> frozenset[str]:
         """Return the requests that NodeResourcesFit leaves to DRA on nodes that do not provide them."""

@@ -9,6 +9,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.cluster.demand import Demand
 from kschedctl.cluster.group_members import GroupMembers, group_of
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
@@ -36,13 +37,12 @@ from kschedctl.framework.plugin import (
 from kschedctl.framework.status import Background, BackgroundOf, Cell, Code, Detail, Status
 from kschedctl.framework.verdicts import PASS, Reason, Verdicts
 from kschedctl.framework.versions import GroupCycle
-from kschedctl.objects.go import wrap_int64
 from kschedctl.objects.groups import PodGroup
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.plugins.device_claim_state import DeviceClaimState, Ints
 from kschedctl.plugins.device_reach import ReachIndex
-from kschedctl.plugins.device_room import Refusal, refusal, taken_text, with_taken
+from kschedctl.plugins.device_room import Refusal, refusal, status_with_devices, taken_text
 from kschedctl.plugins.node_offers import OfferIndex
 
 GROUP_CLAIMS_FREED = "deallocation and deletion of ResourceClaims completed"
@@ -81,7 +81,7 @@ class DeviceClaims:
         ledger = self._ledger(cluster)
         found = pre_filter(
             pod.pod,
-            _requests(pod),
+            _requests(pod, cluster),
             ledger,
             self._group_of(pod, cluster),
             in_flight_anywhere=self.context.facts.group_cycle is GroupCycle.OF_MEMBERS,
@@ -111,8 +111,7 @@ class DeviceClaims:
             if rows.undecided is None or rows.undecided[group].any():
                 state.unavailable.update(answer.unavailable)
             codes[group] = _CODES[answer.problem.code]
-            # An error names the pool or device that it met on the node.
-            reason = own_text if codes[group[0]] == Code.ERROR else answer.problem.text
+            reason = own_text if answer.names_pool else answer.problem.text
             masks.setdefault(reason, np.zeros(len(rows), bool))[group] = True
         return Verdicts(codes, tuple((mask, reason) for reason, mask in masks.items())) if masks else PASS
 
@@ -137,6 +136,8 @@ class DeviceClaims:
             return _CODES[shared.code], (shared.text,)
         answer = state.answer(node)
         fit = answer if isinstance(answer, NodeFit) else answer.fit
+        if fit is not answer and self._features.rules.node_costs_by_container:
+            fit = None  # an unreachable claim is reported first
         taken = () if fit is None else state.account.taken(state.claims, fit, node)
         if isinstance(taken, DeviceClaimProblem):
             return _CODES[taken.code], (taken.text,)
@@ -218,10 +219,26 @@ class DeviceClaims:
     def _count(self, pod: PodRecord, taken: Statuses | DeviceClaimProblem, cluster: ClusterState) -> None:
         """Add the node resources that an assumed pod's devices consume to its usage."""
         placed = cluster.pods.records[pod.id].pod
-        before = placed.status.node_allocatable_resource_claim_statuses
-        if not isinstance(taken, DeviceClaimProblem) and taken != before:
-            version = replace(placed, status=with_taken(placed.status, taken))
-            cluster.count_anew(pod.id, version)
+        if not isinstance(taken, DeviceClaimProblem):
+            status = status_with_devices(placed, taken, self._features.rules)
+            if status != placed.status:
+                cluster.count_anew(pod.id, replace(placed, status=status))
+
+    def demands(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> dict[int, Demand]:
+        """Return the pod's requests on each feasible row on which its devices consume node resources."""
+        state, own = self.pre_filter(pod, cluster).state, pod.pod_class.demand
+        if state is None:
+            return {}
+        demands: dict[int, Demand] = {}
+        for row in feasible.tolist():
+            node = cluster.nodes.objects[row]
+            answer = state.answer(node)
+            taken = state.account.taken(state.claims, answer, node) if isinstance(answer, NodeFit) else ()
+            if taken and not isinstance(taken, DeviceClaimProblem):
+                demands[row] = Demand(
+                    own.spec, status_with_devices(pod.pod, taken, self._features.rules), own.rules
+                )
+        return demands
 
     def pre_bind(
         self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int
@@ -354,10 +371,10 @@ class DeviceClaims:
         return ClusterDevices.of(cluster).ledger(self._features)
 
 
-def _requests(pod: PodRecord) -> Mapping[str, int]:
+def _requests(pod: PodRecord, cluster: ClusterState) -> Mapping[str, int]:
     """Return the effective requests of the pod, resource -> whole units."""
     requests = pod_requests(pod.pod.spec)
-    return {name: wrap_int64(to_resource_units(name, amount)) for name, amount in requests.items()}
+    return {name: cluster.resources.units(name, amount) for name, amount in requests.items()}
 
 
 def _runs(group: GroupClaims, cluster: ClusterState) -> bool:

@@ -14,8 +14,7 @@ from kschedctl.dra.node_allocatable import Statuses
 from kschedctl.dra.rules import DeviceRules
 from kschedctl.framework.status import Code
 from kschedctl.objects.containers import Container
-from kschedctl.objects.go import wrap_int64
-from kschedctl.objects.pod import NodeAllocatableClaimStatus, PodStatus
+from kschedctl.objects.pod import ExtraNodeResources, NodeAllocatableClaimStatus, PodStatus
 from kschedctl.objects.pod_requests import (
     CPU,
     EPHEMERAL_STORAGE,
@@ -28,7 +27,6 @@ from kschedctl.objects.pod_requests import (
     quantities,
     requests_with_devices,
     taken_by_devices,
-    to_resource_units,
 )
 from kschedctl.objects.quantity import ZERO
 
@@ -40,6 +38,42 @@ def with_taken(status: PodStatus, taken: Statuses) -> PodStatus:
     return replace(status, node_allocatable_resource_claim_statuses=taken)
 
 
+def status_with_devices(pod: AdmittedPod, taken: Statuses, rules: DeviceRules) -> PodStatus:
+    """Return the pod status with `taken` in the field that this version writes."""
+    if not rules.node_costs_by_container:
+        return with_taken(pod.status, taken)
+    total = ExtraNodeResources(requests={name: str(q) for name, q in _pod_cost(pod, taken).items()})
+    return replace(pod.status, extra_node_allocatable_resources=(total,) if taken else ())
+
+
+def _pod_cost(pod: AdmittedPod, taken: Statuses) -> Resources:
+    """Return what devices add to a pod's requests (upstream `buildNodeAllocatableDRAInfo`)."""
+
+    def overhead(container: Container) -> Resources:
+        own: Resources = {}
+        for device in taken:
+            if container.name in device.containers:
+                add_to(own, quantities({part.name: part.per_container or 0 for part in device.overhead}))
+        return own
+
+    def with_overhead(container: Container) -> Resources:
+        own = quantities(container.resources.requests)
+        add_to(own, overhead(container))
+        return own
+
+    spec = pod.spec
+    before = container_totals(spec, lambda container: quantities(container.resources.requests))
+    after = container_totals(spec, with_overhead)
+    sidecars = tuple(container for container in spec.init_containers if container.is_sidecar)
+    lasting = container_totals(replace(spec, init_containers=sidecars), overhead)
+    total = taken_by_devices(
+        with_taken(PodStatus(), tuple(replace(device, containers=()) for device in taken))
+    )
+    for name in container_totals(spec, overhead):
+        add_to(total, {name: max(after[name] - before.get(name, ZERO), lasting.get(name, ZERO))})
+    return total
+
+
 def taken_text(claim: NodeAllocatableClaimStatus) -> str:
     """Describe the node resources that one claim consumes."""
     amounts = taken_by_devices(PodStatus(node_allocatable_resource_claim_statuses=(claim,)))
@@ -49,14 +83,14 @@ def taken_text(claim: NodeAllocatableClaimStatus) -> str:
 
 def refusal(pod: AdmittedPod, taken: Statuses, rules: DeviceRules, rows: Rows, row: int) -> Refusal | None:
     """Return why the pod's device-based usage does not fit on a row, or None if it fits."""
-    status = with_taken(pod.status, taken)
+    status = with_taken(status_with_devices(pod, taken, rules), taken)
     text = next(_uncovered(pod, status, rules), None)
     if text is not None:
         return Code.UNRESOLVABLE, (text,)
     reasons: list[str] = []
     code = Code.UNSCHEDULABLE
     for name, quantity in requests_with_devices(pod.spec, status).items():
-        amount = wrap_int64(to_resource_units(name, quantity))
+        amount = rows.cluster.resources.units(name, quantity)
         paged = name.startswith(HUGEPAGES_PREFIX)
         if not paged and (name not in (CPU, MEMORY, EPHEMERAL_STORAGE) or amount <= 0):
             continue
@@ -89,17 +123,22 @@ def _uncovered(pod: AdmittedPod, status: PodStatus, rules: DeviceRules) -> Itera
             what = "the aggregated container and node-allocatable DRA requests"
             yield f"pod level request for {name} is insufficient to cover {what}"
     if rules.mapped_claims_have_overhead:
-        yield from _uncovered_limits(pod, status, quantities(level.limits))
+        yield from _uncovered_limits(pod, status, quantities(level.limits), rules)
 
 
-def _uncovered_limits(pod: AdmittedPod, status: PodStatus, given: Resources) -> Iterator[str]:
+def _uncovered_limits(
+    pod: AdmittedPod, status: PodStatus, given: Resources, rules: DeviceRules
+) -> Iterator[str]:
     totals = container_totals(pod.spec, lambda container: quantities(container.resources.limits))
     taken = taken_by_devices(status)
     for name in sorted(given):
         if name.startswith(HUGEPAGES_PREFIX) and totals.get(name, ZERO) + taken.get(name, ZERO) > given[name]:
             what = "the aggregated container and node-allocatable DRA limits"
             yield f"pod level limit for {name} is insufficient to cover {what}"
-    for container in pod.spec.containers:
+    for container in (
+        *(pod.spec.init_containers if rules.node_costs_by_container else ()),
+        *pod.spec.containers,
+    ):
         limits, extra = quantities(container.resources.limits), _taken_by(container, status)
         for name in sorted(limits.keys() & given.keys()):
             if not name.startswith(HUGEPAGES_PREFIX) and limits[name] + extra.get(name, ZERO) > given[name]:
@@ -114,4 +153,4 @@ def _taken_by(container: Container, status: PodStatus) -> Resources:
         for claim in status.node_allocatable_resource_claim_statuses
         if container.name in claim.containers
     )
-    return taken_by_devices(with_taken(status, own))
+    return taken_by_devices(with_taken(PodStatus(), own))

@@ -33,6 +33,7 @@ from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.status import Background, Code, Detail, Status
 from kschedctl.framework.verdicts import Verdicts
 from kschedctl.objects.resource import DeviceClass
+from kschedctl.plugins.hints.claims import OPTIONAL_OPERATIONS
 
 if TYPE_CHECKING:
     from kschedctl.plugins.device_claims import DeviceClaims
@@ -89,7 +90,12 @@ class DynamicResources(Plugin[Any, Any]):
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to ResourceClaims, DeviceClasses, ResourceSlices and nodes."""
         facts = self.context.facts
-        return claim_interests(facts.devices, deletions=facts.deleted_claims_wake)
+        interests = claim_interests(facts.devices, deletions=facts.deleted_claims_wake)
+        if facts.devices.declared_features_requeue and self.context.gates.enabled(
+            "DRAOptionalNodeOperations"
+        ):
+            return (*interests, OPTIONAL_OPERATIONS)
+        return interests
 
     def pre_enqueue(self, pod: PodRecord, cluster: ClusterState) -> str | None:
         """Gate the pod until all its ResourceClaims exist and have the right owner."""

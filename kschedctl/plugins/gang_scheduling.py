@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kschedctl.cluster.group_members import GangKey, GroupKey, GroupMembers, gang_of, group_of
-from kschedctl.cluster.group_tree import AnyGroup, ancestry, children, missing_ancestor
+from kschedctl.cluster.group_tree import AnyGroup, ancestry, children, entity_key, missing_ancestor
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
@@ -28,7 +28,14 @@ class GangScheduling(Plugin[None, None]):
 
     spec = PluginSpec(
         name="GangScheduling",
-        points=frozenset({ExtensionPoint.PRE_ENQUEUE, ExtensionPoint.RESERVE, ExtensionPoint.PERMIT}),
+        points=frozenset(
+            {
+                ExtensionPoint.PRE_ENQUEUE,
+                ExtensionPoint.RESERVE,
+                ExtensionPoint.PERMIT,
+                ExtensionPoint.PLACEMENT_FEASIBLE,
+            }
+        ),
     )
 
     def interests(self) -> tuple[Interest, ...]:
@@ -48,6 +55,8 @@ class GangScheduling(Plugin[None, None]):
         key = group_of(pod)
         if key is None:
             return None
+        if self.context.facts.groups.failures_name_the_parent:
+            return _quorum_problem(cluster, key)
         if self.context.gates.enabled("CompositePodGroup"):
             return _tree_problem(cluster, key)
         namespace, name = key
@@ -116,6 +125,17 @@ def _workload_problem(pod: PodRecord, cluster: ClusterState) -> str | None:
     if policy.gang is None or len(GroupMembers.of(cluster).known(key)) >= policy.gang.min_count:
         return None
     return TOO_FEW
+
+
+def _quorum_problem(cluster: ClusterState, key: GroupKey) -> str | None:
+    if missing_ancestor(cluster, key) is not None:
+        return f'pod group "{key[1]}" or one of its composite pod group ancestors has not been created yet'
+    root = ancestry(cluster, key)[-1]
+    if is_ready(cluster, root):
+        return None
+    if root.spec.scheduling_policy.gang is None:
+        return f"waiting for {entity_key(root)} tree to have at least one ready child group"
+    return f"waiting for {entity_key(root)} to meet its quorum"
 
 
 def _tree_problem(cluster: ClusterState, key: GroupKey) -> str | None:

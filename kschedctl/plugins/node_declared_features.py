@@ -101,6 +101,8 @@ def required_features(spec: PodSpec) -> frozenset[str]:
         needed.add(_USER_NAMESPACE_HOST_NETWORK)
     if any(mount.bind_mount_options for c in containers for mount in c.volume_mounts):
         needed.add(_BIND_MOUNT_OPTIONS)
+    if any(volume.has_mldsa_certificate for volume in spec.volumes):
+        needed.add("PodCertificateMLDSA")
     return frozenset(needed)
 
 

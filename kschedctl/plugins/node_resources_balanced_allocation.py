@@ -56,6 +56,11 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[Packing, ...]]):
             if (column := cluster.resources.column(resource.name)) is not None
             for added in [wrap_int64(pod.pod_class.requests.get(resource.name, 0))]
         )
+        costed = self._devices.with_node_costs(
+            packing, pod, cluster, feasible, lambda demand: demand.requests
+        )
+        if costed is not packing:
+            return PreScoreResult(costed, reads_devices=True)
         skip = not any(p.added for p in packing)
         return PreScoreResult(packing, skip, reads_devices=any(p.devices is not None for p in packing))
 
@@ -64,7 +69,7 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[Packing, ...]]):
 
         A pod with no requests scores 0. It reaches this point only if the profile disables PreScore.
         """
-        if not any(packing.added for packing in state):
+        if not any(packing.added or packing.added_by_node is not None for packing in state):
             return np.zeros(len(rows), np.int64)
         if not self.context.facts.balance_is_relative:
             return _balance(state, rows, (True,))[0]
@@ -83,12 +88,12 @@ def _balance(state: Sequence[Packing], rows: Rows, worlds: Sequence[bool]) -> li
             total, used = packing.amounts(rows, rows.requested)
             has = None if np.count_nonzero(total) == len(total) else total != 0
             divisor = total.astype(np.float64) if has is None else np.where(has, total, np.inf)
-            amounts.append((divisor, used, packing.added))
+            amounts.append((divisor, used, packing.with_pod(used, rows)))
             masks.append(has)
     balances = []
     for with_pod in worlds:
         fractions = [
-            np.minimum((used + added if with_pod else used) / total, 1.0) for total, used, added in amounts
+            np.minimum((after if with_pod else before) / total, 1.0) for total, before, after in amounts
         ]
         balance = (1.0 - _deviation(fractions, masks, len(rows))) * 100.0
         # Out-of-range values become the smallest int64, as on amd64.

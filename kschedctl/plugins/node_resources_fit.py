@@ -21,18 +21,15 @@ from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, P
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import PASS, Mask, Verdicts
-from kschedctl.objects.go import wrap_int64
 from kschedctl.objects.pod_requests import (
-    fit_score_requests,
     is_extended_resource,
     pod_requests,
-    to_resource_units,
 )
 from kschedctl.objects.units import amount_texts
 from kschedctl.plugins.device_backed import DeviceBackedResources
 from kschedctl.plugins.explanations.usage import usage_gap
 from kschedctl.plugins.hints.resources import ResourceHints
-from kschedctl.plugins.packing import SCORERS, Packing
+from kschedctl.plugins.packing import SCORERS, Packing, scored_requests
 from kschedctl.plugins.placement_packing import placement_score
 from kschedctl.plugins.signatures import Fragments, of_requests
 
@@ -50,6 +47,21 @@ class _Need(Struct, frozen=True):
     """The row of the node on which the pod runs already, and is to be resized."""
     counted: int = 0
     """The amount already counted on that node."""
+    resizing: str = ""
+    """The UID of a pod with a deferred resize, whose new size is already in its node's totals."""
+
+    def used(self, rows: Rows) -> npt.NDArray[np.int64]:
+        """Return the amount that other pods use, int64 (R,). A resize disregards other deferred resizes."""
+        used = rows.requested[:, self.column]
+        if not self.resizing:
+            return used
+        used, records = used.copy(), rows.cluster.pods.records
+        for row in np.flatnonzero(rows.index == self.own_node).tolist():
+            used[row] -= self.amount
+            for other in (records[pod] for pod in rows.pods(row)):
+                if other.pod.is_resize_deferred and other.pod.uid != self.resizing:
+                    used[row] -= other.pod_class.demand.growth.get(self.name, 0)
+        return used
 
     def beyond(self, nodes: npt.NDArray[np.int64]) -> npt.NDArray[np.int64] | int:
         """Return the amount needed beyond what is already counted: int64 (R,), or one value for all nodes."""
@@ -99,31 +111,34 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
             self._devices,
             resizes=gates.enabled("InPlacePodVerticalScaling"),
             device_classes=gates.enabled("DRAExtendedResource"),
+            shrinking_nodes=self.context.facts.shrunk_nominated_node_requeues,
         )
         return hints.interests()
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_Need, ...]]:
         """Compute the pod's requests from its spec alone. This never rejects the pod."""
         requests = pod_requests(pod.pod.spec)
-        amounts = {name: max(0, wrap_int64(to_resource_units(name, q))) for name, q in requests.items()}
+        amounts = {name: max(0, cluster.resources.units(name, q)) for name, q in requests.items()}
         left = self._devices.left_to_devices(amounts, cluster)
-        own_node, counted = self._running(pod, cluster)
+        own_node, counted, resizing = self._running(pod, cluster)
         needs = [
-            _Need(name, column, amounts[name], name in left, own_node, counted.get(name, 0))
+            _Need(name, column, amounts[name], name in left, own_node, counted.get(name, 0), resizing)
             for name in _in_order(cluster.resources, amounts)
             if amounts[name] and (column := cluster.resources.column(name)) is not None
         ]
         return PreFilterResult(tuple(need for need in needs if not self._is_ignored(need.name)))
 
-    def _running(self, pod: PodRecord, cluster: ClusterState) -> tuple[int, Mapping[str, int]]:
-        """Return the row and counted requests of a running pod that is being resized, or row -1 otherwise."""
+    def _running(self, pod: PodRecord, cluster: ClusterState) -> tuple[int, Mapping[str, int], str]:
+        """Return `own_node`, `counted` and `resizing` for the needs of a pod that may be running already."""
         row = cluster.nodes.row_of.get(pod.pod.node_name, -1)
         gate = self.context.gates.enabled("InPlacePodVerticalScalingSchedulerPreemption")
         if row < 0 or not gate:
-            return -1, {}
+            return -1, {}, ""
+        if self.context.facts.resizes_are_queued:
+            return (row, {}, pod.pod.uid) if pod.pod.is_resize_deferred else (-1, {}, "")
         there = (cluster.pods.records[other] for other in cluster.usage.pods[row])
         same = next((record for record in there if record.pod.uid == pod.pod.uid), None)
-        return row, {} if same is None else same.pod_class.requests
+        return row, {} if same is None else same.pod_class.requests, ""
 
     def _is_ignored(self, name: str) -> bool:
         if not is_extended_resource(name):
@@ -132,13 +147,13 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
 
     def filter(self, state: tuple[_Need, ...], rows: Rows) -> Verdicts:
         """Reject rows that are at their pod limit or short of any resource."""
-        full = rows.pod_count >= rows.allowed_pods
+        full = _is_full(state, rows)
         reasons: list[tuple[Mask, str]] = [(full, TOO_MANY_PODS)] if np.count_nonzero(full) else []
         failed, hopeless = full, []
-        allocatable, requested = rows.allocatable, rows.requested
+        allocatable = rows.allocatable
         for need in state:
             total = allocatable[:, need.column]
-            short = self._is_short(need, total, requested[:, need.column], rows.cluster, rows.index)
+            short = self._is_short(need, total, need.used(rows), rows.cluster, rows.index)
             if np.count_nonzero(short):
                 reasons.append((short, f"Insufficient {need.name}"))
                 failed = failed | short
@@ -168,17 +183,21 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
     ) -> PreScoreResult[tuple[Packing, ...]]:
         """Compute the pod's request for each configured resource. This never skips."""
-        requests = fit_score_requests(pod.pod.spec)
+        facts = self.context.facts
+        requests = scored_requests(pod.pod_class.demand, facts)
         packing: list[Packing] = []
         for resource in self._strategy.resources:
             column = cluster.resources.column(resource.name)
             if column is None:
                 continue
-            asked = requests.get(resource.name)
-            added = wrap_int64(to_resource_units(resource.name, asked)) if asked is not None else 0
+            added = requests.get(resource.name, 0)
             devices = self._devices.counts(resource.name, cluster) if added else None
             packing.append(Packing(column, resource.weight, added, devices))
-        return PreScoreResult(tuple(packing), reads_devices=any(p.devices is not None for p in packing))
+        state = self._devices.with_node_costs(
+            tuple(packing), pod, cluster, feasible, lambda demand: scored_requests(demand, facts)
+        )
+        reads_devices = any(p.devices is not None or p.added_by_node is not None for p in state)
+        return PreScoreResult(state, reads_devices=reads_devices)
 
     def score(self, state: tuple[Packing, ...], rows: Rows) -> Scores:
         """Return the strategy's score of each row."""
@@ -186,7 +205,7 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
 
     def score_placement(self, trial: PlacementTrial, cluster: ClusterState) -> int:
         """Score a placement by its resulting utilization."""
-        return placement_score(trial, self._strategy.resources, cluster)
+        return placement_score(trial, self._strategy.resources, cluster, self.context.facts)
 
     def score_gap(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
@@ -205,10 +224,10 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
     ) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between rows with equal amounts."""
         allowed, count = rows.allowed_pods[index], rows.pod_count[index]
-        facts = [count + 1 > allowed, allowed - count, allowed]
-        allocatable, used = rows.allocatable, rows.requested
+        facts = [_is_full(state, rows)[index], allowed - count, allowed]
+        allocatable = rows.allocatable
         for need in state:
-            total, requested = allocatable[index, need.column], used[index, need.column]
+            total, requested = allocatable[index, need.column], need.used(rows)[index]
             short = self._is_short(need, total, requested, rows.cluster, rows.index[index])
             facts += [short, total - requested, total]
         lacking = np.repeat(np.array(facts[::3], bool), 3, axis=0)
@@ -247,6 +266,12 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
                 yield Detail(
                     self.name, f"Insufficient {need.name}", need.name, text, need.amount, free, whole, cause
                 )
+
+
+def _is_full(state: tuple[_Need, ...], rows: Rows) -> Mask:
+    """Return the rows that are at their pod limit, bool (R,). A resize adds no pod to its node."""
+    full = rows.pod_count >= rows.allowed_pods
+    return full & (rows.index != state[0].own_node) if state and state[0].resizing else full
 
 
 def _in_order(resources: ResourceIndex, amounts: dict[str, int]) -> list[str]:

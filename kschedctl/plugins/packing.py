@@ -9,19 +9,29 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.demand import Demand
 from kschedctl.cluster.resources import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.cluster.rows import Rows
-from kschedctl.framework.arithmetic import truncated_divide
+from kschedctl.framework.arithmetic import saturating_add, truncated_divide
+from kschedctl.objects.pod_requests import fit_score_requests, to_resource_units
 
 if TYPE_CHECKING:
     from kschedctl.dra.class_counts import ClassCounts
     from kschedctl.framework.configuration.args import ScoringStrategy
+    from kschedctl.framework.versions import Facts
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 MAX_SCORE = 100
 _SHAPE_SCALE = 10
 """Shape scores are 0..10, node scores 0..100."""
+
+
+def scored_requests(demand: Demand, facts: Facts) -> dict[str, int]:
+    """Return the requests that NodeResourcesFit scores for an incoming pod, in scheduler units."""
+    if facts.fit_scores_effective_requests:
+        return {**demand.requests, "cpu": demand.non_zero[0], "memory": demand.non_zero[1]}
+    return {name: to_resource_units(name, amount) for name, amount in fit_score_requests(demand.spec).items()}
 
 
 class Packing(Struct, frozen=True):
@@ -32,11 +42,13 @@ class Packing(Struct, frozen=True):
     added: int
     devices: ClassCounts | None = None
     """The device counts to use on nodes that do not provide the resource."""
+    added_by_node: Ints | None = None
+    """int64 (N,). Replaces `added` if the pod's devices consume node resources."""
 
     @property
     def counts(self) -> bool:
         """Whether the resource is scored. Scalar resources are scored only if the pod requests them."""
-        return self.added != 0 or self.column <= EPHEMERAL_STORAGE
+        return self.added != 0 or self.column <= EPHEMERAL_STORAGE or self.added_by_node is not None
 
     def amounts(self, rows: Rows, usage: Ints) -> tuple[Ints, Ints]:
         """Return each row's allocatable and used amounts, int64 (R,). Rows with 0 allocatable are not scored.
@@ -44,6 +56,8 @@ class Packing(Struct, frozen=True):
         `usage`, int64 (R, columns), is the usage table that the calling plugin scores by.
         """
         total, used = rows.allocatable[:, self.column], usage[:, self.column]
+        if self.added_by_node is not None and self.column > EPHEMERAL_STORAGE:
+            total = np.where(self.added_by_node[rows.index] == 0, 0, total)
         if self.devices is None:
             return total, used
         lacks = total == 0
@@ -51,6 +65,19 @@ class Packing(Struct, frozen=True):
             np.where(lacks, self.devices.total[rows.index], total),
             np.where(lacks, self.devices.taken()[rows.index], used),
         )
+
+    def with_pod(self, used: Ints, rows: Rows) -> Ints:
+        """Add the incoming pod to each row's usage, int64 (R,)."""
+        added = self.added if self.added_by_node is None else self.added_by_node[rows.index]
+        return saturating_add(used, added) if rows.cluster.resources.may_saturate else used + added
+
+
+def _percent(part: Ints, total: Ints, rows: Rows) -> Ints:
+    """Return `part * 100 / total`, rounded down. Versions that saturate keep it exact and within 0 to 100."""
+    if not rows.cluster.resources.may_saturate:
+        return truncated_divide(part * MAX_SCORE, total)
+    exact = np.clip(part.astype(object) * MAX_SCORE // total.astype(object), 0, MAX_SCORE)
+    return np.where(total > 0, exact, 0).astype(np.int64)
 
 
 class Usable(Struct, frozen=True):
@@ -83,13 +110,16 @@ class Usable(Struct, frozen=True):
             ],
             np.int64,
         ).reshape(len(counting), 2, len(rows))
-        figures = np.array([(packing.weight, packing.added) for packing in counting], np.int64).reshape(-1, 2)
+        weights = np.array([packing.weight for packing in counting], np.int64)[:, None]
         total = amounts[:, 0]
         has = total != 0
         everywhere = np.count_nonzero(has) == has.size
         if not everywhere:
             total = np.where(has, total, 1)
-        return cls(counting, figures[:, :1], has, everywhere, total, amounts[:, 1] + figures[:, 1:])
+        used = amounts[:, 1]
+        for at, packing in enumerate(counting):
+            used[at] = packing.with_pod(used[at], rows)
+        return cls(counting, weights, has, everywhere, total, used)
 
     def sums(self, scores: Ints, counts: Mask) -> tuple[Ints, Ints]:
         """Sum weighted `scores` and weights over the entries in `counts`, both (K, R), giving int64 (R,) each."""
@@ -120,8 +150,8 @@ def _mean_share(state: Sequence[Packing], rows: Rows, *, free: bool) -> Ints:
         weight: Ints | int = packing.weight
         if np.count_nonzero(total) < len(total):
             weight, total = np.where(total, weight, 0), np.where(total, total, 1)
-        used = np.minimum(used + packing.added, total)
-        scores += truncated_divide((total - used if free else used) * MAX_SCORE, total) * weight
+        used = np.minimum(packing.with_pod(used, rows), total)
+        scores += _percent(total - used if free else used, total, rows) * weight
         weights = weights + weight
     return truncated_divide(scores, weights + (weights == 0))
 
@@ -137,7 +167,7 @@ def requested_to_capacity_ratio(state: Sequence[Packing], rows: Rows, strategy: 
         for point in strategy.requested_to_capacity_ratio.shape
     ]
     usable = Usable.of(state, rows)
-    share = truncated_divide(usable.used * MAX_SCORE, usable.total)
+    share = _percent(usable.used, usable.total, rows)
     scores = broken_line(shape, np.where(usable.used > usable.total, MAX_SCORE, share))
     total, weights = usable.sums(scores, usable.has & (scores > 0))
     mean = total.astype(np.float64) / np.where(weights == 0, 1, weights)

@@ -52,6 +52,7 @@ class SpreadConstraint(Struct, frozen=True):
         column: The topology label's column.
         included: bool (N,), nodes that the node inclusion policies accept for this pod.
         honors: The names of the honored policies, for reports.
+        empty_selector_counts: Whether the selector `{}` counts existing pods in this version.
     """
 
     key: str
@@ -61,11 +62,12 @@ class SpreadConstraint(Struct, frozen=True):
     column: LabelColumn
     included: Mask
     honors: tuple[str, ...]
+    empty_selector_counts: bool = False
 
     @property
     def counts_nothing(self) -> bool:
         """Whether the selector is `{}`: it matches every pod, yet existing pods are not counted for it."""
-        return self.selector.everything
+        return self.selector.everything and not self.empty_selector_counts
 
     def pods(self, pod: PodRecord, cluster: ClusterState) -> PodCount:
         """Return the pods of the candidate's namespace that the selector matches and that are not terminating."""
@@ -212,6 +214,7 @@ class ConstraintBuilder:
         self.system_defaults = args.defaulting_type == SYSTEM_DEFAULTING
         self._defaults = _SYSTEM_DEFAULTS if self.system_defaults else args.default_constraints
         self._match_label_keys = context.gates.enabled("MatchLabelKeysInPodTopologySpread")
+        self._empty_selector_counts = context.facts.empty_spread_selector_counts
         self._comparison = context.gates.enabled("TaintTolerationComparisonOperators")
 
     def may_apply(self, pod: PodRecord) -> bool:
@@ -321,6 +324,7 @@ class ConstraintBuilder:
                     column=cluster.nodes.column(constraint.topology_key),
                     included=included,
                     honors=("nodeAffinity",) * affinity + ("nodeTaints",) * taints,
+                    empty_selector_counts=self._empty_selector_counts,
                 )
             )
         return _ResolvedConstraints(

@@ -33,18 +33,21 @@ class TopologyPlacementGenerator(Plugin[None, None]):
         key = group.topology_key
         if key is None:
             return (Placement("", rows),)
-        own = _domain_of(group.scheduled, key, cluster)
+        strict = self.context.facts.groups.ignores_empty_domains
+        own = _domain_of(group.scheduled, key, cluster, strict=strict)
         if isinstance(own, Status):
             return own
         domains: dict[str, list[int]] = {}
         for row in rows.tolist():
             domain = cluster.nodes.labels(row).get(key)
-            if domain is not None and own in (None, domain):
+            if domain is not None and own in (None, domain) and (domain or not strict):
                 domains.setdefault(domain, []).append(row)
         return tuple(Placement(name, np.array(domains[name], np.int64)) for name in sorted(domains))
 
 
-def _domain_of(pods: Sequence[PodRecord], key: str, cluster: ClusterState) -> str | Status | None:
+def _domain_of(
+    pods: Sequence[PodRecord], key: str, cluster: ClusterState, *, strict: bool
+) -> str | Status | None:
     found: str | None = None
     for pod in pods:
         row = int(cluster.pods.node[pod.id])
@@ -54,8 +57,11 @@ def _domain_of(pods: Sequence[PodRecord], key: str, cluster: ClusterState) -> st
         domain = cluster.nodes.labels(row).get(key)
         if domain is None:
             return _error(f"no topology domain found for pod {pod.full_name}")
+        if strict and not domain:
+            return _error(f"empty topology domain found for pod {pod.full_name}")
         if found and found != domain:
-            return _error(f"more than 1 domain found for pod group: {found}, {domain}")
+            both = f'"{found}", "{domain}"' if strict else f"{found}, {domain}"
+            return _error(f"more than 1 domain found for pod group: {both}")
         found = domain
     return found
 

@@ -19,7 +19,8 @@ class BudgetIndex:
         notes_disrupted: bool (B,), whether each PDB has `status.disruptedPods`.
     """
 
-    def __init__(self, cluster: ClusterState) -> None:
+    def __init__(self, cluster: ClusterState, *, empty_matches: bool = False) -> None:
+        self._empty_matches = empty_matches
         self._objects: ObjectStore = cluster.objects
         self._groups = cluster.pods.classes.groups
         self.budgets = list(cluster.objects.all(PodDisruptionBudget).values())
@@ -29,16 +30,20 @@ class BudgetIndex:
         self._selectors: dict[str, list[tuple[int, Selector]]] = {}
         for number, budget in enumerate(self.budgets):
             selector = _selector(budget)
-            if selector is not None:
+            if selector is not None and (empty_matches or selector.requirements):
                 self._selectors.setdefault(budget.namespace, []).append((number, selector))
         self._covering: list[list[int]] = []
 
     @classmethod
-    def of(cls, cluster: ClusterState) -> BudgetIndex:
-        """Return the index of a cluster, up to date."""
+    def of(cls, cluster: ClusterState, *, empty_matches: bool = False) -> BudgetIndex:
+        """Return the up-to-date index. Empty selectors and pods without labels match only with `empty_matches`."""
         kept = cluster.extension(_Kept, _Kept)
-        if kept.index is None or kept.index._objects is not cluster.objects:
-            kept.index = cls(cluster)
+        if (
+            kept.index is None
+            or kept.index._objects is not cluster.objects
+            or kept.index._empty_matches != empty_matches
+        ):
+            kept.index = cls(cluster, empty_matches=empty_matches)
         kept.index._follow()
         return kept.index
 
@@ -54,7 +59,7 @@ class BudgetIndex:
         self._covering += [[] for _ in range(first, end)]
         in_namespace: dict[str, list[int]] = {}
         for group in range(first, end):
-            if self._groups.labels(group):
+            if self._empty_matches or self._groups.labels(group):
                 in_namespace.setdefault(self._groups.namespace(group), []).append(group)
         for namespace, groups in in_namespace.items():
             new = np.array(groups)
@@ -71,9 +76,9 @@ class _Kept:
 
 
 def _selector(budget: PodDisruptionBudget) -> Selector | None:
-    """Parse a PDB's selector. Return None if it is invalid, absent or empty, as preemption ignores those."""
+    """Parse a PDB's selector. Return None if it is invalid or absent, as preemption ignores those."""
     try:
         selector = parse_label_selector(budget.spec.selector)
     except SelectorError:
         return None
-    return None if selector.nothing or not selector.requirements else selector
+    return None if selector.nothing else selector

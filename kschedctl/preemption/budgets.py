@@ -53,7 +53,7 @@ def budget_charges(cluster: ClusterState, victims: Victims, facts: Facts) -> Cha
     Every potential victim counts, even if it is later reprieved. Depending on the version, it counts against
     all matching PDBs or only up to the first one that it violates.
     """
-    index = BudgetIndex.of(cluster)
+    index = BudgetIndex.of(cluster, empty_matches=facts.empty_budget_selector_matches)
     covering, number, victim = _covered(cluster, victims, index)
     row, allowed = victims.rows[victim], index.allowed[number]
     counts = ~_already_disrupted(cluster.pods, index, number, victims.pods[victim])

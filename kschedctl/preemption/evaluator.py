@@ -13,15 +13,16 @@ from msgspec import Struct
 from kschedctl.cluster.group_tree import effective_priority
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.extenders.call import CallError
+from kschedctl.extenders.call import CallError, ExtenderVerb
 from kschedctl.extenders.chain import Extenders
 from kschedctl.framework.fit_error import fit_error
 from kschedctl.framework.runtime import Framework, PreFilterPhase
-from kschedctl.framework.status import Code
+from kschedctl.framework.status import Code, Status
 from kschedctl.preemption.choice import choose
 from kschedctl.preemption.extended import extended
 from kschedctl.preemption.result import Candidates, DryRun, PreemptionResult
-from kschedctl.preemption.victims import dry_run
+from kschedctl.preemption.statuses import ALL_REPRIEVED
+from kschedctl.preemption.victims import NO_VICTIMS, dry_run
 
 Ints = npt.NDArray[np.int64]
 
@@ -29,6 +30,9 @@ NEVER = "not eligible due to preemptionPolicy=Never."
 TERMINATING = "not eligible due to a terminating pod on the nominated node."
 NONE_LEFT = "no candidate node for preemption"
 NOT_HELPFUL = "Preemption is not helpful for scheduling"
+RESIZE_TERMINATING = "not eligible due to a terminating pod on the assigned node."
+_RESIZE_NOT_HELPFUL = "Preemption is not helpful for pod resize"
+_RESIZE_NO_VICTIMS = Status(Code.UNRESOLVABLE, ("No preemption victims found for pod resize",))
 
 
 class CandidateLimits(Struct, frozen=True):
@@ -72,14 +76,20 @@ def preempt(
     candidates = tried.candidates
     if limits is not None:
         candidates = _limited(candidates, len(potential), limits)
-    if not candidates and (errors := tried.errors):
+    victimless: list[int] = []
+    if extenders is not None and any(c.has(ExtenderVerb.PREEMPT) for c in extenders.interested(pod.pod)):
+        victimless = [row for row, status in tried.failed.items() if status is ALL_REPRIEVED]
+        tried = DryRun(candidates, {row: s for row, s in tried.failed.items() if s is not ALL_REPRIEVED})
+    if not candidates and not victimless and (errors := tried.errors):
         texts = list(dict.fromkeys(errors[row] for row in cluster.present.order.tolist() if row in errors))
         return PreemptionResult(eligible=True, message=_aggregate(texts), failed=tried.failed, error=True)
-    if not candidates:
+    if not candidates and framework.is_resize(pod):
+        return _failed_resize(tried)
+    if not candidates and not victimless:
         return PreemptionResult(eligible=True, failed=tried.failed, message=_no_candidates(cluster, tried))
     if extenders is not None:
         try:
-            candidates = extended(extenders, pod, cluster, candidates)
+            candidates = extended(extenders, pod, cluster, candidates, victimless)
         except CallError as error:
             return PreemptionResult(eligible=True, message=str(error), failed=tried.failed, error=True)
         if not candidates:
@@ -108,14 +118,16 @@ def _not_eligible(
     """Return why the pod may not preempt, if it may not (upstream `PodEligibleToPreemptOthers`)."""
     if pod.pod.preemption_policy == "Never":
         return NEVER
-    row = cluster.row_of(nominated)
-    if row is None or codes[row] == Code.UNRESOLVABLE:
+    resize = framework.is_resize(pod)
+    row = cluster.row_of(pod.pod.node_name if resize else nominated)
+    if row is None or (codes[row] == Code.UNRESOLVABLE and not resize):
         return None
+    by_group = framework.takes_groups and not framework.version.facts.groups.victims_keep_pod_priority
     for other in cluster.usage.pods[row]:
         record = cluster.pods.records[other]
-        own = effective_priority(cluster, record) if framework.takes_groups else record.priority
+        own = effective_priority(cluster, record) if by_group else record.priority
         if own < pod.priority and is_preempted(record):
-            return TERMINATING
+            return RESIZE_TERMINATING if resize else TERMINATING
     return None
 
 
@@ -133,6 +145,13 @@ def _limited(candidates: Candidates, nodes: int, limits: CandidateLimits) -> Can
     enough = np.cumsum(candidates.violations == 0) > 0
     enough[: max(wanted - 1, 0)] = False
     return candidates.first(int(np.argmax(enough)) + 1) if enough.any() else candidates
+
+
+def _failed_resize(tried: DryRun) -> PreemptionResult:
+    """Describe why preemption cannot free enough for a resize. Its message counts only the pod's own node."""
+    failed = {row: _RESIZE_NO_VICTIMS if s is NO_VICTIMS else s for row, s in tried.failed.items()}
+    reasons = [reason for status in failed.values() for reason in status.reasons] or [_RESIZE_NOT_HELPFUL]
+    return PreemptionResult(eligible=True, failed=failed, message=fit_error(1, Counter(reasons)))
 
 
 def _no_candidates(cluster: ClusterState, tried: DryRun) -> str:

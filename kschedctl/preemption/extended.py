@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import numpy as np
 
@@ -17,13 +17,21 @@ from kschedctl.preemption.result import Candidate, Candidates
 
 
 def extended(
-    extenders: Extenders, pod: PodRecord, cluster: ClusterState, candidates: Candidates
+    extenders: Extenders,
+    pod: PodRecord,
+    cluster: ClusterState,
+    candidates: Candidates,
+    victimless: Sequence[int] = (),
 ) -> Candidates:
-    """Return the candidates and victims that the extenders accept.
+    """Return the candidates and victims that the extenders accept. They may add victims on the `victimless` rows.
 
     Raises:
         CallError: A non-ignorable extender failed.
     """
+    if victimless:
+        candidates = _columns(
+            {**candidates, **{row: Candidate(row, (), 0) for row in victimless}}, candidates
+        )
     for client in extenders.interested(pod.pod):
         if not candidates:
             break
@@ -37,11 +45,13 @@ def extended(
                 continue
             raise
         for row in [row for row, candidate in found.items() if not candidate.victims]:
+            if row in candidates and not candidates[row].victims:
+                continue
             if not client.extender.ignorable:
                 raise CallError(f'expected at least one victim pod on node "{cluster.nodes.names[row]}"')
             del found[row]
         candidates = _columns(found, candidates)
-    return candidates
+    return candidates.among(candidates.rows[np.diff(candidates.bounds) > 0]) if victimless else candidates
 
 
 def _victims(cluster: ClusterState, candidates: Candidates) -> dict[str, tuple[list[AdmittedPod], int]]:

@@ -45,6 +45,8 @@ def ranked(pods: Ints, rows: Ints) -> Victims:
 def by_importance(cluster: ClusterState, victims: Victims, facts: Facts) -> Victims:
     """Sort each row's victims, most important first.
 
+    Versions that break ties by UID have a total order. The rest of this applies to the others.
+
     Pods without a start time depend on the version. If each gets one timestamp, in node list order, they sort
     last within their priority, keep that order, and never tie. If the clock is read on every comparison, they
     come out in reverse.
@@ -55,6 +57,11 @@ def by_importance(cluster: ClusterState, victims: Victims, facts: Facts) -> Vict
     pods, rows = victims.pods, victims.rows
     priority = cluster.pods.classes.priority[cluster.pods.pod_class[pods]]
     start = start_times(cluster, pods)
+    if facts.victims_tie_by_uid:
+        uids = np.array([cluster.pods.records[pod].pod.uid for pod in pods.tolist()], object)
+        by_uid = np.argsort(uids, kind="stable")
+        order = by_uid[np.lexsort((start[by_uid], -priority[by_uid], rows[by_uid]))]
+        return Victims(pods[order], rows, victims.ranks)
     unstarted = start == NO_START
     clock = facts.unstarted_pods_read_the_clock
     tie = np.where(unstarted & clock, -victims.ranks, victims.ranks)

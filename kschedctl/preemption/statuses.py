@@ -6,13 +6,25 @@ import numpy as np
 import numpy.typing as npt
 
 from kschedctl.framework.filter_phase import FilterPhase
-from kschedctl.framework.status import Status
+from kschedctl.framework.status import Code, Status
 from kschedctl.framework.verdicts import Verdicts
+from kschedctl.framework.versions import Facts
 
 Ints = npt.NDArray[np.int64]
 
 _WIDE = 1 << 60
 """Bit patterns above this are renumbered to avoid overflow. Doing so imports numpy.ma, which is slow."""
+
+
+ALL_REPRIEVED = Status(Code.UNRESOLVABLE, ("No preemption victims found for incoming pod",))
+"""Compared by identity, because a node without lower-priority pods has the same text."""
+
+
+def all_reprieved(node: str, facts: Facts) -> Status:
+    """Return the status of a node that needs no eviction, because only an extender rejected it."""
+    if facts.victimless_nodes_are_errors:
+        return Status(Code.ERROR, (f'expected at least one victim pod on node "{node}"',))
+    return ALL_REPRIEVED
 
 
 def statuses(phase: FilterPhase, rows: Ints) -> list[Status]:

@@ -12,6 +12,7 @@ from kschedctl.cluster.group_tree import AnyGroup, ancestry, children
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.start_times import NO_START, start_times
 from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.versions import OLDEST, Facts
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.go_sort import go_sort
 from kschedctl.objects.groups import CompositePodGroup, PodGroup
@@ -27,6 +28,7 @@ class VictimUnit(Struct, frozen=True, eq=False):
         rank: 1 for a lone pod, 2 for a PodGroup, 3 for a CompositePodGroup. Higher is more important.
         start: The earliest start time of its pods, in nanoseconds since 1970, or NO_START.
         found: The discovery order, which stands in for the timestamp given to a unit without a start time.
+        uid: The UID of its first pod in versions that break ties by it, and otherwise "".
     """
 
     pods: tuple[int, ...]
@@ -34,9 +36,12 @@ class VictimUnit(Struct, frozen=True, eq=False):
     rank: int
     start: int
     found: int
+    uid: str = ""
 
 
-def victim_units(cluster: ClusterState, rows: Iterable[int], *, by_root: bool) -> list[VictimUnit]:
+def victim_units(
+    cluster: ClusterState, rows: Iterable[int], *, by_root: bool, facts: Facts = OLDEST.facts
+) -> list[VictimUnit]:
     """Return the complete units that have a pod on any of `rows`, in node order.
 
     With `by_root` (1.37), a pod's ancestor groups determine its unit and priority. Otherwise (1.36), only its
@@ -47,27 +52,29 @@ def victim_units(cluster: ClusterState, rows: Iterable[int], *, by_root: bool) -
     for row in rows:
         for pod in cluster.usage.pods[row]:
             if pod not in taken:
-                unit = _unit_of(cluster, cluster.pods.records[pod], len(found), by_root=by_root)
+                unit = _unit_of(cluster, cluster.pods.records[pod], len(found), facts, by_root=by_root)
                 taken.update(unit.pods)
                 found.append(unit)
     return found
 
 
-def _unit_of(cluster: ClusterState, pod: PodRecord, found: int, *, by_root: bool) -> VictimUnit:
+def _unit_of(cluster: ClusterState, pod: PodRecord, found: int, facts: Facts, *, by_root: bool) -> VictimUnit:
     key = group_of(pod)
     above = [] if key is None else ancestry(cluster, key)[: None if by_root else 1]
     together = [group for group in above if group.spec.disrupted_together]
-    pods, rank = [pod.id], 1 if key is None else 2
+    as_pod = facts.groups.victims_keep_pod_priority
+    pods, rank = [pod.id], 1 if key is None or as_pod else 2
     if together:
         pods = _on_nodes(cluster, together[-1])
         rank = 3 if isinstance(together[-1], CompositePodGroup) else 2
-    whole = above[-1] if above and (by_root or together) else None
+    whole = above[-1] if above and (by_root or together) and not as_pod else None
     return VictimUnit(
         pods=tuple(pods),
         priority=pod.priority if whole is None else whole.spec.priority or 0,
         rank=rank,
         start=int(start_times(cluster, pods).min()),
         found=found,
+        uid=cluster.pods.records[pods[0]].pod.uid if facts.victims_tie_by_uid else "",
     )
 
 
@@ -90,9 +97,16 @@ def _leaves(cluster: ClusterState, group: AnyGroup) -> Iterator[GroupKey]:
 def by_importance(units: Sequence[VictimUnit]) -> list[VictimUnit]:
     """Sort units, most important first: by priority, rank, group size, then earlier start time."""
 
-    def key(unit: VictimUnit) -> tuple[int, ...]:
+    def key(unit: VictimUnit) -> tuple[int, int, int, int, str, int]:
         size = len(unit.pods) if unit.rank > 1 else 0
-        return (-unit.priority, -unit.rank, -size, unit.start, unit.found if unit.start == NO_START else 0)
+        return (
+            -unit.priority,
+            -unit.rank,
+            -size,
+            unit.start,
+            unit.uid,
+            unit.found if unit.start == NO_START else 0,
+        )
 
     found = list(units)
     go_sort(found, lambda one, other: key(one) < key(other))
@@ -100,7 +114,7 @@ def by_importance(units: Sequence[VictimUnit]) -> list[VictimUnit]:
 
 
 def split_by_budgets(
-    cluster: ClusterState, units: Sequence[VictimUnit], *, stops_at_first: bool
+    cluster: ClusterState, units: Sequence[VictimUnit], *, stops_at_first: bool, facts: Facts = OLDEST.facts
 ) -> tuple[list[VictimUnit], list[VictimUnit], frozenset[int]]:
     """Split units into PDB-violating and other units, keeping their order. Also return the violating pods.
 
@@ -110,8 +124,9 @@ def split_by_budgets(
         cluster: The cluster.
         units: The units in order of importance.
         stops_at_first: Stop counting a unit's pods after its first violation.
+        facts: Version-specific behavior.
     """
-    table, index = cluster.pods, BudgetIndex.of(cluster)
+    table, index = cluster.pods, BudgetIndex.of(cluster, empty_matches=facts.empty_budget_selector_matches)
     keys = list(cluster.objects.all(PodDisruptionBudget))
     left = [budget.status.disruptions_allowed for budget in index.budgets]
 

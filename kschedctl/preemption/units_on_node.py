@@ -15,6 +15,7 @@ from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.runtime import Framework
 from kschedctl.framework.status import Code, Status
 from kschedctl.preemption.result import Candidates
+from kschedctl.preemption.statuses import all_reprieved
 from kschedctl.preemption.units import VictimUnit, by_importance, reprieve, split_by_budgets, victim_units
 
 Ints = npt.NDArray[np.int64]
@@ -52,7 +53,7 @@ class NodeTrial(Struct, frozen=True):
 
     def run(self) -> Found | Status:
         """Return the victims, or the status that explains why preemption does not help."""
-        units = victim_units(self.cluster, [self.row], by_root=True)
+        units = victim_units(self.cluster, [self.row], by_root=True, facts=self.framework.version.facts)
         potential = [unit for unit in units if unit.priority < self.pod.priority]
         if not potential:
             return self.no_victims
@@ -78,14 +79,13 @@ class NodeTrial(Struct, frozen=True):
             return False
 
         violating, others, breaking = split_by_budgets(
-            self.cluster, by_importance(potential), stops_at_first=False
+            self.cluster, by_importance(potential), stops_at_first=False, facts=self.framework.version.facts
         )
         victims = reprieve(violating, others, stays)
         if violating and others:
             victims = by_importance(victims)
         if not victims:
-            name = self.cluster.nodes.names[self.row]
-            return Status(Code.ERROR, (f'expected at least one victim pod on node "{name}"',))
+            return all_reprieved(self.cluster.nodes.names[self.row], self.framework.version.facts)
         pods = tuple(pod for unit in victims for pod in unit.pods)
         return pods, breaking.intersection(pods)
 

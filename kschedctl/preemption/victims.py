@@ -21,7 +21,7 @@ from kschedctl.preemption.budgets import breaking_budgets
 from kschedctl.preemption.importance import Victims, by_importance, ranked
 from kschedctl.preemption.known_trials import KnownTrials
 from kschedctl.preemption.result import Candidates, DryRun
-from kschedctl.preemption.statuses import statuses
+from kschedctl.preemption.statuses import all_reprieved, statuses
 from kschedctl.preemption.units_on_node import Found, NodeTrial, merged, with_groups
 
 Ints = npt.NDArray[np.int64]
@@ -76,8 +76,7 @@ def _in_lockstep(
     keep = np.flatnonzero(emptied.feasible)
     candidates, kept = _reprieve(framework, phase, pod, world.take(keep), _only(victims, keep))
     for row in kept.tolist():
-        text = f'expected at least one victim pod on node "{cluster.nodes.names[row]}"'
-        failed[row] = Status(Code.ERROR, (text,))
+        failed[row] = all_reprieved(cluster.nodes.names[row], framework.version.facts)
     return DryRun(candidates, failed)
 
 

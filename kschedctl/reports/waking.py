@@ -21,6 +21,7 @@ class _Words(NamedTuple):
 
 
 _NODE: Final = {
+    Action.UPDATE_NODE_PREEMPTION_POLICY: _Words("", "its node allows preemption for resizes"),
     Action.ADD: _Words("a node is added", "a node was added"),
     Action.DELETE: _Words("", "a node was deleted"),
     Action.UPDATE_NODE_ALLOCATABLE: _Words("node allocatable changes", "node allocatable changed"),
@@ -112,6 +113,7 @@ def _happened() -> Mapping[str, str]:
 
     found = {
         BACKOFF_COMPLETE: "its backoff expired",
+        "AssignedPodResize": "its resize was deferred",
         FORCE_ACTIVATE: "its group or a plugin activated it",
         UNSCHEDULABLE_TIMEOUT.name: "the five-minute timeout expired",
     }

@@ -17,6 +17,7 @@ from kschedctl.cluster.state import ClusterState
 from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.meta import Condition, TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON
 from kschedctl.run.clock import Clock
 
 DEFAULT_GRACE: Final = 30
@@ -194,6 +195,16 @@ class ApiServer:
             return False
         self.put_pod(replace(pod, status=replace(pod.status, nominated_node_name=node)))
         return True
+
+    def mark_resize_evaluated(self, key: str) -> None:
+        """Add the condition that says that a pod's deferred resize fits."""
+        pod = self.pods[key]
+        done = Condition(
+            RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, observed_generation=pod.metadata.generation
+        )
+        self.put_pod(
+            replace(pod, status=replace(pod.status, conditions=_with_condition(pod.status.conditions, done)))
+        )
 
     def evict(self, key: str) -> None:
         """Preempt a pod: add the DisruptionTarget condition, then delete it."""

@@ -91,13 +91,18 @@ class Attempts:
 
     def attempt(self, pod: QueuedPod) -> None:
         """Run one cycle for a popped pod, together with its group if it has one."""
-        if self._groups is not None and group_of(pod.record) is not None:
+        resize = bool(pod.record.pod.node_name)
+        if self._groups is not None and not resize and group_of(pod.record) is not None:
             self._attempt_group(self._groups, pod)
             return
         decision = self._decide(pod.record)
         if self._decided is not None:
             self._decided(decision)
-        if decision.outcome is Outcome.SCHEDULED:
+        if resize and decision.outcome is Outcome.SCHEDULED:
+            self._queue.done(pod)
+            self._api.mark_resize_evaluated(pod.key)
+            self._tell(Happening.RESIZE_FITS, pod.key, decision.selected_node)
+        elif decision.outcome is Outcome.SCHEDULED:
             self._bind(pod, decision)
         elif decision.outcome is Outcome.TERMINATING:
             self._queue.done(pod)
@@ -188,6 +193,8 @@ class Attempts:
     def _evict_for(self, decision: GroupDecision) -> None:
         """Evict a group's victims. If a member preempts on its own, clear lower-priority nominations there."""
         cluster = self._view.cluster
+        for nominee in decision.outranked_nominees():
+            self._write_nomination(nominee, "")
         for member in decision.members():
             attempt = member.attempt
             if attempt is None or not attempt.preempts or attempt.placed is None:
@@ -359,7 +366,10 @@ class Attempts:
         """
         record = self._view.records[pod.key]
         pool = self._queue.fail(pod, record, rejectors, ATTEMPT_FAILED)
-        self._view.nominate(record, record.pod.nominated_node_name if nomination is None else nomination)
+        if record.pod.node_name:  # a resize is never nominated
+            nomination = None
+        else:
+            self._view.nominate(record, record.pod.nominated_node_name if nomination is None else nomination)
         self._tell(
             Happening.FAILED,
             pod.key,

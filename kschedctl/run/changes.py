@@ -23,6 +23,10 @@ def node_changes(old: Node, new: Node) -> list[Action]:
             Action.UPDATE_NODE_DECLARED_FEATURE,
             old.status.declared_features != new.status.declared_features,
         ),
+        (
+            Action.UPDATE_NODE_PREEMPTION_POLICY,
+            old.spec.pod_preemption_policy != new.spec.pod_preemption_policy,
+        ),
     ]
     return [action for action, changed in found if changed]
 

@@ -18,6 +18,8 @@ from kschedctl.run.groups import RunGroups
 from kschedctl.run.queue import SchedulingQueue
 from kschedctl.run.scheduler_view import SchedulerView
 
+RESIZE_ADDED = "AssignedPodResize"
+
 
 class Delivery:
     """Delivers watch events to the scheduler.
@@ -32,6 +34,7 @@ class Delivery:
         binding_frees_nomination: Whether binding a nominated pod requeues the pods that it may have blocked.
         gated_are_nominated: Whether a new pod's nomination counts while the pod is gated.
         lost: Called when an assumed pod is deleted.
+        resize_schedulers: The scheduler names whose bound pods are queued for a deferred resize.
     """
 
     def __init__(
@@ -46,7 +49,9 @@ class Delivery:
         binding_frees_nomination: bool,
         gated_are_nominated: bool,
         lost: Callable[[str], None],
+        resize_schedulers: Collection[str] = (),
     ) -> None:
+        self._resize_schedulers = resize_schedulers
         self._api = api
         self._view = view
         self._queue = queue
@@ -76,6 +81,21 @@ class Delivery:
             if self._groups is not None:
                 self._groups.release(self._queue, pod)
 
+    def queue_resize(self, pod: PodRecord, before: PodRecord | None = None) -> None:
+        """Keep a bound pod in the queue for as long as its deferred resize awaits evaluation."""
+        if pod.pod.spec.scheduler_name not in self._resize_schedulers:
+            return
+        if not pod.pod.awaits_resize_evaluation:
+            self._queue.delete(pod.full_name)
+        elif before is None or not before.pod.awaits_resize_evaluation:
+            self._queue.add(pod, RESIZE_ADDED)
+        else:
+            events = [
+                self._names.event(Resource.TARGET_POD, action, before, pod)
+                for action in pod_changes(before, pod)
+            ]
+            self._queue.update(pod, events, self._names.name(Resource.UNSCHEDULED_POD, Action.UPDATE))
+
     def start(self, pod: PodRecord) -> None:
         """Add a pod to the node in its `spec.nodeName`."""
         cluster = self._view.cluster
@@ -99,6 +119,7 @@ class Delivery:
             record = self._view.update_assigned(new)
             for action in pod_changes(before, record):
                 self._queue.move(self._names.event(Resource.ASSIGNED_POD, action, before, record))
+            self.queue_resize(record, before)
         elif new.node_name:
             self._bound(old, new)
         elif old is None:
@@ -111,6 +132,7 @@ class Delivery:
         if old.node_name:
             self._view.remove_assigned(old.full_name)
             self._queue.move(self._names.event(Resource.ASSIGNED_POD, Action.DELETE, record))
+            self._queue.delete(old.full_name)
             return
         if self._view.is_assumed(old.full_name):
             self._lost(old.full_name)
@@ -125,6 +147,8 @@ class Delivery:
         if self._queue.hears:
             self._queue.move(self._names.event(Resource.ASSIGNED_POD, Action.ADD, new=record))
         self._queue.delete(new.full_name)
+        if old is None:
+            self.queue_resize(record)
         if before is not None:
             self._view.cluster.drop_nomination(before.id)
             if old is not None and old.nominated_node_name and self._binding_frees_nomination:

@@ -144,6 +144,7 @@ class Run:
             binding_frees_nomination=facts.binding_frees_nomination,
             gated_are_nominated=facts.gated_pods_are_nominated,
             lost=self._lost,
+            resize_schedulers={name for name, f in scheduler.frameworks.items() if f.queues_resizes},
         )
         self._attempts = Attempts(
             scheduler,
@@ -167,11 +168,13 @@ class Run:
             cluster.drop_nomination(pod)
 
     def enter(self, pods: Iterable[PodRecord]) -> None:
-        """Queue the unbound pods among some records of the cache, in order."""
+        """Queue the unbound pods and deferred resizes among some records of the cache, in order."""
         self._settle()
         for record in pods:
             if not record.pod.node_name:
                 self.add(record)
+            elif record.pod.awaits_resize_evaluation:
+                self.add_resize(record)
         self.story.end_step()
 
     def add(self, record: PodRecord) -> None:
@@ -185,6 +188,12 @@ class Run:
         if record.pod.status.nominated_node_name:
             self.view.cluster.drop_nomination(record.id)
         self._delivery.enter(record)
+
+    def add_resize(self, record: PodRecord) -> None:
+        """Queue a running pod of the cache for its deferred resize, if its profile evaluates resizes."""
+        self.clock.tick()
+        self.adopt(record)
+        self._delivery.queue_resize(record)
 
     def adopt(self, record: PodRecord) -> None:
         """Index a running pod of the cache, so that the API server can delete or update it."""
@@ -331,6 +340,8 @@ class Run:
 
     def _gate_of(self, pod: PodRecord, known: str) -> str:
         """Return the plugin that gates a pod, or "". The one that gated it before is checked first."""
+        if pod.pod.node_name:  # a resize
+            return ""
         plugins = self._scheduler.frameworks[pod.pod.spec.scheduler_name].at(ExtensionPoint.PRE_ENQUEUE)
         for plugin in sorted(plugins, key=lambda plugin: plugin.name != known) if known else plugins:
             if plugin.pre_enqueue(pod, self.view.cluster):

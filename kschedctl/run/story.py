@@ -25,6 +25,8 @@ class Happening(StrEnum):
     """A pod's `status.nominatedNodeName` was set or cleared."""
     GONE = "Gone"
     """A pod finished terminating."""
+    RESIZE_FITS = "ResizeFits"
+    """A deferred resize fits on the pod's node, and is left to the kubelet."""
 
 
 class RunEvent(Struct, frozen=True):

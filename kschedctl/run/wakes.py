@@ -40,6 +40,10 @@ class PluginWakes:
         self._latest: tuple[Resource | None, Action | None, _Hints] = (None, None, {})
         self._is_known = all(framework.is_known for framework in frameworks.values())
         self._objects = cluster.objects
+        self._has_resizes = False
+        self._by_nomination = {
+            name for name, f in frameworks.items() if f.version.facts.shrunk_nominated_node_requeues
+        }
         self._answers: dict[Hashable, HelpedKinds] = {}
         self._alike = {name for name, framework in frameworks.items() if framework.equal_pods_fail_alike}
 
@@ -69,6 +73,8 @@ class PluginWakes:
             return True
         if event.resource is Resource.ANYTHING:
             return event.new is None or event.new is pod.record
+        if pod.record.pod.node_name and _is_elsewhere(pod.record.pod.node_name, event):
+            return False
         resource, action, known = self._latest
         if resource is not event.resource or action is not event.action:
             known = self._hints.setdefault((event.resource, event.action), {})
@@ -90,6 +96,14 @@ class PluginWakes:
     def kind_of(self, pod: QueuedPod) -> Hashable:
         """Return a key shared by equivalent pods with the same rejectors. A pod with its own claims is unique."""
         of_class = pod.record.pod_class
+        if pod.record.pod.node_name:
+            self._has_resizes = True
+            return pod.key
+        if (
+            pod.record.pod.status.nominated_node_name
+            and pod.record.pod.spec.scheduler_name in self._by_nomination
+        ):
+            return pod.key
         if of_class.has_own_claims or pod.record.pod.spec.scheduler_name not in self._alike:
             return pod.key
         return of_class.index, pod.rejectors
@@ -97,8 +111,8 @@ class PluginWakes:
     def answers(self, event: ClusterEvent) -> HelpedKinds | None:
         """Return the hint cache for an assigned-pod event, keyed by the pod's class and whether it is bound.
 
-        In-tree hints read nothing else from the pod. They do read other objects, such as Services for default
-        spreading, so the cache is reset when those change.
+        In-tree hints read nothing else from the pod, except its node for resizes. They do read other objects,
+        such as Services for default spreading, so the cache is reset when those change.
         """
         if event.resource is not Resource.ASSIGNED_POD or not self._is_known:
             return None
@@ -106,7 +120,9 @@ class PluginWakes:
             self._objects, self._answers = self._cluster.objects, {}
         old, new = event.old, event.new
         classes = [None if pod is None else pod.pod_class.index for pod in (old, new)]
-        alike = (event.action, *classes, bool((new or old).pod.node_name))
+        subject = (new or old).pod
+        node = self._has_resizes and (subject.node_name or subject.nominated_node_name)
+        alike = (event.action, *classes, bool(subject.node_name), node)
         known = self._answers.get(alike)
         if known is None:
             known = self._answers[alike] = HelpedKinds()
@@ -124,6 +140,14 @@ class PluginWakes:
             }
             known = self._listeners[key] = (*found, EXTENDER)
         return known
+
+
+def _is_elsewhere(node: str, event: ClusterEvent) -> bool:
+    """Return whether an event is about another existing node or its pods, and so cannot help a resize."""
+    if event.resource is Resource.ASSIGNED_POD:
+        subject = (event.new or event.old).pod
+        return bool((subject.node_name or subject.nominated_node_name) != node)
+    return event.resource is Resource.NODE and event.old is not None and event.old.name != node
 
 
 def _interests(own: tuple[Interest, ...], taints_wake_whom_nodes_wake: bool) -> tuple[Interest, ...]:

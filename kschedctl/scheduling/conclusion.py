@@ -40,6 +40,8 @@ def conclude(
     evaluation: Evaluation,
     known: Decision | None = None,
     post_filter: PostFilterRule = ASK_ALL,
+    *,
+    ranks: Ints | None = None,
 ) -> Decision:
     """Turn an evaluation into a decision, and advance the start of the next node search.
 
@@ -51,8 +53,9 @@ def conclude(
         evaluation: Plugin results for this pod or an equivalent one.
         known: The equivalent pod's failed decision, whose PostFilter result can be reused.
         post_filter: How to run PostFilter if no node is feasible.
+        ranks: int64 (N,). If given, only the feasible nodes of the lowest rank are scored.
     """
-    return _Cycle(policy, framework, pod, cluster, evaluation, post_filter).conclude(known)
+    return _Cycle(policy, framework, pod, cluster, evaluation, post_filter, ranks).conclude(known)
 
 
 class _Cycle(Struct, frozen=True):
@@ -64,6 +67,7 @@ class _Cycle(Struct, frozen=True):
     cluster: ClusterState
     evaluation: Evaluation
     post_filter: PostFilterRule
+    ranks: Ints | None
 
     @property
     def _count(self) -> int:
@@ -118,7 +122,14 @@ class _Cycle(Struct, frozen=True):
                 return NodeSearch(alone, alone), passed
             tried = passed.statuses  # upstream only logs an error here
         target = self.policy.target(self.framework, len(evaluation.order))
-        found = search(evaluation.order, evaluation.passed, self.cluster.next_start, target)
+        found = search(
+            evaluation.order,
+            evaluation.passed,
+            self.cluster.next_start,
+            target,
+            stops_at_target=self.framework.version.facts.search_stops_at_target,
+            ranks=self.ranks,
+        )
         if first is not None and fits_first and not self.policy.takes_nominated_unseen:
             found = found.including(first)
             return found, self._ask_extenders(found.feasible)
@@ -190,6 +201,8 @@ class _Cycle(Struct, frozen=True):
 
     def _unschedulable(self, found: NodeSearch, passed: Passed) -> Decision:
         phase, filters, count = self.evaluation.phase, self.evaluation.filters, self._count
+        if self.framework.is_resize(self.pod):
+            count = 1
         examined = self._mask(found.examined)
         rest = phase.status or self.evaluation.absent
         codes = np.full(self.cluster.nodes.count, Code.UNRESOLVABLE if rest is None else rest.code, np.uint8)

@@ -112,6 +112,10 @@ class Scheduler:
             return Decision(pod, cluster, Outcome.TERMINATING, text, framework)
         if not (cluster.present.count if scope is None else len(scope)):
             return Decision(pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=NO_NODES)
+        if pod.pod.node_name and framework.is_resize(pod):
+            policy = structs.replace(self._policy, extenders=Extenders((), None))
+            evaluation = evaluate(framework, pod, cluster, None, every=self._every)
+            return conclude(policy, framework, pod, cluster, evaluation, post_filter=post_filter)
         wanted = cluster.node_to_try_first(pod) if nominated is None else nominated
         first = wanted or hint
         extended = bool(self.extenders.interested(pod.pod))
@@ -155,6 +159,7 @@ class Scheduler:
         *,
         scope: Ints | None = None,
         post_filter: PostFilterRule = ASK_ALL,
+        ranks: Ints | None = None,
     ) -> Decision:
         """Decide for one member within a pod group's cycle, skipping PreEnqueue.
 
@@ -163,6 +168,7 @@ class Scheduler:
             cluster: The cluster, including the members placed so far.
             scope: int64 (n,), the only rows to consider, in snapshot order, or None for all.
             post_filter: How to run PostFilter if no node is feasible.
+            ranks: int64 (N,). If given, only the feasible nodes of the lowest rank are scored.
         """
         framework = self._frameworks[pod.pod.spec.scheduler_name]
         if not (cluster.present.count if scope is None else len(scope)):
@@ -170,7 +176,7 @@ class Scheduler:
         nominated = cluster.row_of(cluster.node_to_try_first(pod))
         evaluation = evaluate(framework, pod, cluster, nominated, every=self._every, scope=scope)
         return unless_made_up(
-            conclude(self._policy, framework, pod, cluster, evaluation, post_filter=post_filter)
+            conclude(self._policy, framework, pod, cluster, evaluation, post_filter=post_filter, ranks=ranks)
         )
 
     @property

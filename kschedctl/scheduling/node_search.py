@@ -60,7 +60,15 @@ def confined_rows(phase: PreFilterPhase, cluster: ClusterState) -> Ints:
     return order[np.isin(order, rows)]
 
 
-def search(order: Ints, passed: Mask, start: int, target: int | None) -> NodeSearch:
+def search(
+    order: Ints,
+    passed: Mask,
+    start: int,
+    target: int | None,
+    *,
+    stops_at_target: bool = False,
+    ranks: Ints | None = None,
+) -> NodeSearch:
     """Visit nodes in order from `start`, wrapping around at the end.
 
     Args:
@@ -68,13 +76,19 @@ def search(order: Ints, passed: Mask, start: int, target: int | None) -> NodeSea
         passed: bool (N,), the rows that pass all filters.
         start: The index in `order` at which to start.
         target: Stop on finding one more feasible node than this. None visits all nodes.
+        stops_at_target: Stop on finding exactly `target` feasible nodes instead.
+        ranks: int64 (N,). If given, visit lower ranks first, and stop after the first rank with a feasible node.
     """
     turn = start % len(order) if len(order) else 0
     walked = np.roll(order, -turn) if turn else order
+    if ranks is not None and passed[walked].any():
+        walked = walked[ranks[walked] <= ranks[walked[passed[walked]]].min()]
+        walked = walked[np.argsort(ranks[walked], kind="stable")]
     hits = passed[walked]
     if target is not None:
-        beyond = np.flatnonzero(np.cumsum(hits) > target)
+        counts = np.cumsum(hits)
+        beyond = np.flatnonzero(counts >= target) + 1 if stops_at_target else np.flatnonzero(counts > target)
         if len(beyond):
-            # Upstream drops the surplus node without a status and does not count it as examined.
+            # Upstream drops a surplus node without a status and does not count it as examined.
             walked, hits = walked[: beyond[0]], hits[: beyond[0]]
     return NodeSearch(walked, walked[hits])

@@ -58,13 +58,15 @@ def run_post_filter(
 ) -> PostFilterResult:
     """Run the PostFilter plugins in order; `preempt` is called when it is DefaultPreemption's turn."""
     names = framework.profile.plugins(ExtensionPoint.POST_FILTER)
+    if framework.is_resize(pod):
+        names = tuple(name for name in names if framework.plugin(name).spec.judges_deferred_pods)
     reasons: list[str] = []
     result: PreemptionResult | None = None
     for name in names:
         if name == PREEMPTION:
             result = preempt()
             if result.nominated is not None:
-                return PostFilterResult(_made_room(framework, result, cluster), result)
+                return PostFilterResult(_made_room(framework, pod, result, cluster), result)
             reasons.append(f"{PREEMPTION_PREFIX}{result.message}")
             if result.error:
                 return PostFilterResult(reasons[-1], result, keeps_nomination=True)
@@ -80,12 +82,10 @@ def run_post_filter(
     return PostFilterResult(", ".join(reasons), result, keeps_nomination=bool(names) and not tried)
 
 
-def _made_room(framework: Framework, result: PreemptionResult, cluster: ClusterState) -> str:
+def _made_room(framework: Framework, pod: PodRecord, result: PreemptionResult, cluster: ClusterState) -> str:
     """Return the event text for a successful preemption. Of several tied nodes, it names the first."""
     if not framework.version.facts.preemption_is_told or result.nominated is None:
         return ""
     node, victims = cluster.nodes.names[result.nominated], result.candidates[result.nominated].victims
-    return (
-        f"{PREEMPTION_PREFIX}found a potential placement for pod on node {node}, "
-        f"preempting {len(victims)} victims"
-    )
+    what = "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
+    return f"{PREEMPTION_PREFIX}found {what} on node {node}, preempting {len(victims)} victims"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.defaults import default_node
@@ -30,12 +30,14 @@ class Informer:
         creation: Creates the requested pods.
         run: The scheduling queue to notify, once it exists.
         bind: Records a binding. A scheduler loop may wrap it.
+        resizing: The running pods whose deferred resizes take part in the simulation.
     """
 
     def __init__(self, world: World, session: Session) -> None:
         self.world, self.session = world, session
         self.creation = PodCreation(world, session, self._start)
         self.run: Run | None = None
+        self.resizing: Sequence[Pod] = ()
         self.bind: Callable[[Task, PodRecord, str], None] = world.bind
 
     def sync(self) -> None:
@@ -67,6 +69,12 @@ class Informer:
             if records[index].pod.metadata.name == name and records[index].namespace == pod.namespace:
                 return records[index]
         return None
+
+    def open_resizes(self) -> Iterator[PodRecord]:
+        """Yield the pods among `resizing` that are still running and whose resize has not been found to fit."""
+        for record in map(self.record_of, self.resizing):
+            if record is not None and record.pod.awaits_resize_evaluation and not record.pod.is_terminating:
+                yield record
 
     def _write_pod(self, old: Pod | None, new: Pod | None, pending: PodRecord | None) -> None:
         cluster = self.session.cluster

@@ -222,6 +222,21 @@ class Session:
         unbound = (self.cluster.pods.node[: self._loaded] < 0).nonzero()[0].tolist()
         return [r for index in unbound if not (r := self.cluster.pods.records[index]).pod.node_name]
 
+    @cached_property
+    def deferred_resizes(self) -> list[PodRecord]:
+        """The loaded pods that kube-scheduler would queue for a deferred resize, highest priority first."""
+        names = {name for name, framework in self.scheduler.frameworks.items() if framework.queues_resizes}
+        records = [
+            record
+            for record in (self.loaded_pods if names else ())
+            if record.pod.status.conditions
+            and record.pod.awaits_resize_evaluation
+            and record.pod.spec.scheduler_name in names
+            and record.pod.node_name in self.cluster.nodes.row_of
+            and not record.pod.is_terminating
+        ]
+        return sorted(records, key=lambda record: -record.priority)
+
     @property
     def entered(self) -> list[PodRecord]:
         """The pods added since the cluster was loaded."""
@@ -254,8 +269,10 @@ def placed_anew(record: PodRecord) -> PodRecord:
     """Return a pod as it was before it was bound."""
     pod = record.pod
     status = pod.status
-    if status.node_allocatable_resource_claim_statuses:
-        status = replace(status, node_allocatable_resource_claim_statuses=())
+    if status.node_allocatable_resource_claim_statuses or status.extra_node_allocatable_resources:
+        status = replace(
+            status, node_allocatable_resource_claim_statuses=(), extra_node_allocatable_resources=()
+        )
     unbound = AdmittedPod(pod.metadata, pod.spec, status, "", pod.source)
     return PodRecord(record.id, unbound, record.pod_class)
 
@@ -263,7 +280,8 @@ def placed_anew(record: PodRecord) -> PodRecord:
 def _resize_rules(gates: FeatureGates) -> ResizeRules | None:
     if not gates.enabled("InPlacePodVerticalScaling"):
         return None
-    return ResizeRules(
+    return replace(
+        gates.version.facts.requests,
         pod_level=gates.enabled("InPlacePodLevelResourcesVerticalScaling"),
         by_whole_pod=gates.version.facts.in_use_by_whole_pod,
         devices=gates.enabled("DRANodeAllocatableResources"),

@@ -98,7 +98,8 @@ class Simulator:
         )
 
     def enqueue_pending(self) -> None:
-        """Include the pods that are pending in the input."""
+        """Include the pods that are pending in the input, and its deferred resizes."""
+        self.informer.resizing = [running_pod(r.pod, r.pod.node_name) for r in self.session.deferred_resizes]
         for record in self.session.pending():
             if record.pod.source is not None and not record.pod.is_terminating:
                 self.world.enqueue(record.pod.source, record)
@@ -124,7 +125,9 @@ class Simulator:
     def __getstate__(self) -> dict[str, object]:
         """Return the state to pickle. The copy has no scheduling queue, so it is good only for forks."""
         self._stored_unscheduled()
-        state = {"informer": Informer(self.world, self.session), "reporting": Reporting()}
+        informer = Informer(self.world, self.session)
+        informer.resizing = self.informer.resizing
+        state = {"informer": informer, "reporting": Reporting()}
         return {name: value for name, value in vars(self).items() if name != "loop"} | state
 
     def sync(self) -> None:
@@ -175,7 +178,7 @@ class Simulator:
         self.sync()
         cluster, world = self.session.cluster, self.world.forked()
         mark, fork = cluster.mark(), Simulator(world, self.session)
-        fork.make_loop = self.make_loop
+        fork.make_loop, fork.informer.resizing = self.make_loop, self.informer.resizing
         for task in self._stored_unscheduled():
             in_permit = task.record is not None and cluster.pods.node[task.record.id] >= 0
             if not in_permit and (pod := world.pod(task.key)) is not None:

@@ -18,6 +18,7 @@ from kschedctl.objects.meta import Condition, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import AksScheduler
 from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus, PodTemplateSpec
+from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.resource import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.storage import (
@@ -31,7 +32,7 @@ from kschedctl.objects.storage import (
 from kschedctl.sources.auxiliary import embedded_configuration
 from kschedctl.sources.kept_annotations import AnnotationFilter
 
-_POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled"})
+_POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled", RESIZE_EVALUATED})
 _SCHEDULER_MESSAGE = "PodScheduled"
 """The condition whose message is kept, because `explain` compares its own result with it."""
 
@@ -41,10 +42,14 @@ _Object = TypeVar("_Object", bound=TopLevel)
 def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
     """Return the object without anything that scheduling does not read."""
     keep = keep or AnnotationFilter()
+    generation = obj.metadata.generation
     obj = replace(obj, metadata=_metadata(obj.metadata, keep))
     match obj:
         case Pod():
-            return replace(obj, spec=_pod_spec(obj.spec, keep), status=_pod_status(obj.status))
+            metadata, kept = obj.metadata, _pod_status(obj.status, obj.spec)
+            if kept.conditions and any(c.type == RESIZE_EVALUATED for c in kept.conditions):
+                metadata = replace(metadata, generation=generation)
+            return replace(obj, metadata=metadata, spec=_pod_spec(obj.spec, keep), status=kept)
         case Node():
             return replace(obj, status=replace(obj.status, conditions=()))
         case StorageClass() | VolumeAttributesClass():
@@ -106,11 +111,12 @@ def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
 
 
 def _metadata(meta: ObjectMeta, keep: AnnotationFilter) -> ObjectMeta:
-    if meta.annotations or meta.resource_version or meta.generate_name:
+    if meta.annotations or meta.resource_version or meta.generate_name or meta.generation:
         return replace(
             meta,
             annotations=keep(meta.annotations),
             resource_version="",
+            generation=0,
             generate_name="" if meta.name else meta.generate_name,
         )
     return meta
@@ -175,12 +181,14 @@ def _generic_metadata(meta: Mapping[str, object], keep: AnnotationFilter) -> dic
     return kept
 
 
-def _pod_status(status: PodStatus) -> PodStatus:
+def _pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     if status.container_statuses or status.init_container_statuses:
         status = replace(
             status,
-            container_statuses=_container_statuses(status.container_statuses, status.phase),
-            init_container_statuses=_container_statuses(status.init_container_statuses, status.phase),
+            container_statuses=_container_statuses(status.container_statuses, status.phase, spec.containers),
+            init_container_statuses=_container_statuses(
+                status.init_container_statuses, status.phase, spec.init_containers
+            ),
         )
     if not status.conditions:
         return status
@@ -195,16 +203,26 @@ def _is_unready(condition: Condition) -> bool:
     return condition.type == "Ready" and condition.status != "True"
 
 
-def _container_statuses(statuses: tuple[ContainerStatus, ...], phase: str) -> tuple[ContainerStatus, ...]:
-    """Keep actual resources, and the waiting reasons of a Pending pod."""
+def _container_statuses(
+    statuses: tuple[ContainerStatus, ...], phase: str, containers: tuple[Container, ...]
+) -> tuple[ContainerStatus, ...]:
+    """Keep actual resources, the waiting reasons of a Pending pod, and the state of a container being resized."""
     kept = []
+    requests = {container.name: container.resources.requests for container in containers}
     for status in statuses:
         if phase == "Pending" and status.waiting_reason:
             kept.append(status)
-        elif status.resources is not None:
-            kept.append(replace(status, state=None))
+        elif status.resources is not None or status.allocated_resources:
+            # The state matters if the container was removed from the spec, or is getting its first requests.
+            matters = status.name not in requests or (
+                requests[status.name] and not status.allocated_resources
+            )
+            kept.append(status if matters and status.is_running else replace(status, state=None))
     return tuple(kept)
 
 
 def _without_messages(conditions: tuple[Condition, ...]) -> tuple[Condition, ...]:
-    return tuple(replace(c, message="") for c in conditions)
+    return tuple(
+        replace(c, message="", observed_generation=c.observed_generation if c.type == RESIZE_EVALUATED else 0)
+        for c in conditions
+    )

@@ -138,6 +138,7 @@ OPAQUE = {
         "PodResourceClaim": ("name",),
         "PodResourceClaimStatus": ("name",),
         "ExtendedResourceMapping": ("container_name",),
+        "ExtraNodeResources": ("container_name",),
         "NodeAllocatableClaimStatus": ("containers",),
         "SchedulingGate": ("name",),
         "AzureDisk": ("disk_name",),

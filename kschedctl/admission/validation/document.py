@@ -66,8 +66,9 @@ def _spec(spec: PodSpec, written: Mapping[str, Any]) -> Document:
 
 def _volume(volume: Volume, written: Mapping[str, Any]) -> Document:
     """Return a volume's document. Admission changes no volumes, but a missing source means emptyDir."""
-    # The type keeps no field of a ConfigMap or Secret volume, so without the document there is nothing to validate.
-    whole = dict(written) or ({"name": volume.name} if volume.is_configuration else _typed(volume))
+    # The type keeps too little of these volumes to validate them without the document.
+    partial = volume.is_configuration or volume.projected is not None
+    whole = dict(written) or ({"name": volume.name} if partial else _typed(volume))
     sourceless = all(value is None for name, value in whole.items() if name != "name")
     return {**whole, "emptyDir": {}} if sourceless else whole
 

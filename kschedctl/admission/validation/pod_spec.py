@@ -95,6 +95,8 @@ def _validate_spec(
     yield from validate_host_processes(spec, containers)
     yield from validate_own_users(spec, containers, gates)
     yield from validate_hostname_override(spec)
+    if gates.facts.pod_network_exists and not gates.isolated_pods and spec["podNetwork"].text == "Isolated":
+        yield spec["podNetwork"].forbidden("the NetworkIsolatedPods feature gate is disabled")
     yield from _validate_names(spec)
     yield from validate_tolerations(spec["tolerations"], gates)
     yield from validate_host_aliases(spec["hostAliases"], gates)

@@ -12,6 +12,7 @@ from kschedctl.admission.validation.field import Field, Problems, required_text
 from kschedctl.admission.validation.labels import validate_label_selector
 from kschedctl.admission.validation.syntax import bundle_name_problems, file_mode, projected_path, signer_name
 from kschedctl.objects.names import label_key_problems
+from kschedctl.objects.pod_volumes import MLDSA_KEY_TYPES
 
 _CONFLICT = "conflicting duplicate paths"
 _KEY_TYPES = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")
@@ -67,7 +68,7 @@ def validate_projected(volume: Field, gates: AdmissionGates) -> Problems:
             path = source["clusterTrustBundle"]["path"].text
             yield from _claim_path(volume, path, path, taken, even_empty=True)
         if source["podCertificate"].is_set:
-            yield from _validate_certificate(source["podCertificate"], volume, taken)
+            yield from _validate_certificate(source["podCertificate"], volume, taken, gates)
         if isinstance(source.value, dict) and sum(value is not None for value in source.value.values()) > 1:
             yield source.forbidden("may not specify more than 1 volume type per source")
 
@@ -137,11 +138,14 @@ def _shown_bundle(bundle: Field, gates: AdmissionGates) -> dict[str, object]:
     return {**shown, "Path": bundle["path"].text, **user}
 
 
-def _validate_certificate(certificate: Field, volume: Field, taken: set[str]) -> Problems:
+def _validate_certificate(
+    certificate: Field, volume: Field, taken: set[str], gates: AdmissionGates
+) -> Problems:
     yield from signer_name(certificate["signerName"])
     yield from _validate_user_annotations(certificate["userAnnotations"])
-    if certificate["keyType"].text not in _KEY_TYPES:
-        yield certificate["keyType"].unsupported(_KEY_TYPES)
+    key_types = (*_KEY_TYPES, *(MLDSA_KEY_TYPES if gates.mldsa_certificates else ()))
+    if certificate["keyType"].text not in key_types:
+        yield certificate["keyType"].unsupported(key_types)
     seconds = certificate["maxExpirationSeconds"]
     if seconds.is_set and seconds.number < 3600:
         yield seconds.invalid("if provided, maxExpirationSeconds must be >= 3600")

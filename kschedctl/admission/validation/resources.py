@@ -73,6 +73,18 @@ def validate_pod_resources(
     yield from _validate_requirements(resources, _validate_pod_level_name, gates)
     yield from _validate_claims(resources["claims"], pod_claims)
     yield from _validate_aggregates(resources, spec)
+    if gates.init_container_limits:
+        yield from _validate_init_limits(resources, spec)
+
+
+def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
+    limits = resources["limits"].entries
+    containers = Field(resources.path.removesuffix("resources") + "initContainers", None)
+    for i, container in enumerate(spec.init_containers):
+        for name, limit in sorted(quantities(container.resources.limits).items()):
+            if name in limits and limit > limits[name].quantity:
+                detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
+                yield containers.at(i)["resources"]["limits"].key(name).invalid_as(str(limit), detail)
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
@@ -113,7 +125,7 @@ def _validate_entry(name: str, entry: Field, name_rule: NameRule, gates: Admissi
     quantity = entry.quantity
     if quantity < ZERO:
         yield _invalid(entry, _NOT_NEGATIVE)
-    if (name in _COUNTED or is_extended_resource(name)) and quantity.milli_value() % 1000:
+    if (name in _COUNTED or is_extended_resource(name)) and not _is_integer(quantity, gates):
         yield _invalid(entry, "must be an integer")
     if _is_hugepages(name) and not _is_whole_pages(name, quantity):
         yield _invalid(entry, f"{quantity} is not positive integer multiple of {name}")
@@ -190,6 +202,12 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
 def _invalid(entry: Field, detail: str) -> FieldProblem:
     """Return an `Invalid value` error that prints the quantity in canonical form."""
     return entry.invalid_as(str(entry.quantity), detail)
+
+
+def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
+    if gates.facts.integers_are_exact:
+        return quantity.rounded_up_to_milli().nano % 10**9 == 0
+    return quantity.milli_value() % 1000 == 0
 
 
 def _is_native(name: str) -> bool:

@@ -15,7 +15,7 @@ from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration.args import DynamicResourcesArgs, PluginArgs
 from kschedctl.framework.configuration.base import API_VERSION, GROUP, KIND
 from kschedctl.framework.configuration.duration import Duration, parse_duration
-from kschedctl.framework.configuration.types import KubeSchedulerConfiguration, Plugins
+from kschedctl.framework.configuration.types import KubeSchedulerConfiguration, KubeSchedulerProfile, Plugins
 from kschedctl.framework.versions import Facts, Version
 from kschedctl.objects.go import quote
 
@@ -201,6 +201,11 @@ def _unknown_fields(target: type[msgspec.Struct], facts: Facts) -> frozenset[str
     """Return the fields that were added in later versions."""
     if target is Plugins:
         return facts.unknown_points
+    if (
+        target in (KubeSchedulerConfiguration, KubeSchedulerProfile)
+        and not facts.groups.stops_placement_search
+    ):
+        return frozenset({"percentageOfPlacementsToScore"})
     if target is DynamicResourcesArgs and not facts.binding_timeout_is_known:
         return frozenset({"bindingTimeout"})
     return frozenset()

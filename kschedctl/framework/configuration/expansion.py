@@ -29,6 +29,7 @@ PROCESSING_ORDER: Final = (
     _P.QUEUE_SORT,
     _P.PLACEMENT_GENERATE,
     _P.PLACEMENT_SCORE,
+    _P.PLACEMENT_FEASIBLE,
     _P.POD_GROUP_POST_FILTER,
 )
 """The order in which kube-scheduler processes extension points, which decides the error reported first."""
@@ -51,8 +52,13 @@ def expand(plugins: MergedPlugins, existing: PointsByPlugin) -> Mapping[Extensio
     }
 
 
-def check_counts(expanded: Mapping[ExtensionPoint, tuple[str, ...]], scheduler_name: str) -> None:
-    """Require exactly one QueueSort, at least one Bind and at most one PlacementGenerate plugin.
+def check_counts(
+    expanded: Mapping[ExtensionPoint, tuple[str, ...]],
+    scheduler_name: str,
+    *,
+    merges_placements: bool = False,
+) -> None:
+    """Require one QueueSort plugin, a Bind plugin and, unless placements are merged, at most one generator.
 
     Raises:
         ConfigurationError: A count is wrong.
@@ -63,7 +69,7 @@ def check_counts(expanded: Mapping[ExtensionPoint, tuple[str, ...]], scheduler_n
         raise ConfigurationError(f"only one queue sort plugin required {profile}, but got {sorts}")
     if not expanded[_P.BIND]:
         raise ConfigurationError(f"at least one bind plugin is needed {profile}")
-    if len(expanded[_P.PLACEMENT_GENERATE]) > 1:
+    if len(expanded[_P.PLACEMENT_GENERATE]) > 1 and not merges_placements:
         raise ConfigurationError(f"at most one placement generate plugin is allowed {profile}")
 
 

@@ -19,7 +19,12 @@ from kschedctl.framework.configuration.defaults import args_with_defaults, with_
 from kschedctl.framework.configuration.expansion import check_counts, expand, placement_weights, score_weights
 from kschedctl.framework.configuration.merge import merge_plugins
 from kschedctl.framework.configuration.profile import Profile, SchedulerConfiguration
-from kschedctl.framework.configuration.types import Extender, KubeSchedulerConfiguration, KubeSchedulerProfile
+from kschedctl.framework.configuration.types import (
+    Extender,
+    KubeSchedulerConfiguration,
+    KubeSchedulerProfile,
+    PluginRef,
+)
 from kschedctl.framework.configuration.unknown_plugins import unknown_in, without_unknown
 from kschedctl.framework.configuration.validation import ConfiguredArgs, MergedProfile, validate
 from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
@@ -86,6 +91,7 @@ def load_configuration(
         client_connection=config.client_connection,
         ignored_plugins=ignored,
         origin=origin,
+        percentage_of_placements_to_score=config.percentage_of_placements_to_score,
     )
 
 
@@ -97,7 +103,13 @@ def _merge(
     registry: Registry,
 ) -> MergedProfile:
     """Return the profile with merged plugin sets, and arguments for every plugin that takes some."""
-    plugins = merge_plugins(version.default_plugins(gates.enabled), profile.plugins)
+    gated = [
+        PluginRef(name=p.name)
+        for p in version.plugins
+        if p.reserve_gate and not gates.enabled(p.reserve_gate)
+    ]
+    reserve = replace(profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *gated))
+    plugins = merge_plugins(version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve))
     entries = [
         ConfiguredArgs(entry.name, args and args_with_defaults(args, gates), entry.args)
         for entry, args in zip(profile.plugin_config, typed, strict=True)
@@ -109,7 +121,11 @@ def _merge(
         for name in sorted(missing & types.keys())
     )
     return MergedProfile(
-        profile.scheduler_name or "", profile.percentage_of_nodes_to_score, plugins, tuple(entries)
+        profile.scheduler_name or "",
+        profile.percentage_of_nodes_to_score,
+        plugins,
+        tuple(entries),
+        profile.percentage_of_placements_to_score,
     )
 
 
@@ -130,9 +146,7 @@ def _ignoring(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfi
     )
     if not any(isinstance(entry.args, NodeResourcesFitArgs) for entry in entries):
         raise ConfigurationError("couldn't build extenders: can't find NodeResourcesFitArgs in plugin config")
-    return MergedProfile(
-        profile.scheduler_name, profile.percentage_of_nodes_to_score, profile.plugins, entries
-    )
+    return replace(profile, plugin_config=entries)
 
 
 def create_profiles(
@@ -167,7 +181,7 @@ def _create(profile: MergedProfile, existing: PointsByPlugin, version: Version) 
         if isinstance(fit := args[name], NodeResourcesFitArgs):
             _check_fit(name, fit, version)
     points = expand(profile.plugins, existing)
-    check_counts(points, profile.scheduler_name)
+    check_counts(points, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements)
     return Profile(
         scheduler_name=profile.scheduler_name,
         percentage_of_nodes_to_score=profile.percentage_of_nodes_to_score,
@@ -176,6 +190,7 @@ def _create(profile: MergedProfile, existing: PointsByPlugin, version: Version) 
         placement_weights=placement_weights(profile.plugins, existing),
         plugin_args=args,
         other_args=other,
+        percentage_of_placements_to_score=profile.percentage_of_placements_to_score,
     )
 
 

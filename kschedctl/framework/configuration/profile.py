@@ -32,6 +32,8 @@ class Profile(Struct, frozen=True):
     """Arguments of the plugins that have a type for them, in the order of `pluginConfig`."""
     other_args: Mapping[str, object]
     """Arguments given for any other name; they pass untouched and nothing reads them."""
+    percentage_of_placements_to_score: int | None = None
+    """Overrides the global value if set, even to 0 (adaptive)."""
 
     def plugins(self, point: ExtensionPoint) -> tuple[str, ...]:
         """Return the names of the plugins of an extension point, in order."""
@@ -89,3 +91,5 @@ class SchedulerConfiguration(Struct, frozen=True):
     """Unknown plugins that were dropped from the profiles at the user's request."""
     origin: str | None = None
     """The file it comes from, None for the defaults."""
+    percentage_of_placements_to_score: int | None = None
+    """None and 0 stand for the adaptive percentage."""

@@ -45,6 +45,7 @@ class Plugins(ConfigObject, frozen=True):
     placement_generate: PluginSet = PluginSet()
     placement_score: PluginSet = PluginSet()
     pod_group_post_filter: PluginSet = PluginSet()
+    placement_feasible: PluginSet = PluginSet()
 
     def at(self, point: ExtensionPoint) -> PluginSet:
         """Return the set of one extension point."""
@@ -66,6 +67,7 @@ class KubeSchedulerProfile(ConfigObject, frozen=True):
     percentage_of_nodes_to_score: Int32 | None = None
     plugins: Plugins = Plugins()
     plugin_config: tuple[PluginConfig, ...] = ()
+    percentage_of_placements_to_score: Int32 | None = None
 
 
 class ManagedResource(ConfigObject, frozen=True):
@@ -143,3 +145,4 @@ class KubeSchedulerConfiguration(ConfigObject, frozen=True):
     profiles: tuple[KubeSchedulerProfile, ...] = ()
     extenders: tuple[Extender, ...] = ()
     delay_cache_until_active: bool = False
+    percentage_of_placements_to_score: Int32 | None = None

@@ -64,6 +64,7 @@ class MergedProfile(Struct, frozen=True):
     percentage_of_nodes_to_score: int | None
     plugins: MergedPlugins
     plugin_config: tuple[ConfiguredArgs, ...]
+    percentage_of_placements_to_score: int | None = None
 
 
 def validate(
@@ -85,6 +86,7 @@ def validate(
         first_of.add(profile.scheduler_name)
     problems += _common_queue_sort([profile.plugins.points[_P.QUEUE_SORT] for profile in profiles])
     problems += _percentage(config.percentage_of_nodes_to_score, "percentageOfNodesToScore")
+    problems += _placements(config.percentage_of_placements_to_score, "", gates)
     initial, maximum = config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds
     if initial <= 0:
         problems.append(invalid("podInitialBackoffSeconds", initial, "must be greater than 0"))
@@ -128,10 +130,19 @@ def _percentage(percentage: int | None, path: str) -> list[str]:
     return [invalid(path, percentage, "not in valid range [0-100]")]
 
 
+def _placements(percentage: int | None, prefix: str, gates: FeatureGates) -> list[str]:
+    name, gate = "percentageOfPlacementsToScore", "TopologyAwareWorkloadScheduling"
+    if percentage is not None and not gates.enabled(gate):
+        return [f"{prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
+    return _percentage(percentage, prefix + name)
+
+
 def _profile(profile: MergedProfile, path: str, gates: FeatureGates) -> list[str]:
     problems = [] if profile.scheduler_name else [required(f"{path}.schedulerName")]
     problems += _percentage(profile.percentage_of_nodes_to_score, f"{path}.percentageOfNodesToScore")
-    for point in _CHECKED_FOR_REMOVED:
+    problems += _placements(profile.percentage_of_placements_to_score, f"{path}.", gates)
+    # Upstream started to check every extension point when it added the last one.
+    for point in _CHECKED_FOR_REMOVED if gates.version.facts.unknown_points else tuple(ExtensionPoint):
         for i, plugin in enumerate(profile.plugins.points[point].enabled):
             if plugin.name in _REMOVED:
                 problems.append(invalid(f"{path}.plugins.{point}.enabled[{i}]", plugin.name, _REMOVED_TEXT))

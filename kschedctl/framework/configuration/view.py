@@ -28,6 +28,7 @@ def effective(config: SchedulerConfiguration) -> dict[str, Any]:
         "kind": KIND,
         "parallelism": config.parallelism,
         "percentageOfNodesToScore": config.percentage_of_nodes_to_score,
+        **_placements(config.percentage_of_placements_to_score),
         "podInitialBackoffSeconds": config.pod_initial_backoff_seconds,
         "podMaxBackoffSeconds": config.pod_max_backoff_seconds,
         "delayCacheUntilActive": config.delay_cache_until_active,
@@ -40,10 +41,15 @@ def effective(config: SchedulerConfiguration) -> dict[str, Any]:
     }
 
 
+def _placements(percentage: int | None) -> dict[str, int]:
+    return {} if percentage is None else {"percentageOfPlacementsToScore": percentage}
+
+
 def _profile(profile: Profile) -> dict[str, Any]:
     shown: dict[str, Any] = {"schedulerName": profile.scheduler_name}
     if profile.percentage_of_nodes_to_score is not None:
         shown["percentageOfNodesToScore"] = profile.percentage_of_nodes_to_score
+    shown |= _placements(profile.percentage_of_placements_to_score)
     shown["plugins"] = {
         point.value: _point(profile, point) for point in ExtensionPoint if profile.plugins(point)
     }

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kschedctl.admission.gates import AdmissionFacts
 from kschedctl.dra.rules import DeviceRules
+from kschedctl.objects.pod_requests import ResizeRules
 
 
 class ImageVolumes(Enum):
@@ -30,6 +31,33 @@ class GroupCycle(Enum):
     """Members are queued individually and popped together. Each is evaluated and may preempt."""
     OF_GROUPS = auto()
     """The group is one queue entry. It stops once minCount is unreachable, and preempts as a whole."""
+
+
+class GroupRules(Struct, frozen=True, kw_only=True):
+    """Differences between the versions that schedule a pod group as one queue entry."""
+
+    validates_hierarchy: bool = False
+    """Groups must be consistent with their parent and root. Violations have the reason PodGroupError."""
+    children_by_age: bool = False
+    """Child groups are tried by creation time and name, instead of by kind and name."""
+    failures_name_the_parent: bool = False
+    """Members and child groups name the group that failed instead of repeating its status. Also rewords it."""
+    failures_clear_nominations: bool = False
+    """If a hierarchy fails, members lose their nominations unless preemption renews them."""
+    preemption_clears_nominations: bool = False
+    """Group preemption clears the nominations of lower-priority pods on the nodes that it nominates."""
+    victims_keep_pod_priority: bool = False
+    """A victim has its pod's priority, and ranks as a plain pod if it can be evicted alone."""
+    ranks_nodes_by_victims: bool = False
+    """Group preemption places each member among the feasible nodes with the least important victims."""
+    no_victims_is_resolvable: bool = False
+    """Finding no victims is Unschedulable instead of UnschedulableAndUnresolvable."""
+    stops_placement_search: bool = False
+    """The nominated placement is tried first, and percentageOfPlacementsToScore limits the others."""
+    ignores_empty_domains: bool = False
+    """An empty label value is not a topology domain."""
+    merges_placements: bool = False
+    """A profile may have several PlacementGenerate plugins."""
 
 
 class Facts(Struct, frozen=True):
@@ -109,3 +137,24 @@ class Facts(Struct, frozen=True):
     """Batching keeps a hint even for a pod that has a nominated node, which is tried instead."""
     batches_score_the_last_node_again: bool
     """Batching rescores the last selected node if it is still feasible, instead of discarding the batch."""
+    requests: ResizeRules = ResizeRules()
+    """How a pod's effective requests are computed, before feature gates and `in_use_by_whole_pod` apply."""
+    fit_scores_effective_requests: bool = False
+    """NodeResourcesFit scores the incoming pod like a bound one, including its pod-level requests."""
+    empty_spread_selector_counts: bool = False
+    """A spread constraint with `labelSelector: {}` counts all pods in the namespace instead of none."""
+    victims_tie_by_uid: bool = False
+    """Of two victims with equal priority and start time, the one with the smaller UID is more important."""
+    empty_budget_selector_matches: bool = False
+    """Preemption honors PDBs with `selector: {}`, and PDBs that match pods without labels."""
+    victimless_nodes_are_errors: bool = True
+    """A node on which every pod is reprieved is an error, instead of being offered to extenders."""
+    search_stops_at_target: bool = False
+    """Sampling stops at the last feasible node that it needs, instead of at the one after it."""
+    resizes_are_queued: bool = False
+    """A deferred resize is evaluated against its node's totals, and marked as evaluated once it fits."""
+    hints_read_namespace_labels: bool = False
+    """InterPodAffinity's queueing hints match namespace selectors against the namespace's labels."""
+    shrunk_nominated_node_requeues: bool = False
+    """NodeResourcesFit requeues a pod whose nominated node has become too small for it."""
+    groups: GroupRules = GroupRules()

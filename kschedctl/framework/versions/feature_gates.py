@@ -17,7 +17,7 @@ _OF_ANY_VERSION: Final = frozenset[str]().union(*(version.gates for version in S
 class FeatureGates(Mapping[str, bool]):
     """The hashable feature gate settings of one version.
 
-    For a gate that this version lacks, `gates[name]` raises KeyError and `enabled(name)` returns False.
+    For a gate that this version lacks, `gates[name]` raises KeyError.
     """
 
     __slots__ = ("on", "version")
@@ -48,14 +48,14 @@ class FeatureGates(Mapping[str, bool]):
         return len(self.version.gates)
 
     def enabled(self, name: str) -> bool:
-        """Return whether a gate is on; a gate that only another version knows is off.
+        """Return whether a gate is on. A gate that this version lacks is off, unless it has graduated.
 
         Raises:
             KeyError: No version knows the gate.
         """
         if name not in _OF_ANY_VERSION and name not in self.version.gates:
             raise KeyError(name)
-        return name in self.on
+        return name in self.on or name in self.version.graduated
 
     @property
     def group_cycle(self) -> GroupCycle:

@@ -27,6 +27,8 @@ class FeatureGate(Struct, frozen=True):
     """Whether the default cannot be changed."""
     needs: tuple[str, ...] = ()
     """The gates that this one depends on."""
+    simulated: bool = True
+    """Whether kschedctl implements the feature. If not, enabling it adds a caveat."""
 
     def needing(self, *gates: str) -> FeatureGate:
         """Return a copy that depends on `gates`."""
@@ -34,6 +36,7 @@ class FeatureGate(Struct, frozen=True):
 
 
 OFF_ALPHA: Final = FeatureGate(False, Stage.ALPHA)
+NOT_SIMULATED: Final = FeatureGate(False, Stage.ALPHA, simulated=False)
 OFF_BETA: Final = FeatureGate(False, Stage.BETA)
 ON_BETA: Final = FeatureGate(True, Stage.BETA)
 ON_GA: Final = FeatureGate(True, Stage.GA)

@@ -32,8 +32,8 @@ def _found() -> tuple[Version, ...]:
 SUPPORTED: Final = _found()
 OLDEST: Final = SUPPORTED[0]
 NEWEST: Final = SUPPORTED[-1]
-DEFAULT: Final = NEWEST
-"""The version used if none is specified or detected."""
+DEFAULT: Final = next(version for version in reversed(SUPPORTED) if not version.prerelease)
+"""The version used if none is specified or detected: the newest one with a final release."""
 
 
 def version_of(minor: str) -> Version:
@@ -69,7 +69,7 @@ def parse_version(text: str) -> Version:
     if match is None:
         raise UnsupportedError(
             f"{text!r} is not a Kubernetes version",
-            hint=f"Use a version such as {NEWEST} or v{NEWEST}.1; "
+            hint=f"Use a version such as {DEFAULT} or v{DEFAULT}.1; "
             f"supported versions are {', '.join(map(str, SUPPORTED))}.",
         )
     wanted, emulated = int(match[2]), int(match[4] or match[2])

@@ -185,7 +185,7 @@ VERSION: Final = Version(
         "TaintToleration": frozenset({P.PRE_FILTER}),
         "NodeResourcesFit": frozenset({P.PLACEMENT_SCORE}),
         "DynamicResources": frozenset({P.SCORE, P.POD_GROUP_POST_FILTER}),
-        "DefaultPreemption": frozenset({P.POD_GROUP_POST_FILTER}),
+        "DefaultPreemption": frozenset({P.RESERVE, P.POD_GROUP_POST_FILTER}),
         "NodeDeclaredFeatures": None,
         "DeferredPodScheduling": None,
         "GangScheduling": None,
@@ -217,7 +217,9 @@ VERSION: Final = Version(
         strategy_needs_its_curve=False,
         overflow_names_the_scores=False,
         binding_timeout_is_known=False,
-        unknown_points=frozenset({P.PLACEMENT_GENERATE, P.PLACEMENT_SCORE, P.POD_GROUP_POST_FILTER}),
+        unknown_points=frozenset(
+            {P.PLACEMENT_GENERATE, P.PLACEMENT_SCORE, P.PLACEMENT_FEASIBLE, P.POD_GROUP_POST_FILTER}
+        ),
         terms_keep_their_namespace_selector=True,
         every_budget_is_charged=True,
         unstarted_pods_read_the_clock=True,

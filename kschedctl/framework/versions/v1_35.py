@@ -47,7 +47,7 @@ _EXPERIMENTAL: Final = replace(
     capacity_refusal=CapacityRefusal.BY_ALTERNATIVE,
     devices_bind_to_nodes=True,
 )
-_DEVICES: Final = replace(
+_DEVICES_TO_5: Final = replace(
     V1_34.facts.devices,
     allocators=(
         AllocatorImplementation(
@@ -67,11 +67,14 @@ _DEVICES: Final = replace(
     results_are_paired_by_position=Fault(
         issue="kubernetes/kubernetes#139016",
         text="scoring fails for a pod with both an allocated and an unallocated ResourceClaim",
-        mended="1.36.2",
+        mended="1.35.6 and 1.36.2",
     ),
     scores_ask_the_gate=False,
     taint_rules_gate="DRADeviceTaintRules",
 )
+_DEVICES_TO_8: Final = replace(_DEVICES_TO_5, results_are_paired_by_position=None, scores_ask_the_gate=True)
+_DEVICES_TO_11: Final = _DEVICES_TO_8.with_allocator_rules(limit_names_the_request=True)
+_DEVICES: Final = _DEVICES_TO_11.with_allocator_rules(admin_access_holds_devices=False)
 
 VERSION: Final = V1_34.successor(
     "1.35",
@@ -142,16 +145,22 @@ VERSION: Final = V1_34.successor(
         "TaintToleration": frozenset({P.PRE_FILTER}),
         "NodeResourcesFit": frozenset({P.PLACEMENT_SCORE}),
         "DynamicResources": frozenset({P.POD_GROUP_POST_FILTER}),
-        "DefaultPreemption": frozenset({P.POD_GROUP_POST_FILTER}),
+        "DefaultPreemption": frozenset({P.RESERVE, P.POD_GROUP_POST_FILTER}),
+        "GangScheduling": frozenset({P.PLACEMENT_FEASIBLE}),
         "DeferredPodScheduling": None,
         "TopologyPlacementGenerator": None,
         "PodGroupPodsCount": None,
     },
     patches=(
+        PatchRelease(until=11, facts={"devices": _DEVICES_TO_11}),
+        PatchRelease(until=9, facts={"terms_keep_their_namespace_selector": True}),
+        PatchRelease(until=8, facts={"devices": _DEVICES_TO_8}),
+        PatchRelease(until=5, facts={"devices": _DEVICES_TO_5}),
         PatchRelease(until=0, gates={"SchedulerAsyncAPICalls": ON_BETA}),
         PatchRelease(until=3, gates={"MaxUnavailableStatefulSet": ON_BETA}),
     ),
     ties_are_random=False,
+    terms_keep_their_namespace_selector=False,
     node_order_is_random=True,
     devices=_DEVICES,
     binding_timeout_is_known=True,

@@ -1,10 +1,10 @@
 """What Kubernetes 1.36 changed."""
 
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.dra.rules import AllocatorImplementation
+from kschedctl.dra.rules import AllocatorImplementation, CounterScope
 from kschedctl.framework.extension_points import ExtensionPoint as P
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
 from kschedctl.framework.versions.facts import GroupCycle, ImageVolumes
@@ -37,29 +37,23 @@ _INCUBATING: Final = replace(
     slices_go_by_name=True,
     search_goes_on=True,
 )
-
-
-def _allocators(**rules: Any) -> tuple[AllocatorImplementation, ...]:
-    """Return the allocators of 1.36, with other rules for some patch releases."""
-    beyond_stable = frozenset({"DRAConsumableCapacity", "DRADeviceBindingConditions"})
-    return (
-        AllocatorImplementation(lacks=beyond_stable, rules=replace(_STABLE, **rules)),
-        AllocatorImplementation(lacks=frozenset(), rules=replace(_INCUBATING, **rules)),
-    )
-
-
 _DEVICES: Final = replace(
     V1_35.facts.devices,
-    allocators=_allocators(),
-    results_are_paired_by_position=None,
-    scores_ask_the_gate=True,
+    allocators=(
+        AllocatorImplementation(
+            lacks=frozenset({"DRAConsumableCapacity", "DRADeviceBindingConditions"}), rules=_STABLE
+        ),
+        AllocatorImplementation(lacks=frozenset(), rules=_INCUBATING),
+    ),
     owner_is_capitalised=True,
-)
-_DEVICES_TO_2: Final = replace(_DEVICES, allocators=_allocators(refusals_leave_no_trace=False))
+).with_allocator_rules(counter_scope=CounterScope.POOL)
+_DEVICES_TO_7: Final = _DEVICES.with_allocator_rules(admin_access_holds_devices=True)
+_DEVICES_TO_4: Final = _DEVICES_TO_7.with_allocator_rules(limit_names_the_request=False)
+_DEVICES_TO_3: Final = _DEVICES_TO_4.with_allocator_rules(counter_scope=CounterScope.POOL_NAME)
+_DEVICES_TO_2: Final = _DEVICES_TO_3.with_allocator_rules(refusals_leave_no_trace=False)
 _DEVICES_TO_1: Final = replace(
-    _DEVICES,
-    allocators=_allocators(refusals_leave_no_trace=False, shared_devices_hold_counters=False),
-    results_are_paired_by_position=V1_35.facts.devices.results_are_paired_by_position,
+    _DEVICES_TO_2.with_allocator_rules(shared_devices_hold_counters=False),
+    results_are_paired_by_position=V1_35.at_patch(0).facts.devices.results_are_paired_by_position,
     scores_ask_the_gate=False,
 )
 
@@ -127,11 +121,15 @@ VERSION: Final = V1_35.successor(
         "NodeUnschedulable": frozenset({P.PRE_FILTER}),
         "TaintToleration": frozenset({P.PRE_FILTER}),
         "DynamicResources": frozenset({P.POD_GROUP_POST_FILTER}),
-        "DefaultPreemption": frozenset({P.POD_GROUP_POST_FILTER}),
-        "GangScheduling": frozenset({P.RESERVE}),
+        "DefaultPreemption": frozenset({P.RESERVE, P.POD_GROUP_POST_FILTER}),
+        "GangScheduling": frozenset({P.RESERVE, P.PLACEMENT_FEASIBLE}),
         "DeferredPodScheduling": None,
     },
     patches=(
+        PatchRelease(until=7, facts={"devices": _DEVICES_TO_7}),
+        PatchRelease(until=5, facts={"terms_keep_their_namespace_selector": True}),
+        PatchRelease(until=4, facts={"devices": _DEVICES_TO_4}),
+        PatchRelease(until=3, facts={"devices": _DEVICES_TO_3}),
         PatchRelease(until=2, facts={"devices": _DEVICES_TO_2}),
         PatchRelease(until=1, facts={"devices": _DEVICES_TO_1}),
     ),
@@ -156,7 +154,7 @@ VERSION: Final = V1_35.successor(
     },
     strategy_needs_its_curve=True,
     overflow_names_the_scores=True,
-    unknown_points=frozenset({P.POD_GROUP_POST_FILTER}),
+    unknown_points=frozenset({P.PLACEMENT_FEASIBLE, P.POD_GROUP_POST_FILTER}),
     group_cycle=GroupCycle.OF_MEMBERS,
     group_condition="PodGroupScheduled",
     group_priority_gate="WorkloadAwarePreemption",

@@ -4,7 +4,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.dra.rules import AllocatorImplementation, CounterScope, DistinctValues, SharedUse
+from kschedctl.dra.rules import AllocatorImplementation, DistinctValues, SharedUse
 from kschedctl.framework.extension_points import ExtensionPoint as P
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
 from kschedctl.framework.versions.facts import GroupCycle, ImageVolumes
@@ -31,13 +31,12 @@ def _plugins(before: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
 
 _STABLE_1_36, _INCUBATING_1_36 = (allocator.rules for allocator in V1_36.facts.devices.allocators)
 _CHANGES: Final[dict[str, Any]] = {
-    "counter_scope": CounterScope.POOL,
+    "admin_access_holds_devices": True,  # 1.37.3 lacks the fix of 1.35.12 and 1.36.8
     "counters_reach_every_node": False,
     "shared_use": SharedUse.BY_SHARE,
     "selectors_see_lists": True,
     "all_counts_used_up_devices": True,
     "capacity_is_checked": True,
-    "limit_names_the_request": True,
     "selector_errors_name_the_device": True,
 }
 _INCUBATING: Final = replace(_INCUBATING_1_36, distinct_values=DistinctValues.EVERY_DEVICE, **_CHANGES)
@@ -132,7 +131,11 @@ VERSION: Final = V1_36.successor(
         "WorkloadAwarePreemption",
     ),
     plugins=_plugins,
-    lacking={"GangScheduling": frozenset({P.RESERVE})},
+    lacking={
+        "DefaultPreemption": frozenset({P.RESERVE}),
+        "DeferredPodScheduling": frozenset({P.BIND}),
+        "GangScheduling": frozenset({P.RESERVE, P.PLACEMENT_FEASIBLE}),
+    },
     image_volumes=ImageVolumes.COUNTED,
     in_use_by_whole_pod=True,
     declared_features=V1_36.facts.declared_features | {"VolumeBindMountOptions"},
@@ -153,8 +156,7 @@ VERSION: Final = V1_36.successor(
         "Workload": ("v1beta1", "v1alpha3"),
     },
     preemption_is_told=True,
-    unknown_points=frozenset(),
-    terms_keep_their_namespace_selector=False,
+    unknown_points=frozenset({P.PLACEMENT_FEASIBLE}),
     every_budget_is_charged=False,
     unstarted_pods_read_the_clock=False,
     group_cycle=GroupCycle.OF_GROUPS,

@@ -42,6 +42,8 @@ class Version(Struct, frozen=True, eq=False):
         patch: The patch number, or None for the latest.
         asked: The requested version, if it is unsupported and this one substitutes for it.
         emulated: The minor version whose feature gates it emulates, if any.
+        graduated: Removed feature gates whose features are always on.
+        prerelease: The release candidate that the rules were verified against, or "" for a final release.
     """
 
     minor: str
@@ -53,6 +55,8 @@ class Version(Struct, frozen=True, eq=False):
     patch: int | None = None
     asked: str = ""
     emulated: str = ""
+    graduated: frozenset[str] = frozenset()
+    prerelease: str = ""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Version) and self._key == other._key
@@ -105,6 +109,8 @@ class Version(Struct, frozen=True, eq=False):
         plugins: Callable[[tuple[DefaultPlugin, ...]], tuple[DefaultPlugin, ...]] = lambda before: before,
         lacking: Mapping[str, Points | None] | None = None,
         patches: tuple[PatchRelease, ...] = (),
+        graduated: Iterable[str] = (),
+        prerelease: str = "",
         **facts: Any,
     ) -> Version:
         """Derive the next version from its differences to this one.
@@ -116,16 +122,27 @@ class Version(Struct, frozen=True, eq=False):
             plugins: Builds the new default plugin list from the old one.
             lacking: Replaces `lacking`, if given.
             patches: Differences in its early patch releases.
+            graduated: Removed feature gates whose features stay on.
+            prerelease: The release candidate, if there is no final release yet.
             facts: The changed facts, by name.
         """
-        gone = frozenset(without_gates)
+        always_on = self.graduated.union(graduated)
+        gone = always_on.union(without_gates)
         return Version(
             minor=minor,
-            gates={name: gate for name, gate in {**self.gates, **(gates or {})}.items() if name not in gone},
+            gates={
+                name: gate
+                if always_on.isdisjoint(gate.needs)
+                else gate.needing(*(n for n in gate.needs if n not in always_on))
+                for name, gate in {**self.gates, **(gates or {})}.items()
+                if name not in gone
+            },
             plugins=plugins(self.plugins),
             lacking=self.lacking if lacking is None else lacking,
             facts=replace(self.facts, **facts),
             patches=patches,
+            graduated=always_on,
+            prerelease=prerelease,
         )
 
     def default_plugins(self, enabled: Callable[[str], bool]) -> tuple[DefaultPlugin, ...]:

@@ -142,8 +142,10 @@ def _own(hard: HardCounts) -> str:
 
 
 def _selector_notes(constraint: SpreadConstraint) -> Iterator[str]:
-    if constraint.selector.everything:
+    if constraint.counts_nothing:
         yield "The selector is empty: kube-scheduler counts no running pod for it."
+    elif constraint.selector.everything:
+        yield "The selector is empty: kube-scheduler counts every pod in the namespace."
 
 
 def _default_notes(pod: PodRecord) -> Iterator[str]:

@@ -9,9 +9,7 @@ from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.framework.versions import Facts
-
-_NO_LABELS: Mapping[str, str] = {}
-"""kube-scheduler's hints ignore namespace labels."""
+from kschedctl.objects.core import Namespace
 
 
 class AffinityHints:
@@ -36,32 +34,50 @@ class AffinityHints:
             return False
         if terms.errors:
             return True
-        if old is not None and new is not None:
-            attracts = not _meant_by_all(terms.required, old) and _meant_by_all(terms.required, new)
-            return attracts or (
-                self._repelled(terms.required_anti, old) and not self._repelled(terms.required_anti, new)
-            )
-        if new is not None:
-            return _meant_by_all(terms.required, new)
-        if self._repelled(terms.required_anti, old):
+        wanted = () if new is None else terms.required
+        unwanted = () if old is None else terms.required_anti
+        labels = self._namespace_labels(
+            (*wanted, *unwanted), [p for p in (old, new) if p is not None], cluster
+        )
+        if labels is None:
             return True
+        if _meant_by_all(wanted, new, labels) and not _meant_by_all(wanted, old, labels):
+            return True
+        if self._repelled(unwanted, old, labels) and not self._repelled(unwanted, new, labels):
+            return True
+        if new is not None or not self._facts.repelled_pods_wake:
+            return False
         theirs = old.pod_class.terms
-        repels = bool(theirs.errors) or self._repelled(theirs.required_anti, pod)
-        return self._facts.repelled_pods_wake and repels
+        labels = self._namespace_labels(theirs.required_anti, [pod], cluster)
+        return bool(theirs.errors) or labels is None or self._repelled(theirs.required_anti, pod, labels)
 
-    def _repelled(self, terms: Sequence[AffinityTerm], pod: PodRecord) -> bool:
+    def _namespace_labels(
+        self, terms: Sequence[AffinityTerm], versions: Sequence[PodRecord], cluster: ClusterState
+    ) -> Mapping[str, str] | None:
+        """Return the namespace labels that the hint sees for a pod, or None if it needs them but they are unknown."""
+        if not self._facts.hints_read_namespace_labels:
+            return {}
+        name = versions[0].namespace
+        if (namespace := cluster.objects.find(Namespace, name)) is not None:
+            return namespace.metadata.labels
+        selective = (t for t in terms if t.namespace_selector.requirements and name not in t.namespaces)
+        return None if any(t.selector.matches(pod.pod.labels) for t in selective for pod in versions) else {}
+
+    def _repelled(
+        self, terms: Sequence[AffinityTerm], pod: PodRecord | None, labels: Mapping[str, str]
+    ) -> bool:
         if self._facts.any_anti_term_wakes:
-            return any(_means(term, pod) for term in terms)
-        return _meant_by_all(terms, pod)
+            return any(_means(term, pod, labels) for term in terms)
+        return _meant_by_all(terms, pod, labels)
 
 
-def _meant_by_all(terms: Sequence[AffinityTerm], pod: PodRecord) -> bool:
-    """Return whether there is at least one term and all terms match the pod."""
-    return bool(terms) and all(_means(term, pod) for term in terms)
+def _meant_by_all(terms: Sequence[AffinityTerm], pod: PodRecord | None, labels: Mapping[str, str]) -> bool:
+    """Return whether there is at least one term and all terms match the pod, given its namespace's labels."""
+    return bool(terms) and all(_means(term, pod, labels) for term in terms)
 
 
-def _means(term: AffinityTerm, pod: PodRecord) -> bool:
-    return term.matches(pod.namespace, _NO_LABELS, pod.pod.labels)
+def _means(term: AffinityTerm, pod: PodRecord | None, labels: Mapping[str, str]) -> bool:
+    return pod is not None and term.matches(pod.namespace, labels, pod.pod.labels)
 
 
 def _node_moves(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:

@@ -30,6 +30,16 @@ def claim_interests(rules: DeviceRules, *, deletions: bool) -> tuple[Interest, .
     )
 
 
+def _starts_to_declare(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    from kschedctl.dra.node_operations import declares_optional_operations
+
+    return declares_optional_operations(event.new) and not declares_optional_operations(event.old)
+
+
+OPTIONAL_OPERATIONS = Interest(Resource.NODE, Action.UPDATE_NODE_DECLARED_FEATURE, _starts_to_declare)
+"""A node starts to declare DRAOptionalNodeOperations."""
+
+
 def _claim_helps(event: ClusterEvent, own: tuple[ResourceClaim, ...] | None) -> bool:
     """Return whether devices were freed, or one of the pod's claims was added or changed status.
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from kschedctl.cluster.nodes import allocatable_of
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
-from kschedctl.objects.go import wrap_int64
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, pod_requests
 from kschedctl.objects.resource import DeviceClass
 from kschedctl.plugins.device_backed import DeviceBackedResources
 
@@ -19,9 +20,18 @@ class ResourceHints:
         devices: Which resources devices can provide.
         resizes: The gate InPlacePodVerticalScaling.
         device_classes: The gate DRAExtendedResource.
+        shrinking_nodes: Also requeue a pod whose nominated node has become too small for it.
     """
 
-    def __init__(self, devices: DeviceBackedResources, *, resizes: bool, device_classes: bool) -> None:
+    def __init__(
+        self,
+        devices: DeviceBackedResources,
+        *,
+        resizes: bool,
+        device_classes: bool,
+        shrinking_nodes: bool = False,
+    ) -> None:
+        self._shrinking_nodes = shrinking_nodes
         self._devices = devices
         self._resizes = resizes
         self._device_classes = device_classes
@@ -41,34 +51,44 @@ class ResourceHints:
 
     def _node_fits(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         """Return whether the pod would fit the node if it were empty. An updated node must also have grown."""
-        wanted = _requests(pod)
-        offer = allocatable_of(event.new)
-        if offer.get("pods", 0) < 1:
-            return False
-        by_devices = {
-            name
-            for name in self._devices.left_to_devices(wanted, cluster)
-            if not self._devices.is_offered(name, offer)
-        }
-        if any(amount > offer.get(name, 0) for name, amount in wanted.items() if name not in by_devices):
-            return False
-        if event.old is None or by_devices:
+        wanted = _requests(pod, cluster)
+        offer = allocatable_of(event.new, cluster.resources)
+        if not self._fits_empty(wanted, offer, cluster):
+            return (
+                self._shrinking_nodes
+                and event.old is not None
+                and pod.pod.nominated_node_name == event.new.name
+                and not pod.pod.spec.pod_group
+                and any(wanted.get(name, 0) > offer.get(name, 0) for name in (CPU, MEMORY, EPHEMERAL_STORAGE))
+                and self._fits_empty(wanted, allocatable_of(event.old, cluster.resources), cluster)
+            )
+        if event.old is None or self._by_devices(wanted, offer, cluster):
             return True
-        before = allocatable_of(event.old)
+        before = allocatable_of(event.old, cluster.resources)
         return any(offer.get(name, 0) > before.get(name, 0) for name in ("pods", *wanted))
 
+    def _fits_empty(self, wanted: Mapping[str, int], offer: Mapping[str, int], cluster: ClusterState) -> bool:
+        own = wanted.keys() - self._by_devices(wanted, offer, cluster)
+        return offer.get("pods", 0) >= 1 and all(wanted[name] <= offer.get(name, 0) for name in own)
 
-def _requests(pod: PodRecord) -> dict[str, int]:
+    def _by_devices(
+        self, wanted: Mapping[str, int], offer: Mapping[str, int], cluster: ClusterState
+    ) -> set[str]:
+        backed = self._devices.left_to_devices(wanted, cluster)
+        return {name for name in backed if not self._devices.is_offered(name, offer)}
+
+
+def _requests(pod: PodRecord, cluster: ClusterState) -> dict[str, int]:
     """Return the pod's positive requests in scheduler units."""
     requests = pod_requests(pod.pod.spec)
-    amounts = {name: wrap_int64(to_resource_units(name, amount)) for name, amount in requests.items()}
+    amounts = {name: cluster.resources.units(name, amount) for name, amount in requests.items()}
     return {name: amount for name, amount in amounts.items() if amount > 0}
 
 
 def _gives_back(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether another pod lowered its request for a resource that this pod needs."""
     before, after = event.old.pod_class.requests, event.new.pod_class.requests
-    return any(before.get(name, 0) > after.get(name, 0) for name in _requests(pod))
+    return any(before.get(name, 0) > after.get(name, 0) for name in _requests(pod, cluster))
 
 
 def _class_backs(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:

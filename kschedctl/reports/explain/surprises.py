@@ -60,9 +60,15 @@ def _cordoned(decision: Decision) -> Iterator[str]:
 def _spread(decision: Decision) -> Iterator[str]:
     """Note spread constraints that select no pods, and configured defaults."""
     constraints = decision.pod.pod.spec.topology_spread_constraints
+    counts_all = (
+        decision.framework is not None and decision.framework.version.facts.empty_spread_selector_counts
+    )
     for constraint in constraints:
         selector = constraint.label_selector
-        if selector is None or selector.empty:
+        if selector is not None and selector.empty and counts_all:
+            what = "an empty labelSelector, so it counts every pod in the namespace"
+            yield f"Topology spread over {constraint.topology_key} has {what}"
+        elif selector is None or selector.empty:
             what = "no labelSelector" if selector is None else "an empty labelSelector"
             yield f"Topology spread over {constraint.topology_key} has {what}, so it counts no pods"
     framework = decision.framework

@@ -90,7 +90,7 @@ def _lane(
 def _state(event: TimelineEvent, before: int | None) -> int | None:
     """Return the pod's state after an event, or None if it has terminated."""
     match event.event:
-        case "Scheduled":
+        case "Scheduled" | "ResizeFits":
             return _ON_NODE
         case "Gated":
             return _GATED
@@ -117,6 +117,8 @@ def _event_text(event: TimelineEvent, before: str | None, gone: Sequence[str]) -
             return "recreated"
         case "Scheduled":
             return f"bound to {event.node}"
+        case "ResizeFits":
+            return f"its resize fits on {event.node}"
         case "FailedScheduling":
             return f"unschedulable: {without_post_filter(event.message)}"
         case "Queued" if gone and event.by == "AssignedPodDelete":

@@ -217,7 +217,15 @@ class ClosedNode(ReportObject, frozen=True):
 
 
 EventName = Literal[
-    "Queued", "Gated", "WaitingOnPermit", "Scheduled", "FailedScheduling", "Preempted", "Nominated", "Gone"
+    "Queued",
+    "Gated",
+    "WaitingOnPermit",
+    "Scheduled",
+    "FailedScheduling",
+    "Preempted",
+    "Nominated",
+    "Gone",
+    "ResizeFits",
 ]
 
 

@@ -78,6 +78,8 @@ class _Teller:
                 yield _Item(("gated", listed(event.plugins, _SHOWN)), [event.pod])
             case "Scheduled":
                 yield _Item(("bound", ""), [event.pod], [event.node or ""])
+            case "ResizeFits":
+                yield _Item(("resized", ""), [event.pod])
             case "WaitingOnPermit":
                 yield _Item(("waits", listed(event.plugins, _SHOWN)), [event.pod], [event.node or ""])
             case "Nominated" if not event.node:
@@ -123,6 +125,8 @@ def _sentence(item: _Item) -> str:
             return f"{who} {are} gated by {detail}"
         case "bound":
             return f"{who} {are} bound to {listed(list(dict.fromkeys(item.nodes)), _SHOWN)}"
+        case "resized":
+            return f"{who} can now be resized"
         case "waits":
             nodes = listed(list(dict.fromkeys(item.nodes)), _SHOWN)
             return f"{who} {'waits' if one else 'wait'} for {detail}, with {nodes} reserved"

@@ -8,7 +8,7 @@ from typing import Any
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.scheduling.effects import settle_nomination
 from kschedctl.simulation.informer import Informer
-from kschedctl.simulation.placement import CycleResult, run_cycle
+from kschedctl.simulation.placement import CycleResult, nominated_candidate, run_cycle
 from kschedctl.simulation.scheduler.loop import Reporting, SchedulerLoop
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.task import Task
@@ -48,6 +48,7 @@ class ImmediateLoop(SchedulerLoop):
             for pod in filter(None, (world.pod(pod_key(pod)) for pod, _ in terminating)):
                 world.evict_pod(pod)
         self._sync()
+        self._preempt_for_resizes()
         while self._queue or self._unschedulable:
             for task in self._unschedulable:
                 self._push(task)
@@ -64,6 +65,21 @@ class ImmediateLoop(SchedulerLoop):
         """Record why a pod is unschedulable. After a single pass, keep the result of its only attempt."""
         if not self.single_pass:
             super().explain(task)
+
+    def _preempt_for_resizes(self) -> None:
+        cluster = self._session.cluster
+        for pod in self._informer.open_resizes():
+            if (chosen := nominated_candidate(self._session.scheduler.decide(pod, cluster))) is None:
+                continue
+            for victim in chosen.evicted:
+                self._world.preempt(
+                    cluster.pods.records[victim],
+                    pod.pod.node_name,
+                    pod.full_name,
+                    Shutdown.IMMEDIATE,
+                    breaks=victim in chosen.breaking,
+                )
+            self._sync()
 
     def _sync(self) -> None:
         self._informer.sync()

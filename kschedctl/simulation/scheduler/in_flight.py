@@ -54,6 +54,8 @@ class InFlightLoop(SchedulerLoop):
         )
         self._run = informer.run = Run(cluster, scheduler, options)
         self.events = self._run.story.events
+        for record in informer.open_resizes():
+            self._run.add_resize(record)
         if self._run.groups is not None:
             self.group_messages = self._run.groups.messages
         elif scheduler.configuration.gates.enabled("GenericWorkload"):

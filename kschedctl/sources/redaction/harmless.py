@@ -63,6 +63,7 @@ KEPT: Final = MappingProxyType(
         ),
         pod_volumes.CsiVolumeSource: ("driver",),
         pod_volumes.AzureDisk: ("kind",),
+        pod_volumes.PodCertificateProjection: ("key_type",),
         p.ContainerStateWaiting: ("reason",),
         p.PodStatus: ("phase", "start_time"),
         p.ExtendedResourceMapping: ("resource_name", "request_name"),

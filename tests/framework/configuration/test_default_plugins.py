@@ -29,6 +29,7 @@ EXPANDED = {
     P.PLACEMENT_GENERATE: "",
     P.PLACEMENT_SCORE: "NodeResourcesFit",
     P.POD_GROUP_POST_FILTER: "",
+    P.PLACEMENT_FEASIBLE: "",
 }
 
 IN_1_37 = EXPANDED | {

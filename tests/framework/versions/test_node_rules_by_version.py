@@ -99,7 +99,18 @@ def test_a_budget_after_one_that_is_exceeded(version, violations):
     assert candidate.violations == violations
 
 
-@pytest.mark.parametrize(("version", "fits"), [(V1_36, True), (V1_37, False)], ids=str)
+@pytest.mark.parametrize(
+    ("version", "fits"),
+    [
+        (V1_35.at_patch(9), True),
+        (V1_35.at_patch(10), False),
+        (V1_36.at_patch(5), True),
+        (V1_36.at_patch(6), False),
+        (V1_36, False),
+        (V1_37, False),
+    ],
+    ids=str,
+)
 def test_a_namespace_selector_without_a_positive_requirement(version, fits):
     """The only pod to be near runs in a namespace that the selector leaves out."""
     namespace = {

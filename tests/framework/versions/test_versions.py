@@ -44,7 +44,7 @@ def test_a_version_is_read_as_people_write_it(text: str, minor: str, patch: int 
     assert (found.minor, found.patch, found.asked) == (minor, patch, "")
 
 
-@pytest.mark.parametrize(("text", "minor"), [("1.33", "1.34"), ("v1.38.0", "1.37"), ("1.360", "1.37")])
+@pytest.mark.parametrize(("text", "minor"), [("1.33", "1.34"), ("v1.39.0", "1.38"), ("1.360", "1.38")])
 def test_the_nearest_version_stands_in_for_an_unknown_one(text: str, minor: str) -> None:
     found = parse_version(text)
     assert found.minor == minor
@@ -59,7 +59,7 @@ def test_the_nearest_version_stands_in_for_an_unknown_one(text: str, minor: str)
         pytest.param(
             "1.36 emulating 1.33", "1.36 emulating 1.34", "1.36 emulating 1.33", id="an unknown one"
         ),
-        pytest.param("1.38.1 emulating 1.37", "1.37", "1.38 emulating 1.37", id="in an unknown one"),
+        pytest.param("1.39.1 emulating 1.38", "1.38", "1.39 emulating 1.38", id="in an unknown one"),
     ],
 )
 def test_a_version_may_emulate_another_one(text: str, shown: str, asked: str) -> None:
@@ -166,13 +166,13 @@ def test_a_new_version_is_one_value() -> None:
 
 
 NEXT = """
-from .v1_37 import VERSION as V1_37
+from .v1_38 import VERSION as V1_38
 
-VERSION = V1_37.successor("1.38", taint_reason_names_the_taint=True)
+VERSION = V1_38.successor("1.39", taint_reason_names_the_taint=True)
 """
 ASK_IT = """
 from kschedctl.framework.versions import DEFAULT, SUPPORTED, parse_version
-print(DEFAULT, len(SUPPORTED), parse_version("v1.38.1").facts.taint_reason_names_the_taint)
+print(DEFAULT, len(SUPPORTED), parse_version("v1.39.1").facts.taint_reason_names_the_taint)
 """
 
 
@@ -181,7 +181,7 @@ def test_the_next_version_is_one_file(tmp_path: Path) -> None:
     package = Path(kschedctl.__file__).parent
     copied = tmp_path / package.name
     shutil.copytree(package, copied, ignore=shutil.ignore_patterns("__pycache__", "golden"))
-    (copied / "framework/versions/v1_38.py").write_text(NEXT)
+    (copied / "framework/versions/v1_39.py").write_text(NEXT)
     environment = os.environ | {"PYTHONPATH": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
     asked = subprocess.run(
         [sys.executable, "-c", ASK_IT],
@@ -191,7 +191,7 @@ def test_the_next_version_is_one_file(tmp_path: Path) -> None:
         text=True,
         check=True,
     )
-    assert asked.stdout.split() == ["1.38", str(len(SUPPORTED) + 1), "True"]
+    assert asked.stdout.split() == ["1.39", str(len(SUPPORTED) + 1), "True"]
 
 
 def test_facts_of_a_version_do_not_leak_into_others() -> None:
