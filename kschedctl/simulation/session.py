@@ -15,6 +15,7 @@ from kschedctl.admission.chain import Admission
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.gates import AdmissionGates, GroupGates
 from kschedctl.admission.invalid import Invalid
+from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
 from kschedctl.cluster.build import build_cluster
 from kschedctl.cluster.group_members import GroupMembers
@@ -162,7 +163,7 @@ class Session:
     @property
     def has_autoscaler(self) -> bool:
         """Whether the input shows a node autoscaler."""
-        return self.autoscaling.node_groups is not None or bool(self.cluster.objects.all(NodePool))
+        return has_cluster_autoscaler(self.autoscaling) or bool(self.cluster.objects.all(NodePool))
 
     def set_objects(self, objects: ObjectStore) -> None:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""

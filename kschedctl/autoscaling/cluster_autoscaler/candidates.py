@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.cluster_autoscaler.balancing import EmptyNode, GroupSize
 from kschedctl.autoscaling.cluster_autoscaler.discovery import NOT_READY
 from kschedctl.autoscaling.cluster_autoscaler.estimator import spread_keys
-from kschedctl.autoscaling.cluster_autoscaler.groups import ClusterAutoscaler, NodeGroup, zone_of
+from kschedctl.autoscaling.cluster_autoscaler.groups import AutoscaledGroup, ClusterAutoscaler, zone_of
 from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, too_many_unready
 from kschedctl.autoscaling.cluster_autoscaler.trial import TrialCluster
 from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoNodeCode, NoNodeReason, PoolLimit
@@ -50,7 +50,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         skipped: Why it cannot grow.
     """
 
-    group: NodeGroup
+    group: AutoscaledGroup
     size: GroupSize
     zones: Counter[str]
     fits: Sequence[TemplateFit]
@@ -144,7 +144,7 @@ def _fits(
 
 
 def _why_skipped(
-    group: NodeGroup,
+    group: AutoscaledGroup,
     size: GroupSize,
     fits: Sequence[TemplateFit],
     limits: Sequence[ClusterLimit],

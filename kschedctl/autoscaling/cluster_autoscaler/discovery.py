@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.cluster_autoscaler.detection import AutoscalerObjects, autoscaler_objects
 from kschedctl.autoscaling.cluster_autoscaler.files import GroupEntry, NodeGroupFile
 from kschedctl.autoscaling.cluster_autoscaler.groups import (
+    AutoscaledGroup,
     AutoscalerFacts,
     ClusterAutoscaler,
     GroupMembership,
-    NodeGroup,
     capacity_of,
 )
 from kschedctl.autoscaling.cluster_autoscaler.templates import group_templates
@@ -86,7 +86,10 @@ def _default_flags(facts: AutoscalerFacts, managed_nodes: Sequence[Node]) -> Aut
 
 
 def _unmodeled(
-    objects: AutoscalerObjects, flags: AutoscalerFlags, groups: Mapping[str, NodeGroup], nodes: Sequence[Node]
+    objects: AutoscalerObjects,
+    flags: AutoscalerFlags,
+    groups: Mapping[str, AutoscaledGroup],
+    nodes: Sequence[Node],
 ) -> Iterator[str]:
     names = [name for name in _UNMODELED_FLAGS if getattr(flags, FLAG_FIELDS[name])]
     names += [f"expander={name}" for name in ("price", "grpc") if name in flags.expander]
@@ -126,7 +129,7 @@ class _GroupFinder:
                     entry, f"{entry.name} and {self._entries[name].name} are the same node group"
                 )
 
-    def find(self) -> tuple[dict[str, NodeGroup], GroupMembership]:
+    def find(self) -> tuple[dict[str, AutoscaledGroup], GroupMembership]:
         selectors = {name: s for name in self._entries if (s := self._selector(name)) is not None}
         membership = GroupMembership(tuple(sorted({*self._statuses, *self._entries})), selectors)
         members = membership.members(self._nodes)
@@ -151,7 +154,7 @@ class _GroupFinder:
         ascending = sorted(resolve_priorities(rules, list(ids)), key=lambda rule: rule.priority)
         return {ids[group]: rule.priority for rule in ascending for group in rule.groups}
 
-    def _group(self, name: str, members: Sequence[Node], priority: int | None) -> NodeGroup:
+    def _group(self, name: str, members: Sequence[Node], priority: int | None) -> AutoscaledGroup:
         entry, status = self._entries.get(name, GroupEntry(name)), self._statuses.get(name, NodeGroupStatus())
         models = [node for node in self._nodes if node.name == entry.like] if entry.like else members
         templates = group_templates(replace(entry, name=name), models, self._flags, self._labels)
@@ -161,7 +164,7 @@ class _GroupFinder:
         target = max(status.target or 0, len(members))
         registered = target if status.registered is None else max(status.registered, len(members))
         upcoming = max(target - registered - status.long_unregistered, 0)
-        return NodeGroup(
+        return AutoscaledGroup(
             name=name,
             min_size=status.min_size if entry.min_size is None else entry.min_size,
             max_size=status.max_size if entry.max_size is None else entry.max_size,

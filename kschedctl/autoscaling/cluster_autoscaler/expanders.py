@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.cluster_autoscaler.groups import NodeGroup, capacity_of
+from kschedctl.autoscaling.cluster_autoscaler.groups import AutoscaledGroup, capacity_of
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.node import Node
 
@@ -16,7 +16,7 @@ from kschedctl.objects.node import Node
 class ExpansionOption(Struct, frozen=True, eq=False):
     """A group's estimate: its template, and the pods of each node that it would add."""
 
-    group: NodeGroup
+    group: AutoscaledGroup
     template: Node
     nodes: Sequence[Sequence[PodRecord]]
 

@@ -46,7 +46,7 @@ class AutoscalerFacts(Struct, frozen=True):
         )
 
 
-class NodeGroup(Struct, frozen=True, eq=False):
+class AutoscaledGroup(Struct, frozen=True, eq=False):
     """A group of nodes that the autoscaler resizes.
 
     Attributes:
@@ -113,7 +113,7 @@ class ClusterAutoscaler(Struct, frozen=True):
         assumes_flags: Whether the input does not show the flags.
     """
 
-    groups: Mapping[str, NodeGroup]
+    groups: Mapping[str, AutoscaledGroup]
     membership: GroupMembership
     flags: AutoscalerFlags
     facts: AutoscalerFacts
