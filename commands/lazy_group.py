@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, cast
 
@@ -14,6 +15,9 @@ from .verb import VerbGroup
 if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
     from typer._click import Command, Context
     from typer._click.shell_completion import CompletionItem
+
+# For callers that run many commands in one process: building a parser can take longer than the command.
+_build_command = cache(typer.main.get_command)
 
 
 class LazyGroup(VerbGroup):
@@ -32,7 +36,7 @@ class LazyGroup(VerbGroup):
         if cmd_name not in self.verbs:
             return None
         app = cast(typer.Typer, import_module(f"{__package__}.{cmd_name.replace('-', '_')}").app)
-        command = typer.main.get_command(app)
+        command = _build_command(app)
         command.name = cmd_name
         self.commands[cmd_name] = command
         return command

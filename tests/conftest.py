@@ -1,8 +1,11 @@
 """Makes the builders beside this file importable from every folder of tests; stored outputs; hypothesis."""
 
 import gc
+import json
 import os
 import signal
+from collections import defaultdict
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -14,12 +17,18 @@ settings.register_profile("repeatable", derandomize=True, deadline=None, databas
 settings.register_profile("explore", deadline=None, max_examples=1000)
 settings.load_profile("repeatable")
 
+# NumPy's idle linear algebra threads would compete with the other workers.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
-def pytest_configure():
+
+def pytest_configure(config):
     """Look for garbage rarely; and let programs under test be interrupted.
 
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
+    config.addinivalue_line(
+        "markers", "sampled: without --full, runs only the first third of its `seed` values"
+    )
     gc.set_threshold(1_000_000)
     # A failed suggestion search fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
@@ -34,6 +43,45 @@ def pytest_addoption(parser):
     parser.addoption(
         "--worlds", type=int, default=40, help="random worlds in which what is known of equal pods is tried"
     )
+    parser.addoption("--full", action="store_true", help="run the slow seeded tests at their full size")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    """Thin out `sampled` tests. This runs after other selections, so a seed that is requested by name runs."""
+    if config.getoption("--full"):
+        return
+    by_function = defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("sampled"):
+            by_function[item.function].append(item)
+    dropped = set()
+    for cases in by_function.values():
+        seeds = sorted({case.callspec.params["seed"] for case in cases})
+        dropped.update(case for case in cases if case.callspec.params["seed"] > seeds[(len(seeds) - 1) // 3])
+    config.hook.pytest_deselected(items=list(dropped))
+    items[:] = [item for item in items if item not in dropped]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _freeze_survivors():
+    """Keep later garbage collections from rescanning the collected tests, imported modules and caches."""
+    gc.collect()
+    gc.freeze()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _check_each_schema_once():
+    """`jsonschema.validate` checks the schema itself on every call, which takes far longer than the document."""
+    from jsonschema import Draft202012Validator
+
+    check_schema = Draft202012Validator.check_schema
+    check_text = cache(lambda text: check_schema(json.loads(text)))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(
+            Draft202012Validator, "check_schema", staticmethod(lambda schema: check_text(json.dumps(schema)))
+        )
+        yield
 
 
 @pytest.fixture

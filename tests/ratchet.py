@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 REACHED: Final[dict[str, tuple[float, str]]] = {}
-"""Category of the full corpus -> percent of its pods that agree, cut to two decimals, and the issue that brings 100.
+"""Category of the full corpus -> percent of its pods that agree, cut to two decimals, and the cause of the gap.
 
 A category that is not here agrees on every pod.
 """
@@ -13,7 +13,7 @@ REFUSED_AS_INVALID: Final[dict[str, tuple[float, str]]] = {}
 """The same for the API server's verdict on candidates: whether it refuses exactly those that we refuse."""
 
 TOLD_AS_INVALID: Final[dict[str, tuple[float, str]]] = {
-    "1.37/invalid": (99.59, "#13"),
+    "1.37/invalid": (99.59, "one message about a pod-level request above its limit differs"),
 }
 """The same for its words, of candidates that it refuses."""
 

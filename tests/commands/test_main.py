@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 
@@ -69,19 +70,25 @@ def test_an_interrupt_while_the_program_is_imported_is_told_in_a_word():
     assert (done.returncode, done.stdout, done.stderr) == (130, "", "interrupted\n")
 
 
+@cache
+def modules_imported_by(*arguments):
+    code = (
+        "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr))\n"
+        "from commands.main import run; run()"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", code, *arguments], cwd=ROOT, capture_output=True, text=True, check=True
+    )
+    modules = set(done.stderr.split())
+    assert "typer" in modules
+    return modules
+
+
 @pytest.mark.parametrize(
     "module", ["numpy", "rich", "yaml", "msgspec", "kubernetes", "networkx", "jsonschema"]
 )
 def test_help_imports_nothing_heavy(module):
-    code = (
-        "import sys; from commands.main import run\n"
-        "try: run(['--help'])\n"
-        f"except SystemExit: sys.exit({module!r} in sys.modules)"
-    )
-    assert (
-        subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False).returncode
-        == 0
-    )
+    assert module not in modules_imported_by("--help")
 
 
 @pytest.mark.parametrize(
@@ -99,12 +106,5 @@ def test_help_imports_nothing_heavy(module):
     ],
 )
 def test_explain_imports_nothing_that_it_does_not_use(module):
-    code = (
-        "import sys; from commands.main import run\n"
-        "try: run(['explain', 'fixtures/quickstart/pod.yaml', '-c', 'fixtures/quickstart/cluster.yaml'])\n"
-        f"except SystemExit: sys.exit({module!r} in sys.modules)"
-    )
-    assert (
-        subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False).returncode
-        == 0
-    )
+    files = ("fixtures/quickstart/pod.yaml", "-c", "fixtures/quickstart/cluster.yaml")
+    assert module not in modules_imported_by("explain", *files)

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from builders import node, pod
 
+from kschedctl.workloads import limits
+
 HUGE = 1_000_000_000
 TEMPLATE = {
     "metadata": {"labels": {"a": "b"}},
@@ -60,6 +62,13 @@ def inputs(tmp_path, monkeypatch):
     Path("pod.json").write_text(json.dumps(pod("p", cpu="1")))
 
 
+@pytest.fixture
+def fewer_generated_pods(monkeypatch, request):
+    """Generate only as many pods as the nodes could hold, instead of at least 1,000."""
+    if not request.config.getoption("--full"):
+        monkeypatch.setattr(limits, "ONE_BY_ONE", 10)
+
+
 def asked(run, *arguments):
     start = time.process_time()
     done = run(*arguments)
@@ -70,6 +79,7 @@ def asked(run, *arguments):
 
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize("change", [(), ("--effects", "immediate"), ("--rollout", "rolling")], ids=str)
+@pytest.mark.usefixtures("fewer_generated_pods")
 def test_a_workload_is_placed_as_far_as_it_goes(run, workload, change):
     """Members of a stateful set that its controller does not create are no pending pods."""
     Path("w.json").write_text(json.dumps(workload))
@@ -150,6 +160,7 @@ def test_a_sweep_counts_them(run):
         pytest.param(("--delete", "ReplicaSet/d/none"), 2, 0, id="what is not there"),
     ],
 )
+@pytest.mark.usefixtures("fewer_generated_pods")
 def test_a_comparison_counts_them(run, workload, change, code, more):
     Path("w.json").write_text(json.dumps(workload))
     done = asked(run, "compare", "w.json", "-c", "cluster.json", *change, "-o", "json")

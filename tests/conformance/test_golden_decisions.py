@@ -60,7 +60,7 @@ def test_the_ratchet_names_categories_that_exist():
     ],
 )
 def test_the_ratchet_turns_one_way(monkeypatch, category, agreeing, pods, wrong):
-    monkeypatch.setitem(REACHED, "listed", (33.33, "#1"))
+    monkeypatch.setitem(REACHED, "listed", (33.33, "a known gap"))
     found = verdict(category, agreeing, pods)
     assert bool(found) == bool(wrong)
     assert wrong in found

@@ -10,9 +10,6 @@ from dataclasses import dataclass
 from commands.errors import guarded
 from commands.program import root
 
-# Building the parser of a command takes longer than simulating a small cluster.
-_root = functools.cache(root)
-
 
 class NoAnswerError(Exception):
     """A command exited with a code other than 0 or 1."""
@@ -34,7 +31,7 @@ def run(*arguments: str) -> Result:
     out, err = (io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True) for _ in range(2))
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
         code = guarded(
-            lambda: _root().main(list(arguments), prog_name="kschedctl", standalone_mode=False), arguments
+            lambda: root().main(list(arguments), prog_name="kschedctl", standalone_mode=False), arguments
         )
     stdout, stderr = (stream.buffer.getvalue().decode() for stream in (out, err))
     if code == 130:

@@ -1,5 +1,6 @@
-"""A program: the first objects of four kinds are read in four threads at once, in an interpreter of its own."""
+"""Read the first objects of four kinds in four threads at once, in N fresh processes, and print the exit codes."""
 
+import multiprocessing
 import sys
 import threading
 from functools import partial
@@ -28,9 +29,18 @@ class Reader:
         return Response(200, {}, PAGE)
 
 
-if __name__ == "__main__":
+def decode_in_threads() -> None:
     sys.setswitchinterval(1e-6)
     reader = Reader()
     jobs = [partial(list_kind, reader, BY_TYPE[type_], 0, lambda done, total: None) for type_ in TYPES]
     for listing in run_all(jobs, len(TYPES), lambda: None):
         assert [obj.name for obj in listing.objects] == ["a"]
+
+
+if __name__ == "__main__":
+    # This process has decoded nothing, so a fork is as fresh as a new interpreter, without the imports.
+    for _ in range(int(sys.argv[1])):
+        child = multiprocessing.get_context("fork").Process(target=decode_in_threads)
+        child.start()
+        child.join()
+        print(child.exitcode, flush=True)

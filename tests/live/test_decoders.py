@@ -4,7 +4,6 @@ import os
 import subprocess
 import sys
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import kschedctl.live
@@ -15,14 +14,10 @@ INTERPRETERS = 200
 
 def test_first_decodes_of_four_kinds_in_four_threads():
     """One interpreter in ten used to die of SIGSEGV."""
-    command = [sys.executable, str(Path(__file__).with_name("first_decodes.py"))]
+    command = [sys.executable, str(Path(__file__).with_name("first_decodes.py")), str(INTERPRETERS)]
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-
-    def run(_: int) -> int:
-        return subprocess.run(command, env=environment, stderr=subprocess.DEVNULL).returncode
-
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
-        assert Counter(pool.map(run, range(INTERPRETERS))) == {0: INTERPRETERS}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=True)
+    assert Counter(done.stdout.split()) == {"0": INTERPRETERS}, done.stderr
 
 
 def test_nothing_is_decoded_by_its_type():
