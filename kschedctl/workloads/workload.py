@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
@@ -66,7 +67,12 @@ def known_as(obj: TopLevel) -> WorkloadKey:
 
 def uid_of(obj: TopLevel) -> str:
     """Return an object's UID, derived from its kind, namespace and name if it has none."""
-    return obj.metadata.uid or str(uuid5(NAMESPACE_URL, "/".join(key_of(obj))))
+    return obj.metadata.uid or _derived_uid("/".join(key_of(obj)))
+
+
+@lru_cache(maxsize=1_024)  # every replica asks for its owner's UID
+def _derived_uid(key: str) -> str:
+    return str(uuid5(NAMESPACE_URL, key))
 
 
 def controlled_by(obj: TopLevel) -> tuple[OwnerReference, ...]:
