@@ -2,6 +2,7 @@
 
 import gc
 import json
+import math
 import os
 import signal
 from collections import defaultdict
@@ -27,7 +28,7 @@ def pytest_configure(config):
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
     config.addinivalue_line(
-        "markers", "sampled: without --full, runs only the first third of its `seed` values"
+        "markers", "sampled(name='seed'): without --full, run a third of this parameter's values"
     )
     gc.set_threshold(1_000_000)
     # A failed suggestion search fails a test that runs the program in a subprocess, too.
@@ -40,9 +41,7 @@ def pytest_addoption(parser):
     parser.addoption(
         "--regenerate", action="store_true", help="write stored outputs and schemas anew instead of comparing"
     )
-    parser.addoption(
-        "--worlds", type=int, default=40, help="random worlds in which what is known of equal pods is tried"
-    )
+    parser.addoption("--worlds", type=int, help="random worlds in which what is known of equal pods is tried")
     parser.addoption("--full", action="store_true", help="run the slow seeded tests at their full size")
 
 
@@ -51,16 +50,22 @@ def pytest_collection_modifyitems(config, items):
     """Thin out `sampled` tests. This runs after other selections, so a seed that is requested by name runs."""
     if config.getoption("--full"):
         return
-    by_function = defaultdict(list)
+    by_function = defaultdict(dict)
     for item in items:
-        if item.get_closest_marker("sampled"):
-            by_function[item.function].append(item)
+        if marker := item.get_closest_marker("sampled"):
+            by_function[item.function][item] = item.callspec.params[marker.args[0] if marker.args else "seed"]
     dropped = set()
     for cases in by_function.values():
-        seeds = sorted({case.callspec.params["seed"] for case in cases})
-        dropped.update(case for case in cases if case.callspec.params["seed"] > seeds[(len(seeds) - 1) // 3])
+        seeds = sorted(set(cases.values()))
+        dropped.update(case for case, seed in cases.items() if seed > seeds[(len(seeds) - 1) // 3])
     config.hook.pytest_deselected(items=list(dropped))
     items[:] = [item for item in items if item not in dropped]
+
+
+@pytest.fixture
+def sample_size(request):
+    """A function that returns a third of a sample's full size, or all of it with `--full`."""
+    return lambda full: full if request.config.getoption("--full") else math.ceil(full / 3)
 
 
 @pytest.fixture(scope="module", autouse=True)

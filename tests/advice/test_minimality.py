@@ -280,6 +280,7 @@ def _undecided(seeds):
                 yield seed, loaded, candidate, decision
 
 
+@pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(6))
 def test_no_single_change_is_cheaper(part):
     asked = 0
@@ -293,6 +294,7 @@ def test_no_single_change_is_cheaper(part):
     assert asked > 15
 
 
+@pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(3))
 def test_no_pair_of_changes_is_cheaper(part):
     tried = 0
@@ -319,6 +321,7 @@ def _of_the_same(*pair: Measure) -> bool:
     return any(one.startswith(other) or other.startswith(one) for one in paths[0] for other in paths[1])
 
 
+@pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(3))
 def test_a_request_is_as_large_as_fits(part, monkeypatch):
     """With one more millicore or Mi, the pod is unschedulable or takes over 90% of its node."""

@@ -163,6 +163,7 @@ def test_a_sweep_counts_them(run):
 @pytest.mark.usefixtures("fewer_generated_pods")
 def test_a_comparison_counts_them(run, workload, change, code, more):
     Path("w.json").write_text(json.dumps(workload))
+    Path("cluster.json").write_text(json.dumps(node("n1", pods="8")))
     done = asked(run, "compare", "w.json", "-c", "cluster.json", *change, "-o", "json")
     assert done.code == code
     if code == 0:

@@ -15,20 +15,23 @@ INPUTS = {"typed": 100, "damaged": 100, "read": 700, "bytes": 700, "served": 25}
 
 
 @pytest.mark.parametrize("name", generators())
-def test_nothing_breaks(tmp_path, monkeypatch, name):
+def test_nothing_breaks(tmp_path, monkeypatch, sample_size, name):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "80")
-    tally = campaign([name], range(INPUTS[name]), tmp_path)
-    assert tally.inputs[name] == INPUTS[name]
+    count = sample_size(INPUTS[name])
+    tally = campaign([name], range(count), tmp_path)
+    assert tally.inputs[name] == count
     assert tally.findings == []
 
 
 @pytest.mark.parametrize("name", ["typed", "damaged"])
 def test_inputs_reach_an_answer(tmp_path, monkeypatch, name):
-    """What is refused at the door tries little."""
+    """What is refused at the door tries little. These inputs are the last ones, which the quick sample omits."""
+    monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.chdir(tmp_path)
-    tally = campaign([name], range(40), tmp_path)
+    tally = campaign([name], range(INPUTS[name] - 40, INPUTS[name]), tmp_path)
     assert tally.codes[0] + tally.codes[1] >= 8
+    assert tally.findings == []
 
 
 def test_a_number_is_always_the_same_input():

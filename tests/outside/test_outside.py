@@ -16,6 +16,7 @@ VERBS = ["simulate", "drain", "preempt", "capacity", "plan", "gate", "shrink"]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", [1000, 1001])
 def test_random_clusters(tmp_path, seed):
     found = list(answers(seed, tmp_path, least=60, most=70))

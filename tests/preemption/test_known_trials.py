@@ -145,6 +145,7 @@ class History:
         self.cluster.undo_to(mark)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(15))
 def test_after_any_history_every_node_is_as_one_that_is_tried_anew(seed):
     history = History(seed)

@@ -152,11 +152,13 @@ def play(seed: int, options: SchedulingOptions, runs: int = 12) -> Counter[str]:
 ALL_NODES = SchedulingOptions(tie_break=TieBreak.UPSTREAM, preemption=False)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40))
 def test_in_one_go_as_one_by_one(seed: int) -> None:
     play(seed, ALL_NODES)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40, 60))
 def test_in_short_lines(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """What is kept of nodes that lead, and of rows, is looked for anew all the time."""
@@ -167,6 +169,7 @@ def test_in_short_lines(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     play(seed, ALL_NODES)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60, 70))
 def test_with_sampling(seed: int) -> None:
     play(seed, replace(ALL_NODES, sampling=Sampling.UPSTREAM))

@@ -136,6 +136,7 @@ def play(seed: int, options: SchedulingOptions, config: Data | None = None, node
 
 
 @pytest.mark.parametrize("reuse", [True, False], ids=["reused", "in full"])
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
 def test_all_nodes_scored(seed: int, reuse: bool) -> None:
     play(seed, SchedulingOptions(tie_break=TieBreak.UPSTREAM, reuse=reuse))
@@ -147,6 +148,7 @@ def test_nodes_sampled_as_upstream(seed: int) -> None:
     play(seed, options, profile(percentageOfNodesToScore=20), nodes=130)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10, 16))
 def test_few_nodes_that_are_full(seed: int) -> None:
     play(seed, SchedulingOptions(tie_break=TieBreak.UPSTREAM), nodes=5)

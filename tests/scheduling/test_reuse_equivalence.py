@@ -210,6 +210,7 @@ ALL_NODES = SchedulingOptions(tie_break=TieBreak.UPSTREAM)
 SAMPLED = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_all_nodes_scored(seed: int) -> None:
     play(seed, ALL_NODES)
@@ -258,9 +259,9 @@ WORLDS: tuple[Callable[[int, bool], Counter[str]], ...] = (
 """Many nodes, more of them, those that are sampled, listed default constraints, and full nodes with preemption."""
 
 
-def test_many_worlds(request: pytest.FixtureRequest) -> None:
+def test_many_worlds(request: pytest.FixtureRequest, sample_size: Callable[[int], int]) -> None:
     """As many as `--worlds` says; one in eleven is held against clusters built from scratch."""
     seen: Counter[str] = Counter()
-    for seed in range(1000, 1000 + request.config.getoption("--worlds")):
+    for seed in range(1000, 1000 + (request.config.getoption("--worlds") or sample_size(40))):
         seen += WORLDS[seed % len(WORLDS)](seed, seed % 11 == 0)
     assert seen["reused"] > 0.9 * seen[Outcome.SCHEDULED]

@@ -134,6 +134,7 @@ def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
         placed[decision.selected_node] += 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(100))
 def test_capacity_is_what_placing_one_by_one_gives(seed):
     choose = random.Random(seed)
@@ -146,6 +147,7 @@ def test_capacity_is_what_placing_one_by_one_gives(seed):
     assert found.filling.blocking == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
 def test_sets_at_a_time_are_what_sets_one_by_one_are(seed, monkeypatch):
     """Some nodes have room for hundreds: once the others are full little is decided pod by pod."""

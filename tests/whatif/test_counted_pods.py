@@ -75,6 +75,7 @@ def _ends(cluster, release, plan_parts, options, *, counts, changes=()):
 
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("sampling", Sampling)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
 def test_counting_changes_nothing_else(monkeypatch, effects, sampling, seed):
     monkeypatch.setattr(limits, "ONE_BY_ONE", 1)
@@ -110,6 +111,7 @@ def test_counting_what_is_scaled_changes_nothing_else(monkeypatch, effects, seed
     assert ends[0][1] < ends[1][1] - REPLICAS / 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_sides_that_are_compared_count_alike(monkeypatch, tmp_path, seed):
     """Whatever the second side has more or less: nodes, replicas, what else runs, another way to decide."""
