@@ -64,14 +64,15 @@ def conformance(
     """Check kschedctl against recorded kube-scheduler decisions.
 
     A decision agrees if its outcome, filter results, scores, ties, event text and preemption all match.
+    Recorded Karpenter provisioning passes are checked too.
 
     Exit codes: 0 at least --min percent agree, 1 fewer agree, 2 error.
     """
-    from kschedctl.conformance.golden_files import golden_files
+    from kschedctl.conformance.golden_files import SHIPPED, SHIPPED_KARPENTER, golden_files
 
     from .output import emit_pieces, look_of, writer_for
 
-    found = golden_files(files or [])
+    found = golden_files(files or [str(SHIPPED), str(SHIPPED_KARPENTER)])
     if emit:
         _emit(found)
         return ExitCode.YES

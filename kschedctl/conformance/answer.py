@@ -11,6 +11,8 @@ from msgspec import Struct, field
 from kschedctl.conformance.compare import OtherKey, other_expectations
 from kschedctl.conformance.emit import Result
 from kschedctl.conformance.golden_files import GoldenFile
+from kschedctl.conformance.karpenter import replay_karpenter
+from kschedctl.conformance.karpenter_facts import by_decision, facts_of
 from kschedctl.conformance.run import replay
 from kschedctl.conformance.scenario import GoldenCase
 from kschedctl.errors import KschedError, UnsupportedError
@@ -48,11 +50,14 @@ class CaseAnswer(Struct, frozen=True):
     @property
     def output(self) -> dict[str, Any]:
         """The result in the golden format."""
-        return {"name": self.case.name, "results": self.results, **self.beside}
+        results = {} if self.case.karpenter else {"results": self.results}
+        return {"name": self.case.name, **results, **self.beside}
 
     @property
     def others(self) -> dict[OtherKey, Any]:
         """The other compared values. Each counts as one pod in the totals."""
+        if recorded := self.case.karpenter:
+            return by_decision(recorded.checked, facts_of(recorded.objects, self.beside))
         return other_expectations(self.beside)
 
 
@@ -71,9 +76,11 @@ def answers(file: GoldenFile, stdin: BinaryIO | None = None) -> Iterator[CaseAns
 
 def answer(case: GoldenCase) -> CaseAnswer:
     """Replay one case."""
-    if case.scenario is None:
-        return CaseAnswer(case, (), NoResult.UNSUPPORTED, case.unsupported)
     try:
+        if case.karpenter is not None:
+            return CaseAnswer(case, (), beside=replay_karpenter(case.karpenter))
+        if case.scenario is None:
+            return CaseAnswer(case, (), NoResult.UNSUPPORTED, case.unsupported)
         found = replay(case.scenario)
     except UnsupportedError as error:
         return CaseAnswer(case, (), NoResult.UNSUPPORTED, str(error))

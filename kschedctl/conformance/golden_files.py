@@ -17,7 +17,8 @@ from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.sources.content import STDIN
 
 SHIPPED: Final = Path(__file__).parent / "golden"
-"""The golden cases that come with the program."""
+"""The golden cases of kube-scheduler that come with the program."""
+SHIPPED_KARPENTER: Final = Path(__file__).parent / "karpenter.jsonl.gz"
 
 _SUFFIXES: Final = (".jsonl.gz", ".jsonl")
 _GZIP_MAGIC: Final = b"\x1f\x8b"
@@ -49,7 +50,7 @@ class GoldenFile(Struct, frozen=True):
 
 
 def golden_files(paths: Sequence[str]) -> list[GoldenFile]:
-    """Expand files, directories (recursively, by name) and `-`. With no paths, use the bundled cases.
+    """Expand files, directories (recursively, by name) and `-`. With no paths, use `SHIPPED`.
 
     Raises:
         InputError: A path does not exist, or a directory contains no golden cases.

@@ -63,3 +63,4 @@ class ConformanceReport(ReportObject, frozen=True, kw_only=True):
     plugins: Annotated[dict[str, int], doc("Pod counts by the plugin whose result differs.")]
     failures: Annotated[list[CaseFailure], doc("Why cases have no results.")]
     differences: Annotated[list[PodDifference], doc("The first pods that differ, up to the --show limit.")]
+    karpenter_cases: Annotated[int, doc("Cases that record Karpenter rather than kube-scheduler.")] = 0

@@ -73,6 +73,7 @@ class Agreement(Struct):
         failures: Pod counts by replay failure.
         differences: The pods that differ, in order.
         cases: The number of cases replayed.
+        karpenter_cases: How many of them record Karpenter rather than kube-scheduler.
     """
 
     total: Tally = field(default_factory=Tally)
@@ -82,6 +83,7 @@ class Agreement(Struct):
     failures: Counter[tuple[NoResult, str]] = field(default_factory=Counter)
     differences: list[PodDifference] = field(default_factory=list)
     cases: int = 0
+    karpenter_cases: int = 0
 
     def add(self, category: str, answer: CaseAnswer) -> None:
         """Count one case. Cases without golden results are skipped."""
@@ -89,6 +91,7 @@ class Agreement(Struct):
         if expected is None:
             return
         self.cases += 1
+        self.karpenter_cases += answer.case.karpenter is not None
         tallies = (self.total, self.categories.setdefault(category, Tally()))
         others = answer.others
         unasked = others.keys() - answer.case.others.keys() if answer.failure is None else set()
@@ -114,6 +117,10 @@ class Agreement(Struct):
                     tally.agreeing += 1
                 continue
             kind, name = key
+            if answer.case.karpenter and want and got:
+                kind, want, got = next(
+                    (fact, want[fact], got[fact]) for fact in want if want[fact] != got[fact]
+                )
             self._add_difference(category, answer.case.name, name, Difference(kind, want, got))
 
     def _add_failure(self, answer: CaseAnswer, pods: int, tallies: Sequence[Tally]) -> None:
@@ -145,6 +152,7 @@ class Agreement(Struct):
         """Return the report, with the first `show` differences in full."""
         return ConformanceReport(
             cases=self.cases,
+            karpenter_cases=self.karpenter_cases,
             **self.total.counts(),
             categories=[
                 CategoryCounts(category=name, **tally.counts()) for name, tally in self.categories.items()

@@ -11,8 +11,11 @@ from typing import IO, Any, Final
 import msgspec
 from msgspec import Struct
 
+from kschedctl.autoscaling.instance_types.model import InstanceType
 from kschedctl.conformance.compare import OtherKey, check_shape, other_expectations
 from kschedctl.conformance.emit import Result
+from kschedctl.conformance.karpenter import KarpenterScenario, RecordedSettings
+from kschedctl.conformance.karpenter_facts import by_decision, stable_facts
 from kschedctl.conformance.timeline import TimeScenario, time_scenario
 from kschedctl.errors import InputError, Place, UnsupportedError
 from kschedctl.framework.versions import Version, parse_version
@@ -65,6 +68,7 @@ class GoldenCase(Struct, frozen=True):
         expected: One result per candidate, or None if there is nothing to compare.
         others: Other expectations. Each counts as one pod in the totals.
         unsupported: Why `scenario` is None.
+        karpenter: The input, in place of `scenario`, if the case records a pass of Karpenter.
     """
 
     name: str
@@ -72,6 +76,7 @@ class GoldenCase(Struct, frozen=True):
     expected: tuple[Result, ...] | None
     others: Mapping[OtherKey, Any]
     unsupported: str = ""
+    karpenter: KarpenterScenario | None = None
 
 
 def read_cases(path: Path) -> Iterator[GoldenCase]:
@@ -105,6 +110,8 @@ def _reason(error: Exception) -> str:
 
 
 def _case(data: Mapping[str, Any]) -> GoldenCase:
+    if isinstance(data, dict) and "instanceTypes" in data.get("scenario", data):
+        return _karpenter_case(data)
     scenario, expected = data["scenario"], data.get("expected") or {}
     results = None if expected.get("error") else tuple(expected.get("results") or ())
     for result in results or ():
@@ -116,6 +123,22 @@ def _case(data: Mapping[str, Any]) -> GoldenCase:
         return GoldenCase(scenario["name"], _scenario(scenario), results, others)
     except UnsupportedError as error:
         return GoldenCase(scenario["name"], None, results, others, str(error))
+
+
+def _karpenter_case(data: Mapping[str, Any]) -> GoldenCase:
+    """Read a recorded pass, or a bare scenario."""
+    scenario = data.get("scenario", data)
+    objects = tuple(map(_object, scenario["objects"]))
+    facts = stable_facts(objects, data) if "expected" in data else {}
+    karpenter = KarpenterScenario(
+        objects,
+        msgspec.convert(scenario["instanceTypes"], tuple[InstanceType, ...]),
+        msgspec.convert(scenario.get("settings") or {}, RecordedSettings),
+        tuple(facts),
+    )
+    return GoldenCase(
+        scenario["name"], None, () if facts else None, by_decision(facts, facts), karpenter=karpenter
+    )
 
 
 def _scenario(data: Mapping[str, Any]) -> GoldenScenario:

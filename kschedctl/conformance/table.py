@@ -46,7 +46,12 @@ def _verdict(report: ConformanceReport, look: Look) -> str:
     share = "all" if everywhere else f"{report.agreeing:,}"
     percent = "" if everywhere else f" ({report.percent:.2f}%)"
     counts = f"{share} of {report.pods:,} pods in {report.cases:,} cases"
-    return f"{mark} {counts} decided as kube-scheduler does{percent}"
+    reference = "kube-scheduler does"
+    if report.karpenter_cases:
+        reference = (
+            "Karpenter does" if report.karpenter_cases == report.cases else "kube-scheduler and Karpenter do"
+        )
+    return f"{mark} {counts} decided as {reference}{percent}"
 
 
 def _categories(report: ConformanceReport) -> list[str]:

@@ -4,43 +4,53 @@ from __future__ import annotations
 
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
+from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Service
-from kschedctl.objects.meta import LabelSelector
+from kschedctl.objects.meta import LabelSelector, ObjectMeta
 from kschedctl.objects.selectors import Requirement, Selector, SelectorError, parse_label_selector
 
 
 class _ServiceSelectors:
     """The selectors of Services, by namespace and one of their labels."""
 
-    def __init__(self, cluster: ClusterState) -> None:
+    def __init__(self, objects: ObjectStore) -> None:
         self.by_label: dict[tuple[str, tuple[str, str]], list[dict[str, str]]] = {}
-        for (namespace, _), service in cluster.objects.all(Service).items():
+        for (namespace, _), service in objects.all(Service).items():
             if selector := service.spec.selector:
                 self.by_label.setdefault((namespace, max(selector.items())), []).append(selector)
 
 
 def default_selector(pod: PodRecord, cluster: ClusterState) -> Selector:
     """Build the default constraints' selector from the pod's Services and controller (`DefaultSelector`)."""
-    labels, namespace = pod.pod.labels, pod.namespace
+    services = cluster.extension(_ServiceSelectors, lambda state: _ServiceSelectors(state.objects))
+    return _selector(pod.pod.metadata, cluster.objects, services)
+
+
+def owners_selector(pod: ObjectMeta, objects: ObjectStore) -> Selector:
+    """Like `default_selector`, for a pod that is not in the scheduler's cache."""
+    return _selector(pod, objects, _ServiceSelectors(objects))
+
+
+def _selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSelectors) -> Selector:
+    labels, namespace = pod.labels, pod.namespace or "default"
     pairs: dict[str, str] = {}
-    services = cluster.extension(_ServiceSelectors, _ServiceSelectors).by_label
     for label in labels.items():
-        for selector in services.get((namespace, label), ()):
+        for selector in services.by_label.get((namespace, label), ()):
             if selector.items() <= labels.items():
                 pairs |= selector
     extra: tuple[Requirement, ...] = ()
-    if (owner := pod.pod.metadata.controller) is not None:
+    if (owner := pod.controller) is not None:
         match owner.api_version, owner.kind:
             case "v1", "ReplicationController":
-                controller = cluster.objects.find(ReplicationController, owner.name, namespace)
+                controller = objects.find(ReplicationController, owner.name, namespace)
                 if controller is not None:  # its selector defaults to the labels of its pods
                     pairs |= controller.spec.selector or controller.spec.template.metadata.labels
             case "apps/v1", "ReplicaSet":
-                replica_set = cluster.objects.find(ReplicaSet, owner.name, namespace)
+                replica_set = objects.find(ReplicaSet, owner.name, namespace)
                 extra = _requirements(replica_set.spec.selector if replica_set else None)
             case "apps/v1", "StatefulSet":
-                stateful_set = cluster.objects.find(StatefulSet, owner.name, namespace)
+                stateful_set = objects.find(StatefulSet, owner.name, namespace)
                 extra = _requirements(stateful_set.spec.selector if stateful_set else None)
     return Selector((*(Requirement(key, "In", (value,)) for key, value in sorted(pairs.items())), *extra))
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 from kschedctl.autoscaling.karpenter.batch import PodShape
 from kschedctl.autoscaling.karpenter.constraints import PodConstraints, untolerated
 from kschedctl.autoscaling.karpenter.hosts import PlannedClaim, PlannedHost
-from kschedctl.autoscaling.karpenter.requirements import ANY, PossibleLabels, Terms, intersect
+from kschedctl.autoscaling.karpenter.requirements import ANY, PossibleLabels, Terms, ValueSet, intersect
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
 from kschedctl.autoscaling.karpenter.topology_group import TopologyKind, TopologyRule
 from kschedctl.objects.karpenter_labels import is_well_known
@@ -91,7 +91,10 @@ class PodAttempt:
         """Return the first host that takes the pod. The tests run cheapest first, since no reason is reported."""
         shape, rejected = self._shape, self._rejected
         narrowings: dict[PossibleLabels, list[PossibleLabels]] = {}
-        for host in filterfalse(rejected.__contains__, hosts):
+        hosts = filterfalse(rejected.__contains__, hosts)
+        for domain_rule in self._domain_rules:
+            hosts = _in_open_domains(hosts, domain_rule)
+        for host in hosts:
             if self._host_rules and (rule := self._violated_host_rule(host)):
                 if rule.group.kind is not TopologyKind.AFFINITY:
                     rejected.add(host)
@@ -173,6 +176,18 @@ class PodAttempt:
         for chosen in islice(product(*choices), _MAX_TIE_COMBINATIONS if self._settings.try_all_ties else 1):
             narrowed = labels.narrow(tuple(intersect(possible, chosen).items()))
             yield ClaimFailure(ClaimStep.TOPOLOGY, narrowed) if isinstance(narrowed, str) else narrowed
+
+
+def _in_open_domains(hosts: Iterable[PlannedHost], rule: TopologyRule) -> Iterator[PlannedHost]:
+    """Skip the hosts whose domains a rule excludes, evaluating it once per domain."""
+    key = rule.group.key
+    is_open: dict[ValueSet, bool] = {}
+    for host in hosts:
+        domains = host.labels.requirements.get(key, ANY)
+        if domains not in is_open:
+            is_open[domains] = bool(rule.choices(domains))
+        if is_open[domains]:
+            yield host
 
 
 def _remaining(host: PlannedHost, labels: PossibleLabels, options: int) -> int:

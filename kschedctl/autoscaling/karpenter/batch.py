@@ -26,7 +26,7 @@ from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement, Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
-from kschedctl.plugins.owners_selector import owners_selector
+from kschedctl.plugins.default_selector import owners_selector
 from kschedctl.volumes.claims import claim_uses
 
 

@@ -25,15 +25,15 @@ class PlannedHost(ABC):
     """A node or NodeClaim, with the pods planned on it.
 
     Attributes:
+        labels: Its requirements. Those of an existing node are empty until a pod fits its resources.
         options: The instance types that it can still be, as a mask. An existing node has one bit.
         requested: The total requests of the planned pods.
         rejected_in: The sets that list it as unsuitable because of its current requirements.
     """
 
-    labels: PossibleLabels
-
     def __init__(self, hostname: str, taints: Sequence[Taint], options: int) -> None:
         self.hostname, self.taints, self.options = hostname, taints, options
+        self.labels = PossibleLabels({})
         self.pods: list[Pod] = []
         self.requested: Amounts = {}
         self.rejected_in: list[set[PlannedHost]] = []
@@ -114,20 +114,19 @@ class ExistingHost(PlannedHost):
 
     def fitting(self, pod: PodShape) -> int:
         """Return 1 if the node has the resources and host ports for another pod."""
-        if self._has_resources(pod) and not self._is_loaded:
+        free, requested = self._free, self.requested
+        for name, amount in pod.requests.items():
+            if requested.get(name, 0) + amount > free.get(name, 0):
+                return 0
+        if not self._is_loaded:
             self._load()
-        return self.options if self._has_resources(pod) and not ports_conflict(pod.ports, self._ports) else 0
+            return self.fitting(pod)
+        return 0 if pod.ports and ports_conflict(pod.ports, self._ports) else self.options
 
     def attaching(self, volumes: DriverClaims) -> int:
         """Return 1 if the node can attach more volumes."""
         counts = _per_driver(self._volumes | volumes)
         return all(counts[driver] <= limit for driver, limit in self._volume_limits.items())
-
-    def _has_resources(self, pod: PodShape) -> bool:
-        free, requested = self._free, self.requested
-        return all(
-            requested.get(name, 0) + amount <= free.get(name, 0) for name, amount in pod.requests.items()
-        )
 
     @cached_property
     def _running(self) -> list[Pod]:

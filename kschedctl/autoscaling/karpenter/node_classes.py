@@ -45,6 +45,7 @@ class NodeClassTypes:
         is_partial: Whether the provider may have other types.
         assumes_defaults: Whether allocatable resources were computed without knowing the kubelet settings.
         cluster: The labels of existing nodes.
+        subnet_zones: The zones of its subnets. Empty if they are unknown.
         unverified: The pairs of instance type and zone that are only assumed to be on offer.
         model_daemons: The DaemonSet pods of the nodes that the types are modeled on.
     """
@@ -62,6 +63,7 @@ class NodeClassTypes:
         nodes, csi_nodes = api.all(Node), api.all(CsiNode)
         self.cluster = ClusterLabels(nodes)
         zone_ids = {subnet.zone: subnet.zone_id for subnet in node_class.status.subnets}
+        self.subnet_zones = tuple(zone_ids)
         settings = _aws_settings(node_class.spec, sorted(zone_ids or {*self.cluster.zones, *pool_zones}))
         if file is None:
             known = instance_types_of([*nodes, *map(node_of_claim, api.all(NodeClaim))], csi_nodes)

@@ -9,15 +9,15 @@ from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.autoscaling.karpenter.attempt import ClaimFailure, ClaimStep, HostFit
 from kschedctl.autoscaling.karpenter.batch import PodShape
 from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes
-from kschedctl.autoscaling.karpenter.requirements import ANY, Requirements, ValueSet
+from kschedctl.autoscaling.karpenter.requirements import ABSENT, ANY, Requirements, ValueSet
 from kschedctl.autoscaling.karpenter.templates import PoolTemplate
 from kschedctl.autoscaling.karpenter.usage import NODES, in_scheduler_units
 from kschedctl.autoscaling.results import AutoscalerName, NoNodeCode, NoNodeReason, PoolLimit
 from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL, is_well_known
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod_requests import CPU, MEMORY
-from kschedctl.objects.units import amount_of, amount_text, amount_texts
-from kschedctl.objects.well_known import ZONE
+from kschedctl.objects.units import amount_text, amount_texts
+from kschedctl.objects.well_known import HOSTNAME, ZONE
 
 _STEPS: Final = list(ClaimStep)
 _USE_FILE: Final = "pass a full list with --instance-types"
@@ -96,6 +96,8 @@ class PoolDiagnosis:
         source = "the pod" if failure.step is ClaimStep.REQUIREMENTS else "a volume"
         message = f"{source} requires {key} {_values_text(wanted)}"
         allowed = self._template.labels.requirements.get(key)
+        if key == HOSTNAME:
+            return self._reason(f"{message}, which no new node has")
         if allowed is not None and not allowed.overlaps(wanted):
             return self._reason(f"{message}, but the NodePool has {_values_text(allowed)}")
         if allowed is not None or is_well_known(key):
@@ -112,6 +114,11 @@ class PoolDiagnosis:
         launchable = self._template.table.launchable(requirements)
         if not launchable and table.launchable(requirements):
             return self._reason("the node would have to be in a failed domain", NoNodeCode.UNAVAILABLE)
+        zones = requirements.get(ZONE, ANY)
+        if zones == ABSENT:
+            return self._reason("no zone satisfies all of the pod's volumes and constraints")
+        if self._known.subnet_zones and not any(zone in zones for zone in self._known.subnet_zones):
+            return self._reason(f"the node class has no subnet for zone {_values_text(zones)}")
         if unstated := self._unstated_label(requirements):
             message = f"some instance types do not state the label {unstated}; {_USE_FILE}"
             return self._reason(message, NoNodeCode.UNKNOWN)
@@ -147,7 +154,7 @@ class PoolDiagnosis:
                 wanted, free = amount_texts(
                     name, (in_scheduler_units(name, a) for a in (amount, max(largest, 0)))
                 )
-                return f"no instance type has {amount_of(name, wanted)} free (at most {free})"
+                return f"no instance type has {wanted} {name} free (at most {free})"
         return "no instance type fits all requests together with the DaemonSet pods"
 
     def _for_known_types(self, message: str, requirements: Requirements) -> NoNodeReason:

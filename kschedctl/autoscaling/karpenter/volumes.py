@@ -39,7 +39,9 @@ def volume_problem(pod: Pod, api: ApiReader) -> str:
 def volume_alternatives(pod: Pod, api: ApiReader) -> list[Terms]:
     """Return the sets of node requirements under which all of a pod's volumes are reachable."""
     combined: list[Terms] = [()]
-    for _, _, source in _claims(pod, api):
+    for _, claim, source in _claims(pod, api):
+        if source is None and (claim is None or claim.spec.volume_name or claim.spec.storage_class_name):
+            return [()]  # upstream gives up on all of the pod's volumes
         if alternatives := _alternatives(source):
             pairs = [(dict(earlier), terms) for earlier in combined for terms in alternatives]
             compatible = [pair for pair in pairs if conflicting_key(*pair, lambda _: True) is None]
@@ -71,6 +73,7 @@ def _alternatives(source: _Source) -> list[Terms]:
                 None, (NodeSelectorRequirement(e.key, "In", e.values) for e in term.match_label_expressions)
             )
             for term in source.allowed_topologies
+            if term.match_label_expressions
         ]
     if source is None or source.spec.node_affinity is None or source.spec.node_affinity.required is None:
         return []
@@ -79,6 +82,7 @@ def _alternatives(source: _Source) -> list[Terms]:
     return [
         terms_of(None, (e for e in term.match_expressions if not (is_local and e.key == HOSTNAME)))
         for term in source.spec.node_affinity.required.node_selector_terms
+        if term.match_expressions
     ]
 
 

@@ -1,0 +1,196 @@
+"""Karpenter and kube-scheduler together, from pending pods to running ones."""
+
+import pytest
+
+from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
+from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, ZONE_ID
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from tests.autoscaling.karpenter.clusters import (
+    AWS,
+    EC2_TYPES,
+    NODE_CLASS,
+    cluster,
+    managed,
+    new_nodes,
+    node_class,
+    pool,
+    reason,
+    requirement,
+    web,
+)
+from tests.mutation.clusters import container, counts, manifest
+from tests.simulation.files import catalogue, caveats
+from tests.whatif.builders import workload
+
+TAINT = {"key": "dedicated", "value": "batch", "effect": "NoSchedule"}
+BY_ZONE = {"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "web"}}}
+SPREAD = {"topologySpreadConstraints": [BY_ZONE | {"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]}
+APART = {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [BY_ZONE]}}}
+
+
+@pytest.fixture
+def simulate(ask):
+    def run(objects, *release, types=None, flags=""):
+        flags += " --instance-types t.json" if types else ""
+        command = f"simulate -c c.json -f r.json --autoscale {flags}"
+        return ask(command, c=cluster(*objects), r=list(release), t=types)[1]
+
+    return run
+
+
+def test_node_pool_from_a_manifest_launches_the_clusters_own_type(simulate):
+    report = simulate([], pool(), web(9))
+    assert (counts(report), new_nodes(report), caveats(report)) == ((9, 0), ["m5.xlarge zone-a"] * 3, [])
+
+
+def test_daemon_sets_take_their_share(simulate):
+    agent = workload("DaemonSet", "agent", None, pod={"containers": [container(cpu="1500m")]})
+    report = simulate([pool(), agent], web(6))
+    assert (counts(report)[1], len(new_nodes(report))) == (0, 3)
+
+
+@pytest.mark.parametrize(
+    ("release", "expected"),
+    [
+        (web(), ["m5.large zone-a"]),
+        (web(17), ["m5.4xlarge zone-a", "m5.xlarge zone-a"]),
+        (web(nodeSelector={"kubernetes.io/arch": "arm64"}), ["a1.large zone-a"]),
+        (web(nodeSelector={f"{AWS}gpu-name": "t4"}), ["g4dn.large zone-a"]),
+        (web(nodeSelector={ZONE_ID: "id-c"}), ["m5.large zone-c"]),
+        (web(nodeSelector={"team": "shop", f"{AWS}tenancy": "dedicated"}), ["m5.large zone-a"]),
+        (web(3, **SPREAD), [f"m5.large zone-{zone}" for zone in "abc"]),
+        (web(3, **APART), [f"m5.large zone-{zone}" for zone in "abc"]),
+    ],
+)
+def test_launches_the_smallest_ordinary_type(simulate, release, expected):
+    report = simulate([pool(requirement("team", "Exists")), node_class("abc")], release, types=EC2_TYPES)
+    assert (counts(report)[1], new_nodes(report), caveats(report)) == (0, expected, [])
+
+
+def test_price_decides_among_the_options(simulate):
+    types = catalogue("a", "costly", pricePerHour=2)
+    types["shapes"] += catalogue("b", "frugal", pricePerHour=0.5)["shapes"]
+    report = simulate([pool()], web(5), types=types)
+    assert (new_nodes(report), report["cluster"]["scaleUp"]["costPerHour"]) == (["frugal zone-b"] * 2, 1)
+
+
+def test_overflow_goes_to_the_next_node_pool(simulate):
+    preferred = pool(requirement(CAPACITY_TYPE, "In", "on-demand"), weight=10, limits={"cpu": 12})
+    report = simulate([preferred, pool(name="overflow")], web(2, "3"))
+    assert new_nodes(report, "pool", "capacityType") == ["general on-demand", "overflow spot"]
+
+
+@pytest.mark.parametrize("limits", [{"cpu": "16"}, {"nodes": "4"}])
+def test_limits_hold_across_passes(simulate, limits):
+    report = simulate([pool(limits=limits)], web(20))
+    ((name, limit),) = limits.items()
+    assert counts(report) == (8, 12)
+    assert reason(report) == f"limit: would exceed limits.{name} ({limit} of {limit} in use)"
+
+
+def test_node_class_settings_apply(simulate):
+    disk = {"deviceName": "/dev/xvdb", "ebs": {"volumeSize": "100Gi"}}
+    settings = node_class(
+        amiSelectorTerms=[{"alias": "bottlerocket@latest"}],
+        blockDeviceMappings=[disk],
+        kubelet={"maxPods": 2},
+    )
+    release = web(6, containers=[container(limits={"ephemeral-storage": "25Gi"})])
+    assert new_nodes(simulate([pool(), settings], release, types=EC2_TYPES)) == ["m5.xlarge zone-a"] * 3
+
+
+ONE_TYPE = requirement(INSTANCE_TYPE, "In", "m5.xlarge")
+NOT_READY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
+REASONS = {
+    "incompatible: untolerated taint": (pool(template={"taints": [TAINT]}, limits={"cpu": 0}), web()),
+    "incompatible: the pod requires team In [a], a label": (pool(), web(nodeSelector={"team": "a"})),
+    "incompatible: the pod requires team In [a], but": (
+        pool(labels={"team": "b"}),
+        web(nodeSelector={"team": "a"}),
+    ),
+    "incompatible: no instance type has 9 cpu free (at most 4)": (pool(ONE_TYPE), web(cpu="9")),
+    "incompatible: no new node satisfies the pod anti-affinity": (pool(), web(3, **APART)),
+    "incompatible: the node class has no subnet": (pool(), web(nodeSelector={ZONE: "zone-c"})),
+    "unknown: no instance type has 9 cpu free": (pool(), web(cpu="9")),
+    f"unknown: no instance type has {AWS}cpu >= 9": (pool(requirement(f"{AWS}cpu", "Gt", "8")), web()),
+    "unknown: some instance types do not state": (pool(requirement(f"{AWS}gpu-name", "Exists")), web()),
+    "unknown: would exceed limits.cpu": (pool(limits={"cpu": 10}), web()),
+    "limit: would exceed limits.cpu (8 of 10": (pool(ONE_TYPE, limits={"cpu": 10}), web()),
+    "limit: would exceed limits.cpu (8 of 12": (pool(limits={"cpu": 12}), web(cpu="9")),
+    "unavailable: is not Ready": (pool() | NOT_READY, web()),
+    "unavailable: has a fixed number": (pool(replicas=2), web()),
+    "unavailable: EC2NodeClass x not found": (
+        pool(template={"nodeClassRef": NODE_CLASS | {"name": "x"}}),
+        web(),
+    ),
+    "ignored: the pod selects nodes by": (pool(), web(nodeSelector={HOSTNAME: "a"})),
+}
+
+
+@pytest.mark.parametrize("expected", REASONS)
+def test_reason(simulate, expected):
+    node_pool, release = REASONS[expected]
+    assert reason(simulate([node_pool, node_class()], release)).startswith(expected)
+
+
+def test_full_list_of_types_gives_a_definite_answer(simulate):
+    report = simulate([pool()], web(cpu="20"), types=EC2_TYPES)
+    assert reason(report) == "incompatible: no instance type has 20 cpu free (at most 15.89)"
+
+
+def test_nothing_launches_in_a_failed_zone(simulate):
+    objects = [pool(), managed("starting", "a")[1]]
+    report = simulate(objects, web(nodeSelector={ZONE: "zone-a"}), flags=f"--fail-domain {ZONE}=zone-a")
+    assert (new_nodes(report), counts(report)) == (["m5.xlarge zone-b"], (1, 1))
+    assert reason(report).startswith("unavailable")
+
+
+def test_failed_zone_still_counts_for_spread(simulate):
+    report = simulate([pool()], web(2, "3", **SPREAD), flags=f"--fail-domain {ZONE}=zone-a")
+    assert (counts(report), reason(report)) == (
+        (2, 1),
+        "unavailable: the node would have to be in a failed domain",
+    )
+
+
+def test_launched_node_claim_is_used_first_and_only_once(simulate):
+    report = simulate([pool(limits={"cpu": 12}), managed("starting", "b")[1]], web(5))
+    assert (new_nodes(report), counts(report)) == (["m5.xlarge zone-b"], (4, 1))
+
+
+def test_pod_waits_for_a_starting_node(simulate):
+    node, claim = managed("c", "b", initialized=False)
+    node["spec"]["taints"] = claim["spec"]["startupTaints"] = [TAINT]
+    assert reason(simulate([pool(), node, claim], web())) == "unknown: waits for node c to finish starting"
+
+
+def test_pod_that_no_node_helps_gets_only_one(simulate):
+    affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [requirement(HOSTNAME, "In", "a")]}]}}
+    volume = manifest("v1", "PersistentVolume", "disk", local={"path": "/data"}, nodeAffinity=affinity)
+    bound = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    claim = manifest("v1", "PersistentVolumeClaim", "data", bound, volumeName="disk")
+    release = web(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
+    report = simulate([pool(), volume, claim], release)
+    assert (counts(report), len(new_nodes(report))) == ((0, 1), 1)
+    assert "kube-scheduler rejects it there" in reason(report)
+
+
+CAVEATS = {
+    "NodeOverlay": [pool(), manifest("karpenter.sh/v1alpha1", "NodeOverlay")],
+    "capacity reservations": [pool(), node_class(capacityReservationSelectorTerms=[{"id": "cr-1"}])],
+    "expressions": [pool(), node_class(kubelet={"maxPods": "vcpus * 8"})],
+    "offered in zone-c": [pool(), node_class("c")],
+    "minValues": [pool(requirement(INSTANCE_TYPE, "Exists", minValues=5))],
+    "startup taint": [pool(template={"startupTaints": [TAINT]})],
+    "AKSNodeClass": [
+        pool(template={"nodeClassRef": NODE_CLASS | {"group": "karpenter.azure.com", "kind": "AKSNodeClass"}})
+    ],
+}
+
+
+@pytest.mark.parametrize("subject", CAVEATS)
+def test_assumption_is_a_caveat_that_counts(simulate, subject):
+    report = simulate(CAVEATS[subject], web())
+    (message,) = (c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+    assert counts(report) == (1, 0)
+    assert subject in message

@@ -1,0 +1,50 @@
+"""Replay of recorded Karpenter passes."""
+
+import gzip
+import json
+
+import pytest
+
+from kschedctl.conformance.golden_files import SHIPPED_KARPENTER
+from tests.consistency import cli
+
+
+@pytest.fixture
+def record():
+    with gzip.open(SHIPPED_KARPENTER) as lines:
+        return next(json.loads(line) for line in lines if b"rules-limit-charges-largest" in line)
+
+
+@pytest.fixture
+def conformance(tmp_path):
+    def run(data, *flags):
+        (tmp_path / "case.jsonl").write_text(json.dumps(data))
+        return cli.run("conformance", str(tmp_path / "case.jsonl"), *flags)
+
+    return run
+
+
+def test_bundled_passes_agree():
+    result = cli.run("conformance", str(SHIPPED_KARPENTER))
+    assert result.passed, result.stdout
+    assert "in 145 cases decided as Karpenter does" in result.stdout
+
+
+@pytest.mark.parametrize(("field", "value"), [("requests", {"cpu": 1}), ("instanceTypes", ["x"])])
+def test_difference_counts_unless_it_varies_in_karpenter(conformance, record, field, value):
+    claim = record["expected"]["nodeClaims"][0]
+    claim[field] = value
+    result = conformance(record, "-o", "json")
+    assert (result.passed, result.report["fields"]) == (False, {field: len(claim["pods"])})
+    assert conformance(record | {"varies": {field: claim["pods"]}}).passed
+
+
+def test_unexpected_pod_is_a_difference(conformance, record):
+    record["expected"]["errors"] = {}
+    assert not conformance(record).passed
+
+
+def test_emit_prints_the_recorded_format(conformance, record):
+    for error in record["expected"]["errors"].values():
+        del error["message"]
+    assert conformance(record["scenario"], "--emit").report == record["expected"]
