@@ -218,3 +218,10 @@ def test_selector_does_not_drain_added_nodes(ask, command, target):
 
 def test_added_node_can_be_drained_by_name(ask):
     assert ask("drain a1-new-1 --add-node like=a1 -c c.json", c=pool("gke"))[1]["nodes"] == ["a1-new-1"]
+
+
+@pytest.mark.parametrize("key", ["maxSurge", "maxUnavailable"])
+@pytest.mark.parametrize("value", ["lots", -1, 1.5, "101%", True, [1]])
+def test_invalid_expectation_names_the_field(ask, key, value):
+    with pytest.raises(cli.NoAnswerError, match=rf"g\.json:1.*upgradable\.{key}"):
+        ask("gate g.json -c c.json", c=pool("gke"), g=scenario({"upgradable": {"nodes": "*", key: value}}))
