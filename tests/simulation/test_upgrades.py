@@ -223,5 +223,5 @@ def test_added_node_can_be_drained_by_name(ask):
 @pytest.mark.parametrize("key", ["maxSurge", "maxUnavailable"])
 @pytest.mark.parametrize("value", ["lots", -1, 1.5, "101%", True, [1]])
 def test_invalid_expectation_names_the_field(ask, key, value):
-    with pytest.raises(cli.NoAnswerError, match=rf"g\.json:1.*upgradable\.{key}"):
+    with pytest.raises(cli.NoAnswerError, match=rf"g\.json, line 1.*upgradable\.{key}"):
         ask("gate g.json -c c.json", c=pool("gke"), g=scenario({"upgradable": {"nodes": "*", key: value}}))
