@@ -164,7 +164,7 @@ def plan(
     from .output import emit_pieces, look_of, with_caveats, writer_for
     from .progress import progressing
 
-    _check(prices, smaller)
+    _check(prices, smaller, scheduler)
     write = writer_for(CATALOGUE["Consolidation" if smaller.shrink else "NodePlan"].writers, report.output)
     texts = changes.texts(option_order(context))
     paths = candidates.paths(manifests)
@@ -233,16 +233,16 @@ def _answer(
     return buy(cluster, more, stdin=stdin, observer=observer)
 
 
-def _check(prices: PriceOptions, smaller: ShrinkOptions) -> None:
+def _check(prices: PriceOptions, smaller: ShrinkOptions, scheduler: SchedulerOptions) -> None:
     """Reject conflicting options."""
     if smaller.shrink and prices.max_cost is not None:
         raise UsageError("--max-cost cannot be combined with --shrink")
     if not smaller.shrink and smaller.keep:
         raise UsageError("--keep requires --shrink")
-    if not smaller.shrink and prices.catalogue is None:
+    if not smaller.shrink and not (prices.catalogue or scheduler.instance_types):
         raise UsageError(
             "--catalogue is required unless --shrink is set",
-            hint="Pass a file of node types and prices with --catalogue FILE.",
+            hint="Pass a file of node types and prices with --catalogue FILE or --instance-types FILE.",
         )
 
 

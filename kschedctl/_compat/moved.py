@@ -252,6 +252,7 @@ MOVED: Final = {
     "whatif.disruption.survival:fatal_losses": "_compat.simulation",
     "whatif.disruption.survival:too_few": "_compat.simulation",
     "whatif.fleet.failures": "whatif.disruption.survival",
+    "whatif.fleet.models:check_models": "_compat.fleet",
     "whatif.judgement.candidates": "whatif.evaluation.candidates",
     "whatif.judgement.cascade": "whatif.evaluation.cascade",
     "whatif.judgement.equal_pods": "whatif.evaluation.equal_pods",

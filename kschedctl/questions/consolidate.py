@@ -17,6 +17,7 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.files import load_instance_types
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.heads import adds_nodes, head_of, texts_of, with_caveats_of_run
@@ -26,15 +27,13 @@ from kschedctl.reports.consolidation.build import consolidation_report
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.simulation.modes import FailMode, RolloutMode
-from kschedctl.simulation.world import World
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.disruption.survival import Survival
-from kschedctl.whatif.fleet.catalogue import load_catalogue
+from kschedctl.whatif.fleet.catalogue import catalogue_for
 from kschedctl.whatif.fleet.consolidation import MOST_WALKS, ConsolidationWish
 from kschedctl.whatif.fleet.consolidation import consolidate as shrink
-from kschedctl.whatif.fleet.models import check_models
-from kschedctl.whatif.simulate import Plan
+from kschedctl.whatif.simulate import Plan, changed_world
 
 
 class ConsolidationQuestion(Struct, frozen=True, kw_only=True):
@@ -83,15 +82,19 @@ def consolidate(
             has a headroom resource.
         InputError: The catalogue or the manifests are invalid.
     """
-    catalogue = None if question.catalogue is None else load_catalogue(question.catalogue, stdin)
+    file = (
+        load_instance_types(question.catalogue, stdin)
+        if question.catalogue
+        else cluster.session.autoscaling.instance_types
+    )
     release = read_manifests(
         cluster, question.manifests, namespace=question.namespace, stdin=stdin, observer=observer
     )
-    if catalogue is not None and not question.changes:  # a change may add the node that a node type copies
-        check_models(catalogue, World(cluster.objects))
+    plan = Plan(release.objects, question.rollout, question.changes)
+    catalogue = None if file is None else catalogue_for(file, changed_world(cluster.objects, plan).nodes)
     check_resources(question.headroom, cluster.session.cluster.nodes.objects)
     wish = ConsolidationWish(
-        Plan(release.objects, question.rollout, question.changes),
+        plan,
         question.headroom,
         () if catalogue is None else catalogue.shapes,
         question.keep,
@@ -114,7 +117,7 @@ def consolidate(
         shrunk,
         wish,
         with_caveats_of_run(head, cluster, run, effects),
-        path=question.catalogue,
+        path=None if file is None else file.path,
         priced=catalogue is not None and catalogue.priced,
         changes=texts_of(question.changes, question.change_texts),
     )

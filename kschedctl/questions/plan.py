@@ -17,6 +17,8 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.files import load_instance_types
+from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
@@ -27,21 +29,20 @@ from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.simulation.modes import FailMode, RolloutMode
-from kschedctl.simulation.world import World
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.fleet.catalogue import load_catalogue
+from kschedctl.whatif.fleet.catalogue import catalogue_for
 from kschedctl.whatif.fleet.mix import cheapest_fleet
-from kschedctl.whatif.fleet.models import check_models
 from kschedctl.whatif.fleet.wish import Wish
 from kschedctl.whatif.simulate import Plan as Changed
+from kschedctl.whatif.simulate import changed_world
 
 
 class PlanQuestion(Struct, frozen=True, kw_only=True):
     """Options for `plan`.
 
     Attributes:
-        catalogue: The file of node types and prices, or `-` for `stdin`.
+        catalogue: The file of node types and prices, or `-` for `stdin`. If empty, the cluster's instance types.
         manifests: Manifest files or directories to apply, or `-` for `stdin`.
         changes: Changes to apply after the manifests, in order.
         change_texts: How the report describes each change. If None, descriptions are generated.
@@ -77,21 +78,30 @@ def plan(
     """Search for the cheapest additional nodes that make the pending pods and the manifests schedulable.
 
     Raises:
-        UsageError: HiGHS is not installed, a change or a node type names a missing object, or no node has a
-            headroom resource.
+        UsageError: HiGHS is not installed, a change or a node type names a missing object, no node has a
+            headroom resource, or the trials ran out before any mix worked.
         InputError: The catalogue or the manifests are invalid.
     """
-    catalogue = load_catalogue(question.catalogue, stdin)
+    file = (
+        load_instance_types(question.catalogue, stdin)
+        if question.catalogue
+        else cluster.session.autoscaling.instance_types
+    )
+    if file is None:
+        raise UsageError("plan requires a catalogue or instance types")
     release = read_manifests(
         cluster, question.manifests, namespace=question.namespace, stdin=stdin, observer=observer
     )
-    if not question.changes:  # a change may add the node that a node type copies
-        check_models(catalogue, World(cluster.objects))
+    daemons_first = sorted(release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
+    changed = Changed(
+        daemons_first, question.rollout, question.changes, ignore_pending=question.ignore_pending
+    )
+    # A node type may copy a node that a change adds.
+    catalogue = catalogue_for(file, changed_world(cluster.objects, changed).nodes)
     templates = [shape.template for shape in catalogue.shapes if shape.template is not None]
     check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *templates])
-    first_daemons = sorted(release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
     wish = Wish(
-        Changed(first_daemons, question.rollout, question.changes, ignore_pending=question.ignore_pending),
+        changed,
         catalogue.shapes,
         question.headroom,
         question.survive_nodes,
@@ -102,6 +112,12 @@ def plan(
     head = head_of(cluster, release)
     options = replace(cluster.options, every_failure=False, score_single=False)
     fleet = cheapest_fleet(cluster.session, options, wish, explainer(head, every_failure=True), observer)
+    if file.partial and not fleet.possible:
+        raise InputError(
+            "no plan found, but the list of instance types is incomplete",
+            place=Place(file=file.path),
+            hint="Save it again without --max-items or --no-paginate.",
+        )
     found = fleet.found
     effects = Effects(
         preempts=bool(found.evictions),
@@ -113,7 +129,7 @@ def plan(
         wish,
         catalogue,
         with_caveats_of_run(head, cluster, found, effects),
-        path=question.catalogue,
+        path=file.path,
         max_cost=question.max_cost,
         changes=texts_of(question.changes, question.change_texts),
     )

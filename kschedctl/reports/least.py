@@ -31,6 +31,8 @@ def above_least(cost: float, bound: float, survives: Mapping[str, int], *, price
 
     `survives` holds the required failure tolerance, which the bound ignores.
     """
+    if cost > _ROUNDING > bound:
+        return "not known to be the minimum (the lower bound is 0)"
     over = cost / bound - 1 if bound else 0.0
     if over < _AS_GOOD_AS:
         return None

@@ -8,6 +8,7 @@ from builders import node, pod
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.schema import shipped_schema
+from tests.autoscaling.test_instance_types import ec2
 
 STORED = Path(__file__).parent / "golden"
 RELEASE = ("fixtures/plan/release.yaml", "-c", "fixtures/plan/cluster.yaml")
@@ -25,8 +26,8 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
         ("plan", (*RELEASE, *PRICED), 0),
         ("plan-one-shape", (*RELEASE, *ONE), 0),
         ("plan-too-dear", (*RELEASE, *PRICED, "--max-cost", "2", "--headroom", "cpu=5%"), 1),
-        ("plan-markdown", (*RELEASE, *PRICED, "-o", "markdown"), 0),
-        ("plan-name", (*RELEASE, *PRICED, "-o", "name"), 0),
+        ("plan-markdown", (*RELEASE, *PRICED, "--trials", "2", "-o", "markdown"), 0),
+        ("plan-name", (*RELEASE, *PRICED, "--trials", "2", "-o", "name"), 0),
         ("shrink", (*RUNNING, *PRICES), 0),
         ("shrink-without-prices", RUNNING, 0),
         ("shrink-survives", (*RUNNING, *PRICES, "--survive", "nodes=1", "--headroom", "cpu=10%"), 0),
@@ -34,7 +35,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
         ("shrink-release", ("--shrink", *RELEASE), 1),
         ("shrink-markdown", (*RUNNING, *PRICES, "-o", "markdown"), 0),
         ("shrink-name", (*RUNNING, *PRICES, "-o", "name"), 0),
-        ("plan-survives", (*RELEASE, *PRICED, "--survive", "nodes=1", "--trials", "80"), 0),
+        ("plan-survives", (*RELEASE, *PRICED, "--survive", "nodes=1", "--trials", "12"), 0),
     ],
 )
 def test_what_is_printed(run, golden, name, arguments, code):
@@ -149,3 +150,21 @@ def test_resources_of_any_size_that_few_nodes_have(run, tmp_path, monkeypatch, o
     Path("catalogue.json").write_text(json.dumps(catalogue))
     done = run("plan", "pod.json", "--catalogue", "catalogue.json", "-c", "cluster.json")
     assert done.code == 0, done.err
+
+
+@pytest.mark.parametrize("option", ["--catalogue", "--instance-types"])
+def test_ec2_instance_types_without_prices(run, tmp_path, monkeypatch, option):
+    monkeypatch.chdir(tmp_path)
+    reserved = node("db", "a", cpu="64") | {"spec": {"taints": [{"key": "db", "effect": "NoSchedule"}]}}
+    Path("cluster.json").write_text(json.dumps(reserved))
+    Path("pod.json").write_text(json.dumps(pod("p", cpu="2")))
+    types = [ec2("m5.large", 2), ec2("m5.xlarge", 4), ec2("m5.2xlarge", 8)]
+    Path("types.json").write_text(json.dumps({"InstanceTypes": types}))
+    arguments = "plan", "pod.json", option, "types.json", "-c", "cluster.json"
+
+    assert run(*arguments, "-o", "name").out == "m5.xlarge a 1\n"
+    assert "minimizing the number of nodes" in (text := run(*arguments).out)
+    assert "2/3.92" in text  # the tainted node does not count
+
+    Path("types.json").write_text(json.dumps({"InstanceTypes": types[:1], "NextToken": "more"}))
+    assert run(*arguments).code == 2

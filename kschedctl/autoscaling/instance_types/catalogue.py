@@ -9,7 +9,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.from_nodes import TYPE_KEYS
+from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.node import Node
 from kschedctl.sources.document import Document, raise_all
@@ -82,7 +85,9 @@ def _entry(document: Document, index: int, shape: Mapping[str, Any], directory: 
         )
         if len(nodes) != 1:
             raise InputError(f"expected one Node, found {len(nodes)}", place=document.place(*path))
-        template = nodes[0]
+        metadata = nodes[0].metadata
+        labels = metadata.labels | {INSTANCE_TYPE: metadata.first_label(TYPE_KEYS) or shape["name"]}
+        template = replace(nodes[0], metadata=replace(metadata, labels=labels))
     return CatalogueEntry(
         name=shape["name"],
         like=shape.get("like", ""),

@@ -17,7 +17,7 @@ from kschedctl.reports.simulate.build import (
     workload_placements,
 )
 from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
-from kschedctl.whatif.changes.utilization import ResourceUse
+from kschedctl.whatif.changes.utilization import ResourceUse, Utilization
 from kschedctl.whatif.fleet.catalogue import Catalogue
 from kschedctl.whatif.fleet.wish import Fleet, Wish
 
@@ -36,7 +36,7 @@ def plan_report(
     changes: Sequence[str],
 ) -> NodePlan:
     """Build the report. `wish` holds the fleet's requirements, and `path` is the catalog file."""
-    found = fleet.found
+    found, unusable = fleet.found, set(fleet.unusable)
     homeless = {task.name for task in fleet.homeless}
     rooms = rooms_of(found.before, found.after, found.session.cluster)
     return NodePlan(
@@ -71,13 +71,22 @@ def plan_report(
         pending=pending_groups(task for task in fleet.lacking if task.name not in homeless),
         workloads=workload_placements(found.relevant, {}),
         evictions=[evicted_victim(eviction) for eviction in found.evictions],
-        load=load_changes(found.before, found.after),
+        load=load_changes(*(_without(use, unusable) for use in (found.before, found.after))),
+        unusable_nodes=list(fleet.unusable),
         not_counted=closed_nodes(found.before, found.after),
         rooms=rooms,
-        fragmentation=fragmentation_of(rooms, found.session.cluster, found.relevant),
+        fragmentation=fragmentation_of(
+            [room for room in rooms if room.name not in unusable], found.session.cluster, found.relevant
+        ),
         trials=fleet.trials,
         all_tried=fleet.all_tried,
     )
+
+
+def _without(use: Utilization, nodes: set[str]) -> Utilization:
+    rows = [row for row, node in enumerate(use.nodes) if node.name not in nodes]
+    kept = tuple(use.nodes[row] for row in rows)
+    return Utilization(kept, use.resources, use.requested[rows], use.allocatable[rows], use.counted[rows])
 
 
 def _bought(fleet: Fleet, catalogue: Catalogue) -> list[BoughtNodes]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.caveats.custom_resources import qualified
 from kschedctl.reports.document import Block, Concerned, Context, FactList, Headline, Reasons, ReportDocument
@@ -58,7 +60,15 @@ def document(report: NodePlan, context: Context) -> ReportDocument:
 def _figures(report: NodePlan) -> list[Figure]:
     """Chart new and existing nodes with their utilization."""
     bought = {room.name: "" for room in report.rooms if room.before is None}
-    return room_figures("nodes after the plan", [("added", bought)], report.rooms)
+    unusable = dict.fromkeys(report.unusable_nodes, "")
+    eligible = {room.name for room in report.rooms} - unusable.keys() if unusable else None
+    return room_figures(
+        "nodes after the plan",
+        [("added", bought), ("not eligible", unusable)],
+        report.rooms,
+        ["not eligible"],
+        eligible=eligible,
+    )
 
 
 def _verdict(report: NodePlan) -> str:
@@ -87,6 +97,8 @@ def _bought(report: NodePlan) -> str:
 
 
 def _lead(report: NodePlan) -> Iterator[str]:
+    if report.nodes and not report.priced:
+        yield "No prices given: minimizing the number of nodes, then their size"
     if report.bound is None or not report.nodes:
         return
     above = above_least(report.cost, report.bound, report.survives, priced=report.priced)
@@ -118,7 +130,10 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
         [*cluster_facts(report.cluster, only_cause=_only_already_pending(report)), *_facts(report)]
     )
     yield from preemption_blocks(report.evictions)
-    yield from load_blocks(report)
+    unusable = set(report.unusable_nodes)
+    yield from load_blocks(
+        replace(report, rooms=[room for room in report.rooms if room.name not in unusable])
+    )
 
 
 def _only_already_pending(report: NodePlan) -> bool:
@@ -169,5 +184,10 @@ def _facts(report: NodePlan) -> Iterator[tuple[str, str]]:
         yield "headroom", f"{', '.join(report.headroom)} stays free on every node"
     if report.nodes:
         yield "order", "DaemonSet pods first, then by priority, then manifest order"
+    if report.unusable_nodes:
+        yield (
+            "excluded",
+            f"Utilization omits {plural(len(report.unusable_nodes), 'node')} that these pods cannot use",
+        )
     end = "" if report.all_tried else "; stopped at the --trials limit, so a better one may exist"
     yield "search", f"{plural(report.trials, 'node combination')} simulated{end}"

@@ -80,6 +80,9 @@ class NodePlan(ReportObject, frozen=True, kw_only=True):
     evictions: Annotated[list[EvictedVictim], doc("Preempted pods, in order.")]
     load: Annotated[list[ResourceLoad], doc("Utilization by resource, before and after.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
+    unusable_nodes: Annotated[
+        list[str], doc("Existing nodes that none of the pods may use. Utilization omits them.")
+    ] = []
     rooms: NodeRooms = field(default_factory=list)
     fragmentation: UseOfRoom = None
     trials: Annotated[int, doc("Number of node combinations simulated.")]

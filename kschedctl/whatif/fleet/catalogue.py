@@ -93,7 +93,7 @@ def catalogue_for(file: InstanceTypeFile, nodes: Sequence[Node]) -> Catalogue:
         Shape(
             name=machine.name,
             like=machine.like,
-            template=None if machine.like else build_node(machine, Offering(), labels),
+            template=None if machine.like else machine.template or build_node(machine, Offering(), labels),
             price=min((o.price for o in machine.offerings if o.price is not None), default=1.0),
             limit=machine.limit,
             zones=stated_zones.get(machine.name, labels.zones),

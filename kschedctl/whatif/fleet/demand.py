@@ -2,12 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
+import dataclasses
+from functools import cached_property
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_of
+from kschedctl.framework.status import Code
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.node import Node
+from kschedctl.scheduling.evaluation import evaluate
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.world import World
+from kschedctl.simulation.task import PodOrigin
+from kschedctl.simulation.session import placed_anew
+from kschedctl.whatif.simulate import changed_world
+from kschedctl.workloads.controllers import is_recreated, is_static
+from kschedctl.workloads.daemon_set import daemon_spec, expand_daemon_set, is_eligible, pinned_node
 from kschedctl.admission.invalid import Invalid
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -27,6 +42,8 @@ from kschedctl.workloads import WORKLOADS
 from kschedctl.workloads.controllers import is_daemon
 from kschedctl.workloads.helm_hooks import is_hook
 
+_BY_TOPOLOGY = ("PodTopologySpread", "VolumeBinding", "VolumeZone")
+"""Plugins whose unresolvable rejections do not end when other pods move."""
 
 class ShapeColumn(Struct, frozen=True):
     """A node type in one zone.
@@ -46,7 +63,7 @@ def columns_of(shapes: Sequence[Shape]) -> list[ShapeColumn]:
 
 
 class SampleCluster:
-    """A cluster with one new node per column, running its DaemonSet pods, for testing where pods could fit.
+    """A cluster with one new node per column, for testing where pods could fit. Nothing is scheduled in it.
 
     Args:
         loaded: The cluster. It is not modified.
@@ -54,114 +71,186 @@ class SampleCluster:
         plan: Manifests and changes to apply before adding the nodes.
         shapes: The available node types.
         last: Changes to apply after adding the nodes.
+
+    Attributes:
+        nodes: The new node of each column.
+        victims_count: Whether the replacements of preempted pods must be scheduled.
     """
 
     def __init__(
-        self,
-        loaded: Session,
-        options: SchedulingOptions,
-        plan: Plan,
-        shapes: Sequence[Shape],
-        last: Sequence[Change],
+        self, loaded: Session, options: SchedulingOptions, plan: Plan, shapes: Sequence[Shape], last: Sequence[Change]
     ) -> None:
-        self.columns = columns_of(shapes)
-        self._shapes = shapes
-        # Only the final state matters for the bound, so the pods that rollouts replace are deleted first.
-        plan = Plan(
-            [obj for obj in plan.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOADS)))],
-            RolloutMode.ADD if plan.rollout is RolloutMode.ADD else RolloutMode.RECREATE,
-            plan.changes,
-        )
-        self._old = start(loaded, options, replace(plan, changes=(*plan.changes, *last))).session.cluster
-        bought = [shapes[column.shape].bought(column.zone, 1) for column in self.columns]
-        changes = (*plan.changes, *bought, *last)
-        simulator = start(loaded, options, replace(plan, changes=changes), pending=False)
-        self._session = simulator.session
-        names = self._session.cluster.nodes.names
-        added = [name for change in bought for name in _names_of(change.name, names)]
-        self._rows = [self._session.cluster.nodes.row_of[name] for name in added]
-        simulator.world.watch.created = [task for task in simulator.tasks if is_daemon(task.pod)]
-        simulator.settle()
+        self.columns, self._shapes, self.victims_count = columns_of(shapes), shapes, True
+        manifests = [obj for obj in plan.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOADS)))]
+        world = changed_world(loaded.objects, Plan(manifests, plan.rollout, plan.changes))
+        rolling = (world.ownership.workload(key) for key, applied in world.deployed.items() if applied.rolls)
+        self._leaving = {pod_key(pod) for owner in rolling if owner for pod in world.pods_of(owner)}
+        # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
+        labels, bare, names = ClusterLabels(world.nodes), World(()), []
+        for index, column in enumerate(self.columns):
+            change = dataclasses.replace(shapes[column.shape].bought(column.zone, 1), name=f"plan-sample-{index}")
+            names.append(f"{change.name}-new-1")
+            if change.like:
+                change.apply(world)
+            else:
+                node = change.node(None, labels)
+                own = {**node.metadata.labels, HOSTNAME: names[-1]}
+                bare.put(replace(node, metadata=replace(node.metadata, name=names[-1], labels=own)))
+        for final in last:
+            final.apply(world)
+            final.apply(bare)
+        self._session = Simulator.start(world, loaded, options, pending=False).session
+        self._leaving.update(pod_key(pod) for pod, _ in world.watch.terminating)
+        self._cluster = cluster = self._session.cluster
+        cluster.set_nodes([*cluster.nodes_by_addition(), *bare.nodes])
+        self._rows = np.array([cluster.nodes.row_of[name] for name in names], np.int64)
+        self._existing = np.setdiff1d(np.arange(cluster.nodes.count), self._rows)
+        self.nodes = [cluster.nodes.objects[row] for row in self._rows]
+        self._records: dict[str, PodRecord | None] = {}
+        self._masks: dict[int, tuple[Mask, Mask]] = {}
+        self._daemons = list(self._daemon_pods(world, set(names), bare.nodes))
+
+    def _daemon_pods(self, world: World, new: set[str], bare: Sequence[Node]) -> Iterator[tuple[PodRecord, list[int]]]:
+        """Yield the DaemonSet pods of the new nodes, each with the rows that run one like it."""
+        row_of = self._cluster.nodes.row_of
+        for task in world.tasks:
+            if (name := pinned_node(task.pod)) in new and (record := self._enter(task.pod, existing=world.requested.get(task.key, False))):
+                yield record, [row_of[name]]
+        for daemon_set in world.all(DaemonSet):
+            spec = daemon_spec(daemon_set)
+            nodes = [node for node in bare if is_eligible(spec, node)]
+            if nodes and (record := self._enter(expand_daemon_set(daemon_set, nodes[:1]).pods[0], existing=False)):
+                yield record, [row_of[node.name] for node in nodes]
 
     def problem(self, tasks: Sequence[Task], *, with_home: bool) -> tuple[Problem, list[list[Task]]]:
         """Return the relaxed packing problem for some pods, and the pods in each of its classes.
 
         `with_home` lets the pods use the free capacity of existing nodes.
         """
-        cluster = self._session.cluster
-        classes = self._classes(tasks)
-        places = [
-            self._where(record) for record, _ in classes
-        ]  # do this first, because scoring may register resources that no node has
-        resources = len(cluster.resources)
-        count = np.array([len(alike) for _, alike in classes], np.int64)
-        request = np.ones((len(classes), resources + 1))
-        most = np.zeros((len(classes), len(self.columns)), np.int64)
-        at_home = np.zeros(len(classes), np.int64)
-        free = free_room(cluster)
+        cluster, classes = self._cluster, self._classes(tasks)
+        records = [record for record, _ in classes]
+        masks = np.array([self._usable(r) for r in records], bool).reshape(len(records), 2, cluster.nodes.count)
+        count = np.array([len(members) for _, members in classes], np.int64)
+        request, free = requests_of(cluster, records), free_room(cluster)
+        for own, passes in zip(request, masks[:, 1], strict=True):
+            own[(own > free[passes]).any(axis=0)] = 0  # the profile ignores the resource, or DRA provides it
+        for daemon, rows in self._daemons:
+            free[rows] -= requests_of(cluster, [daemon])
         room = free[self._rows]
-        lowest = self._lowest_priority()
-        evictable = with_home and any(record.priority > lowest for record, _ in classes)
-        if evictable:  # preemption may free what is in use
-            free = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods]).astype(np.float64)
-        for at, ((record, _), (fits, home)) in enumerate(zip(classes, places, strict=True)):
-            request[at, :resources] = cluster.pods.classes.requests[record.pod_class.index]
-            most[at] = np.where(fits, most_of(record, request[at], room), 0)
-            if with_home:
-                at_home[at] = most_of(record, request[at], free[home]).sum()
+        fits = masks[:, 1, self._rows] & (room >= 0).all(axis=1)
         problem = Problem(
-            price=np.array([self._shapes[column.shape].price for column in self.columns]),
+            price=np.array([self._shapes[column.shape].price for column in self.columns], np.float64),
             shape=np.array([column.shape for column in self.columns], np.int64),
             limit=[shape.limit for shape in self._shapes],
             room=np.maximum(room, 0),
             count=count,
             request=request,
-            most=most,
-            free=_left(self._old, cluster),
-            at_home=at_home,
-            evictable=evictable,
+            most=pods_per_node(records, request, room) * fits,
+            free=np.zeros(free.shape[1]),
+            at_home=np.zeros(len(records), np.int64),
+            evictable=False,
         )
-        return problem, [alike for _, alike in classes]
+        if with_home:
+            problem = self._with_existing_nodes(problem, records, masks[:, 0])
+        return problem, [members for _, members in classes]
+
+    def unusable_nodes(self, tasks: Sequence[Task]) -> list[str]:
+        """Return the existing nodes that none of some pods could use, however empty."""
+        masks = [self._usable(record)[0] for record, _ in self._classes(tasks)]
+        rows = self._existing[~np.any(masks, axis=0)[self._existing]] if masks else []
+        return sorted(self._cluster.nodes.names[row] for row in rows)
+
+    def _with_existing_nodes(self, problem: Problem, records: Sequence[PodRecord], allowed: Mask) -> Problem:
+        """Add the capacity that is free, or that rollouts and preemption could free, on the nodes that pods may use."""
+        cluster = self._cluster
+        preemptors = (r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never")
+        top = max((record.priority for record in preemptors), default=-(2**31))
+        free = free_room(cluster)
+        movable, victims = np.zeros_like(free), dict[int, PodRecord]()
+        for row in self._existing:
+            for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
+                leaves = record.pod.is_terminating or (record.namespace, record.name) in self._leaving
+                if not leaves and (record.priority >= top or is_static(record.pod)):
+                    continue
+                if leaves or not self.victims_count or record.pod.metadata.controller is None:
+                    free[row] += requests_of(cluster, [record])[0]
+                elif is_recreated(record.pod):
+                    movable[row] += requests_of(cluster, [record])[0]
+                    victims[record.pod_class.template] = record
+        most = pods_per_node(records, problem.request, free + movable) * allowed
+        most[:, self._rows], free[self._rows] = 0, 0
+        free, usable = np.maximum(free, 0), most.any(axis=0)
+        if evictable := bool(movable[usable].any()):
+            for victim in victims.values():
+                usable |= self._usable(placed_anew(victim))[0]
+            total = free[usable].sum(axis=0)
+        else:
+            total = usable_capacity(free, most, problem.count, problem.request)
+        return replace(problem, free=total, at_home=most.sum(axis=1), evictable=evictable)
 
     def _classes(self, tasks: Sequence[Task]) -> list[tuple[PodRecord, list[Task]]]:
-        """Group pods by template, and add one pod of each group to this cluster."""
-        found: dict[int, tuple[PodRecord, list[Task]]] = {}
+        """Group pods by template, omitting those that admission rejects."""
+        classes: dict[int, tuple[PodRecord, list[Task]]] = {}
         for task in tasks:
-            record = self._entered(task.pod)
-            if record is not None:
-                found.setdefault(record.pod_class.template, (record, []))[1].append(task)
-        return list(found.values())
+            if task.name not in self._records:
+                self._records[task.name] = self._enter(task.pod, existing=task.origin is not PodOrigin.NEW)
+            if (record := self._records[task.name]) is not None:
+                classes.setdefault(record.pod_class.template, (record, []))[1].append(task)
+        return list(classes.values())
 
-    def _entered(self, pod: Pod) -> PodRecord | None:
-        entered = self._session.enter(pod)
-        return None if isinstance(entered, Invalid) else entered
+    def _enter(self, pod: Pod, *, existing: bool) -> PodRecord | None:
+        admitted = self._session.admit(pod, existing=existing)
+        return None if isinstance(admitted, Invalid) else self._cluster.add_pod(admitted)
 
-    def _where(self, record: PodRecord) -> tuple[Mask, Ints]:
-        """Return the columns that a pod could use, bool (S,), and the rows of existing nodes that it could use.
-
-        Inter-pod constraints are ignored because they depend on the final placement. So is the usage of
-        existing nodes, because their pods may be preempted.
-        """
-        rows = len(self._session.cluster.nodes.names)
-        with self._session.deciding(record) as decision:
-            if decision.framework is None:  # no profile schedules this pod
-                return np.zeros(len(self._rows), bool), np.array([], np.int64)
-            reads = {plugin.name: plugin.spec.reads for plugin in decision.framework.plugins}
-            failing = [{reads.get(f.plugin) for f in decision.failures_of(row)} for row in range(rows)]
-        bought = set(self._rows)
-        fits = np.array([failing[row] <= {Reads.PODS} for row in self._rows], bool)
-        home = [row for row in range(rows) if row not in bought and not failing[row] & {Reads.NODES, None}]
-        return fits, np.array(home, np.int64)
-
-    def _lowest_priority(self) -> int:
-        table = self._session.cluster.pods
-        placed = table.node >= 0
-        return int(table.classes.priority[table.pod_class[placed]].min(initial=2**31 - 1))
+    def _usable(self, record: PodRecord) -> tuple[Mask, Mask]:
+        if record.pod_class.template not in self._masks:
+            self._masks[record.pod_class.template] = usable_nodes(self._session, record)
+        return self._masks[record.pod_class.template]
 
 
-def _names_of(base: str, names: Sequence[str]) -> list[str]:
-    """Find an added node by its base name, or else by the first name generated from it."""
-    return [base] if base in names else [name for name in names if name.startswith(f"{base}-new-")][:1]
+def usable_nodes(session: Session, record: PodRecord) -> tuple[Mask, Mask]:
+    """Return the nodes that a pod could use if their pods left, and those that it could use now, bool (N,) each.
+
+    Both ignore inter-pod constraints, which depend on the final placement.
+    """
+    framework, cluster = session.scheduler.framework(record.pod.spec.scheduler_name), session.cluster
+    if framework is None or not cluster.nodes.count:
+        return np.zeros(cluster.nodes.count, bool), np.zeros(cluster.nodes.count, bool)
+    filters = evaluate(framework, record, cluster, None, every=True).filters
+    if filters is None:  # PreFilter may be waiting for an object that is created later
+        return np.ones(cluster.nodes.count, bool), np.zeros(cluster.nodes.count, bool)
+    ever, now = filters.among.copy(), filters.among.copy()
+    for plugin, verdicts in filters.verdicts:
+        if plugin.spec.reads is Reads.NODES:
+            ever &= verdicts.codes == 0
+        elif plugin.name in _BY_TOPOLOGY:
+            ever &= verdicts.codes != Code.UNRESOLVABLE
+        if plugin.spec.reads is not Reads.PODS:
+            now &= verdicts.codes == 0
+    return ever, now & ever
+
+
+def usable_capacity(free: Floats, most: Ints, count: Ints, request: Floats) -> Floats:
+    """Sum the free capacity of nodes, counting on each kind of node no more than the pods that fit it request."""
+    free, total = np.minimum(free, most.T @ request), np.zeros(free.shape[1])
+    kinds: dict[bytes, list[int]] = {}
+    for row, fits in enumerate(most.T > 0):
+        kinds.setdefault(fits.tobytes(), []).append(row)
+    for rows in kinds.values():
+        total += np.minimum(free[rows].sum(axis=0), np.minimum(most[:, rows].sum(axis=1), count) @ request)
+    return total
+
+
+def requests_of(cluster: ClusterState, records: Sequence[PodRecord]) -> Floats:
+    """Return the requests of pods, float64 (C, R + 1). The last column is the pod count."""
+    requests = cluster.pods.classes.requests[[record.pod_class.index for record in records]]
+    return np.column_stack([requests, np.ones(len(records))])
+
+
+def pods_per_node(records: Sequence[PodRecord], request: Floats, room: Floats) -> Ints:
+    """Count the pods of each class that fit on each node, int64 (C, N)."""
+    counts = [most_of(record, own, room) for record, own in zip(records, request, strict=True)]
+    return np.array(counts, np.int64).reshape(len(records), len(room))
 
 
 def free_room(cluster: ClusterState) -> Floats:
@@ -169,13 +258,6 @@ def free_room(cluster: ClusterState) -> Floats:
     room = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods])
     used = np.column_stack([cluster.usage.requested, cluster.usage.pod_count])
     return np.asarray(room - used, np.float64)
-
-
-def _left(cluster: ClusterState, other: ClusterState) -> Floats:
-    """Return the total free resources in `other`'s resource order, float64 (R + 1,), with the pod count last."""
-    left = np.maximum(free_room(cluster), 0).sum(axis=0)
-    known = dict(zip(cluster.resources.names, left.tolist(), strict=False))
-    return np.array([*(known.get(name, 0.0) for name in other.resources.names), left[-1]])
 
 
 def most_of(record: PodRecord, request: Floats, room: Floats) -> Ints:

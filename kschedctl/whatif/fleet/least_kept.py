@@ -9,8 +9,8 @@ from msgspec import Struct
 
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.framework.plugin_spec import Reads
-from kschedctl.simulation.session import Session
-from kschedctl.whatif.fleet.demand import most_of
+from kschedctl.simulation.session import Session, placed_anew
+from kschedctl.whatif.fleet.demand import pods_per_node, requests_of, usable_capacity, usable_nodes
 from kschedctl.whatif.fleet.lower_bound import Floats, Mask, Problem, least_cost
 from kschedctl.workloads.controllers import is_recreated
 
@@ -21,10 +21,12 @@ class LeastKept(Struct, frozen=True):
     Attributes:
         cost: A lower bound on the cost of the removable nodes that must stay.
         kept: Groups of equivalent node rows, each with the number to keep.
+        shares: The `Problem.coverage` of each removable node, by row.
     """
 
     cost: float
     kept: list[tuple[list[int], int]]
+    shares: Mapping[int, Floats] = {}
 
 
 def least_kept(session: Session, price: Mapping[int, float]) -> LeastKept | None:
@@ -42,68 +44,50 @@ def least_kept(session: Session, price: Mapping[int, float]) -> LeastKept | None
     classes = _classes(session)
     if not len(rows) or not classes:
         return None
-    resources = len(cluster.resources)
-    request = np.ones((len(classes), resources + 1))
-    there = np.zeros((len(classes), cluster.nodes.count), np.int64)
-    fits = np.zeros(there.shape, bool)
-    for at, alike in enumerate(classes):
-        request[at, :resources] = cluster.pods.classes.requests[alike[0].pod_class.index]
-        np.add.at(there[at], [int(cluster.pods.node[record.id]) for record in alike], 1)
-        fits[at] = _lets(session, alike[0])
+    records = [members[0] for members in classes]
+    request = requests_of(cluster, records)
+    running = np.zeros((len(classes), cluster.nodes.count), np.int64)
+    fits = np.zeros(running.shape, bool)
+    for index, members in enumerate(classes):
+        np.add.at(running[index], cluster.pods.node[[record.id for record in members]], 1)
+        fits[index] = usable_nodes(session, placed_anew(members[0]))[0]
     # A running pod may stay on its node even if it could not be scheduled there now.
-    fits |= there > 0
-    room = np.maximum(_room(session), there.T @ request)
-    groups: dict[tuple[float, bytes, bytes], list[int]] = {}
+    fits |= running > 0
+    room = np.maximum(_room(session), running.T @ request)
+    most, count = np.maximum(pods_per_node(records, request, room), running) * fits, running.sum(axis=1)
+    by_kind: dict[tuple[float, bytes, bytes], list[int]] = {}
     for row in rows.tolist():
-        groups.setdefault((price[row], room[row].tobytes(), fits[:, row].tobytes()), []).append(row)
-    alike_rows = list(groups.values())
-    first = [mine[0] for mine in alike_rows]
-    most = np.array([most_of(alike[0], request[at], room[first]) for at, alike in enumerate(classes)])
-    most = np.maximum(most, np.column_stack([there[:, mine].max(axis=1) for mine in alike_rows]))
-    fixed = np.setdiff1d(np.arange(cluster.nodes.count), rows)
-    alone = np.array([most_of(alike[0], request[at], room[fixed]) for at, alike in enumerate(classes)])
-    at_home = np.where(fits[:, fixed], np.maximum(alone, there[:, fixed]), 0).sum(axis=1)
-    bound = least_cost(
-        Problem(
-            price=np.array([price[row] for row in first]),
-            shape=np.arange(len(first)),
-            limit=[len(mine) for mine in alike_rows],
-            room=room[first],
-            count=there.sum(axis=1),
-            request=request,
-            most=np.where(fits[:, first], most, 0),
-            free=room[fixed].sum(axis=0),
-            at_home=at_home,
-            evictable=False,
-        )
+        by_kind.setdefault((price[row], room[row].tobytes(), most[:, row].tobytes()), []).append(row)
+    groups = list(by_kind.values())
+    first, fixed = [group[0] for group in groups], np.setdiff1d(np.arange(cluster.nodes.count), rows)
+    problem = Problem(
+        price=np.array([price[row] for row in first]),
+        shape=np.arange(len(first)),
+        limit=[len(group) for group in groups],
+        room=room[first],
+        count=count,
+        request=request,
+        most=most[:, first],
+        free=usable_capacity(room[fixed], most[:, fixed], count, request),
+        at_home=most[:, fixed].sum(axis=1),
+        evictable=False,
     )
-    if bound is None:
+    if (bound := least_cost(problem)) is None:
         return None
-    return LeastKept(bound.cost, list(zip(alike_rows, bound.nodes.tolist(), strict=True)))
+    shares = {row: share for group, share in zip(groups, problem.coverage().T, strict=True) for row in group}
+    return LeastKept(bound.cost, list(zip(groups, bound.nodes.tolist(), strict=True)), shares)
 
 
 def _classes(session: Session) -> list[list[PodRecord]]:
     """Group the movable pods by template."""
     cluster = session.cluster
-    found: dict[int, list[PodRecord]] = {}
+    classes: dict[int, list[PodRecord]] = {}
     for pods in cluster.usage.pods:
         for pod in pods:
             record = cluster.pods.records[pod]
             if is_recreated(record.pod) and not record.pod.is_terminating:
-                found.setdefault(record.pod_class.template, []).append(record)
-    return list(found.values())
-
-
-def _lets(session: Session, record: PodRecord) -> Mask:
-    """Return the nodes that pass the filters which do not depend on other pods, bool (N,)."""
-    rows = session.cluster.nodes.count
-    with session.deciding(record) as decision:
-        if decision.framework is None:
-            return np.zeros(rows, bool)
-        by_nodes = {plugin.name for plugin in decision.framework.plugins if plugin.spec.reads is Reads.NODES}
-        return np.array(
-            [not any(f.plugin in by_nodes for f in decision.failures_of(row)) for row in range(rows)], bool
-        )
+                classes.setdefault(record.pod_class.template, []).append(record)
+    return list(classes.values())
 
 
 def _room(session: Session) -> Floats:

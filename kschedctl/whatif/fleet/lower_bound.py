@@ -1,7 +1,7 @@
 """Compute a lower bound on the cost of new nodes by solving a relaxed packing problem with HiGHS.
 
-Pods may be split, inter-pod constraints are ignored, and the nodes of one type pool their capacity. Node
-counts stay integers, and the per-node limit for each pod class still applies.
+Pods may be split, inter-pod constraints are ignored, and nodes pool their capacity. What remains is a small
+covering problem over integer node counts, which also rules out most mixes without a simulation.
 """
 
 from __future__ import annotations
@@ -20,11 +20,10 @@ Floats = npt.NDArray[np.float64]
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_MOST_BRANCHES: Final = 5_000
+_MAX_BRANCHES: Final = 200
 """Limit the search by branch count, not by time, so that every machine gets the same result."""
 _ROUNDING: Final = 1e-6
-
-_SMALLEST = 1e-8
+_SMALLEST: Final = 1e-8
 
 
 class Problem(Struct, frozen=True):
@@ -38,7 +37,7 @@ class Problem(Struct, frozen=True):
         count: The number of pods in each class, int64 (C,).
         request: The requests of one pod, float64 (C, R).
         most: How many pods of a class fit on one otherwise empty node, int64 (C, S).
-        free: The total free capacity of the existing nodes, float64 (R,).
+        free: The free capacity of existing nodes that the pods can use, float64 (R,).
         at_home: How many pods of a class fit on the existing nodes, ignoring other classes, int64 (C,).
         evictable: Whether running pods may be preempted, and then need capacity elsewhere.
     """
@@ -64,6 +63,45 @@ class Problem(Struct, frozen=True):
             at_home=self.at_home[classes],
         )
 
+    def coverage(self) -> Floats:
+        """Return the share of each of K requirements that one node meets, float64 (K, S).
+
+        The pods fit a mix only if `coverage @ mix >= 1` in every row. There is a row for each pod class, and one
+        for each resource of the classes that are confined to the same columns.
+        """
+        most, at_home = np.minimum(self.most, self.count[:, None]), np.minimum(self.at_home, self.count)
+        supply, demand = [self.most, self.room.T], [self.count - at_home, self.count @ self.request - self.free]
+        fits = most > 0
+        for columns in {row.tobytes(): row for row in (*fits, fits.any(axis=0))}.values():
+            confined = ~fits[:, ~columns].any(axis=1)
+            request = self.request[confined]
+            placed = at_home[confined] @ request
+            demand.append(self.count[confined] @ request - (placed if self.evictable else np.minimum(placed, self.free)))
+            usable = np.minimum(self.room, most[confined].T @ request)
+            # Once a resource that every pod needs is used up, the rest of the others is stranded.
+            for scarce in np.flatnonzero(request.all(axis=0)):
+                ratio = (request / request[:, [scarce]]).max(axis=0, initial=0)
+                usable = np.minimum(usable, usable[:, [scarce]] * ratio)
+            supply.append(usable.T)
+        needed = np.concatenate(demand)
+        return np.asarray(np.vstack(supply)[needed > 0] / needed[needed > 0, None])
+
+    def undominated(self, columns: Ints) -> Ints:
+        """Drop each of some columns that another without a limit matches in price and capacity."""
+        offer = np.vstack([self.room.T[self.request.any(axis=0)], self.most]).T
+        left, kept = columns[np.lexsort((-offer[columns].sum(axis=1), self.price[columns]))], []
+        while len(left):
+            cheapest, left = left[0], left[1:]
+            kept.append(cheapest)
+            if self.limit[self.shape[cheapest]] is None:
+                left = left[(offer[left] > offer[cheapest]).any(axis=1)]
+        return np.array(sorted(kept), np.int64)
+
+
+def covers(shares: Floats) -> Mask:
+    """Return whether summed shares of `Problem.coverage` meet all requirements, along the first axis."""
+    return np.asarray((shares >= 1 - _ROUNDING).all(axis=0))
+
 
 class Bound(Struct, frozen=True):
     """The solution of the relaxation.
@@ -83,56 +121,25 @@ def least_cost(problem: Problem) -> Bound | None:
     Raises:
         UsageError: HiGHS is not installed.
     """
-    solver = _solver()
-    shapes, classes = len(problem.price), len(problem.count)
-    request, room, free = scaled(problem)
-    integer = highspy().HighsVarType.kInteger
-    total = int(problem.count.sum())
-    nodes = [solver.addVariable(0, total, price, integer) for price in problem.price.tolist()]
-    for shape, limit in enumerate(problem.limit):
-        if limit is not None:
-            mine = np.flatnonzero(problem.shape == shape).tolist()
-            solver.addConstr(sum(nodes[column] for column in mine) <= limit)
-    placed = {
-        (c, s): solver.addVariable(0, int(problem.count[c]))
-        for c in range(classes)
-        for s in range(shapes)
-        if problem.most[c, s]
-    }
-    home = {
-        c: solver.addVariable(0, min(int(problem.count[c]), int(problem.at_home[c])))
-        for c in np.flatnonzero(problem.at_home).tolist()
-    }
-    moved = [solver.addVariable(0, solver.inf if problem.evictable else 0) for _ in range(request.shape[1])]
-    for c in range(classes):
-        parts = [placed[c, s] for s in range(shapes) if (c, s) in placed] + ([home[c]] if c in home else [])
-        if not parts:
-            return None
-        solver.addConstr(sum(parts) == int(problem.count[c]))
-    for (c, s), variable in placed.items():
-        solver.addConstr(variable <= int(problem.most[c, s]) * nodes[s])
-    for r in range(request.shape[1]):
-        here = [float(request[c, r]) * home[c] for c in home if request[c, r]]
-        if here:
-            solver.addConstr(sum(here) - moved[r] <= float(free[r]))
-        for s in range(shapes):
-            there = [
-                float(request[c, r]) * placed[c, s]
-                for c in range(classes)
-                if (c, s) in placed and request[c, r]
-            ]
-            if there:
-                solver.addConstr(sum(there) <= float(room[s, r]) * nodes[s])
-        if problem.evictable:
-            everywhere = [float(request[c, r]) * int(problem.count[c]) for c in range(classes)]
-            bought = [float(room[s, r]) * nodes[s] for s in range(shapes)]
-            solver.addConstr(sum(bought) >= sum(everywhere) - float(free[r]))
-    solver.minimize()
-    if solver.getModelStatus() == highspy().HighsModelStatus.kInfeasible:
+    solver, nodes = new_solver(), np.zeros(len(problem.price), np.int64)
+    columns = problem.undominated(np.arange(len(nodes)))
+    shares = problem.coverage()[:, columns]
+    if not len(shares):
+        return Bound(nodes, 0.0)
+    # HiGHS drops tiny coefficients. Rounding them up keeps the result a lower bound.
+    shares = np.where(shares > 0, np.clip(shares, _SMALLEST, 1), 0)
+    for _ in shares:
+        add_row(solver, 1, solver.inf)
+    for limit in problem.limit:
+        add_row(solver, 0, solver.inf if limit is None else limit)
+    for column, share in zip(columns, shares.T, strict=True):
+        rows = [*range(len(shares)), len(shares) + int(problem.shape[column])]
+        add_column(solver, float(problem.price[column]), rows, [*share, 1], whole=True)
+    solver.run()
+    if not len(columns) or solver.getModelStatus() == highspy().HighsModelStatus.kInfeasible:
         return None
-    values = solver.getSolution().col_value[:shapes]
-    cost = max(float(solver.getInfo().mip_dual_bound) - _ROUNDING, 0.0)
-    return Bound(np.rint(np.array(values)).astype(np.int64), cost)
+    nodes[columns] = np.rint(solver.getSolution().col_value)
+    return Bound(nodes, max(float(solver.getInfo().mip_dual_bound) - _ROUNDING, 0.0))
 
 
 def scaled(problem: Problem) -> tuple[Floats, Floats, Floats]:
@@ -163,9 +170,34 @@ def highspy() -> Any:
     return library
 
 
-def _solver() -> Any:
+def new_solver() -> Any:
+    """Return a silent, deterministic HiGHS instance."""
     solver = highspy().Highs()
     solver.setOptionValue("output_flag", False)
     solver.setOptionValue("threads", 1)
-    solver.setOptionValue("mip_max_nodes", _MOST_BRANCHES)
+    solver.setOptionValue("mip_max_nodes", _MAX_BRANCHES)
+    # This heuristic takes longer than solving such small problems. Older versions ignore the option.
+    solver.setOptionValue("mip_heuristic_run_feasibility_jump", False)
     return solver
+
+
+def add_row(solver: Any, low: float, high: float) -> None:
+    """Add a constraint, which later columns fill in."""
+    solver.addRow(low, high, 0, np.array([], np.int32), np.array([], np.float64))
+
+
+def add_column(
+    solver: Any,
+    cost: float,
+    rows: Sequence[int],
+    values: Sequence[float],
+    most: float | None = None,
+    *,
+    whole: bool = False,
+) -> None:
+    """Add a variable from 0 to `most`, with its coefficients in some rows."""
+    high = solver.inf if most is None else most
+    solver.addCol(cost, 0.0, high, len(rows), np.array(rows, np.int32), np.array(values, np.float64))
+    if whole:
+        last = solver.getNumCol() - 1
+        solver.changeColIntegrality(last, highspy().HighsVarType.kInteger)

@@ -1,59 +1,75 @@
 """Search for the cheapest mix of new nodes on which kube-scheduler schedules every pod.
 
-Start from the relaxation's solution, simulate it, add nodes until all pods fit, then remove unneeded ones.
+Start from the relaxation's solution, add nodes until the simulation succeeds, then remove and replace nodes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from itertools import permutations
-from math import ceil, inf
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from math import inf
 from typing import Final
 
+import msgspec
 import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_of
+from kschedctl.autoscaling.instance_types.model import ARCH
+from kschedctl.errors import UsageError
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import Task
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.whatif.disruption.survival import Survival
-from kschedctl.whatif.fleet.demand import SampleCluster, columns_of
-from kschedctl.whatif.fleet.lower_bound import Floats, Problem, least_cost
+from kschedctl.whatif.fleet import proposals
+from kschedctl.whatif.fleet.demand import SampleCluster
+from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Problem, covers, least_cost
 from kschedctl.whatif.fleet.patterns import least_by_patterns
-from kschedctl.whatif.fleet.wish import Fleet, KeepFree, Mix, Wish
+from kschedctl.whatif.fleet.wish import Fleet, KeepFree, Wish
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import key_of
 from kschedctl.workloads.controllers import is_daemon
 from kschedctl.workloads.helm_hooks import runs_to_completion
 
-_MOST_SWAPPED: Final = 4
-_MOST_COMING: Final = 16
-_NOTHING: Final = 1e-9
-_STEPS: Final = (1, 2, 4)
-"""How many nodes to add at once. A larger step is tried if a smaller one does not help."""
-_NOBODY: Final = (0, 0)
-_ANY: Final = 2**62
-"""Worse than any real count. Failures are not simulated while pods are still unschedulable."""
+_MET: Final = (0, 0)
+_ROUNDING: Final = 1e-5
+_TIE_BREAK: Final = 1e-4
+"""The most that a node's size adds to its price, as a share, if all types cost the same."""
+_NEAR_MISS: Final = 2
+"""A mix that leaves at most this many pods unscheduled is worth adding a node to."""
+_SINGLE_TYPES: Final = 5
+_SAVINGS: Final = (0.15, 0.06, 0.02, 0.001)
+"""The shares of the cost that a step tries to save."""
+_MIN_GAIN: Final = 0.02
+_PATIENCE: Final = 12
+"""The search ends after this many trials without that gain, or after a sixteenth of the limit if that is more."""
 
 
 class _Trial(Struct, frozen=True):
     """A simulated mix.
 
     Attributes:
-        found: The simulation's result.
-        lacking: The unscheduled pods.
-        failed: The nodes or zones whose failure left them unscheduled, if any.
+        pods: The pods that count, other than DaemonSet pods.
+        unscheduled: The pods without a node, summed over all failures if `failed` is set.
+        worst: The pods without a node after the worst failure, or all of `unscheduled`.
+        failed: The first nodes or zones whose failure leaves pods unscheduled.
         blocker: A stuck rollout, or a failure that could not be simulated.
     """
 
-    found: SimulationResult
-    lacking: list[Task]
+    pods: list[Task]
+    unscheduled: Sequence[Task] = ()
+    worst: Sequence[Task] = ()
     failed: tuple[str, ...] = ()
     blocker: str = ""
+
+
+class _OutOfTrialsError(Exception):
+    pass
 
 
 def cheapest_fleet(
@@ -73,252 +89,267 @@ def cheapest_fleet(
         observer: Receives progress updates.
 
     Raises:
-        UsageError: HiGHS is not installed, or a node type copies a missing node.
+        UsageError: HiGHS is not installed, a node type copies a missing node, or the trials ran out before
+            any mix worked.
         InputError: An object is invalid.
     """
-    return _Purchase(loaded, options, wish, observer).fleet(inspect)
+    return _MixSearch(loaded, options, wish, observer).run(inspect)
 
 
-class _Purchase:
+class _MixSearch:
     def __init__(self, loaded: Session, options: SchedulingOptions, wish: Wish, observer: Observer) -> None:
-        self._loaded = loaded
-        self._options = options
-        self._wish = wish
-        self._observer = observer
-        self._last: list[Change] = [KeepFree(wish.headroom)] if wish.headroom else []
-        self._survival = Survival(wish.survive_nodes, wish.survive_zones, wish.fail_mode)
-        self._columns = columns_of(wish.shapes)
-        self._trials: dict[Mix, _Trial] = {}
-        self._until = wish.most_trials
-        self._room = SampleCluster(loaded, options, wish.plan, wish.shapes, self._last)
+        self._loaded, self._options, self._wish, self._observer = loaded, options, wish, observer
+        self._headroom = [KeepFree(wish.headroom)] if wish.headroom else []
+        self._sample = SampleCluster(loaded, options, wish.plan, wish.shapes, self._headroom)
+        self._sample.victims_count = wish.scope is None
+        zones = [zone_of(node.metadata.labels) for node in self._sample.nodes]
+        self._zone_names, self._zones = np.unique(zones, return_inverse=True)
+        self._best: Ints = np.zeros(len(zones), np.int64)
+        first, self._result = self._simulate(self._best)
+        self._trials = {self._best.tobytes(): first}
+        self._failed = [self._best]
+        # Whether a pod is preempted depends on the mix, so replacements are not part of the demand.
+        pods = [task for task in first.pods if task.origin is not PodOrigin.PREEMPTED]
+        problem, classes = self._sample.problem(pods, with_home=True)
+        fits = problem.most.any(axis=1) | (problem.at_home > 0)
+        self._unplaceable = {task.name for index in np.flatnonzero(~fits) for task in classes[index]}
+        # A hook frees its resources when it ends, so it does not raise the lower bound.
+        hooks = {key_of(obj) for obj in wish.plan.manifests if runs_to_completion(obj)}
+        self._problem = problem.only(
+            fits & np.array([tasks[0].workload not in hooks for tasks in classes], bool)
+        )
+        self._required = self._problem.coverage()
+        self._flat_price = float(problem.price[0]) if len(set(problem.price)) == 1 else 0.0
+        self._price = problem.price + self._flat_price * _TIE_BREAK * self._sizes(problem.room)
 
-    def fleet(self, inspect: Inspect | None) -> Fleet:
-        nothing: Mix = (0,) * len(self._columns)
-        first = self._try(nothing)
-        wanted = [task for task in first.found.tasks if not is_daemon(task.pod) and self._counts(task)]
-        problem, homeless = self._problem(wanted, with_home=True)
-        if hooks := {key_of(obj) for obj in self._wish.plan.manifests if runs_to_completion(obj)}:
-            # A hook frees its resources when it ends, so it does not raise the lower bound.
-            problem, _ = self._problem(
-                [task for task in wanted if task.workload not in hooks], with_home=True
+    def _sizes(self, room: Floats) -> Floats:
+        """Rank nodes from 0 to 1 by size. New architectures rank last, because images may not run on them."""
+        known = ClusterLabels(self._loaded.cluster.nodes.objects).architectures or ("amd64",)
+        foreign = np.array(
+            [node.metadata.labels.get(ARCH, known[0]) not in known for node in self._sample.nodes]
+        )
+        return np.asarray(((room / room.max(axis=0, initial=1))[:, :-1].mean(axis=1) + foreign) / 2)
+
+    def run(self, inspect: Inspect | None) -> Fleet:
+        bounds = [bound for bound in (least_by_patterns(self._problem), least_cost(self._problem)) if bound]
+        bound, finished = max((bound.cost for bound in bounds), default=None), True
+        try:
+            self._search(bounds[0].nodes if bounds else self._best, bound or 0.0)
+        except _OutOfTrialsError:
+            finished = False
+        trial, result, cost = self._trial(self._best), self._result, float(self._problem.price @ self._best)
+        unplaceable = any(task.name in self._unplaceable for task in trial.unscheduled)
+        if not finished and bounds and not unplaceable and not self._solved:
+            raise UsageError(
+                f"the search stopped after {plural(len(self._trials), 'trial')} without a plan, but one may exist",
+                hint="Run plan with a higher --trials limit.",
             )
-        bound, patterns = least_cost(problem), least_by_patterns(problem)
-        least = max((found.cost for found in (bound, patterns) if found is not None), default=None)
-        mix = nothing
-        if first.lacking or first.blocker:
-            starts = [found.nodes.tolist() for found in (patterns, bound) if found is not None] or [nothing]
-            starts += self._of_one_shape(problem)
-            worth = np.ones(len(self._columns)) if patterns is None else patterns.worth
-            mix = self._best(starts, homeless, least or 0.0, worth)
-        trial = self._try(mix)
-        if trial.lacking and not trial.failed and inspect is not None:
-            trial = self._simulated(mix, inspect)
-        without = [task for task in trial.lacking if task.name in homeless]
+        if trial.unscheduled and not trial.failed and inspect is not None:
+            trial, result = self._simulate(self._best, inspect)
         return Fleet(
-            columns=self._columns,
-            mix=mix,
-            cost=self._cost(mix),
-            bound=None if homeless else least,
-            found=trial.found,
-            lacking=trial.lacking,
-            homeless=without,
+            columns=self._sample.columns,
+            mix=tuple(self._best.tolist()),
+            cost=cost,
+            # A plan below the bound has freed capacity in a way that the relaxation does not know.
+            bound=None if unplaceable or bound is None or bound > cost + _ROUNDING else min(bound, cost),
+            found=result,
+            lacking=trial.unscheduled,
+            homeless=[task for task in trial.unscheduled if task.name in self._unplaceable],
             failed=trial.failed,
             blocker=trial.blocker,
             trials=len(self._trials),
-            all_tried=len(self._trials) < self._wish.most_trials,
+            all_tried=finished,
+            unusable=self._sample.unusable_nodes(trial.pods),
         )
 
-    def _best(self, starts: Sequence[Sequence[int]], homeless: set[str], least: float, worth: Floats) -> Mix:
-        """Improve each starting mix, and return the best result."""
-        best: tuple[tuple[int, int], float, Mix] | None = None
-        for at, start in enumerate(starts):
-            # Divide the remaining trials evenly among the remaining starts.
-            left = self._wish.most_trials - len(self._trials)
-            self._until = self._wish.most_trials - left * (len(starts) - at - 1) // (len(starts) - at)
-            most = best[1] if best is not None and best[0] == _NOBODY else inf
-            mix = self._rounded(start)
-            if self._cost(mix) >= most:
-                continue
-            mix = self._mended(mix, homeless, most)
-            if self._open(mix, homeless) == _NOBODY:
-                mix = self._shrunk(mix, homeless, worth)
-            found = self._open(mix, homeless), self._cost(mix), mix
-            best = found if best is None or found < best else best
-            if best[0] == _NOBODY and best[1] <= least + _NOTHING:
-                break
-        assert best is not None
-        self._until = self._wish.most_trials
-        return self._shrunk(best[2], homeless, worth) if best[0] == _NOBODY else best[2]
+    def _search(self, solution: Ints, bound: float) -> None:
+        if self._solved:
+            return
+        relaxed = self._spread(solution)
+        if self._deficit(relaxed) != _MET:
+            self._try_single_types(relaxed)
+            starts = self._failed[1:3]
+            if not self._solved or self._is_close(relaxed):
+                self._grow(relaxed)
+            if not self._solved:
+                self._grow(self._best, attempts=None)
+            for start in filter(self._is_close, reversed(starts)):
+                for mix in proposals.moved_between_zones(self._problem, start, self._zones):
+                    self._try_next([mix])
+        if self._solved:
+            self._improve(bound)
+        while self._remove_nodes():
+            pass
 
-    def _problem(self, tasks: Sequence[Task], *, with_home: bool) -> tuple[Problem, set[str]]:
-        """Return the problem for the pods that could fit somewhere, and the names of those that cannot."""
-        problem, classes = self._room.problem(tasks, with_home=with_home)
-        can_be = problem.most.any(axis=1) | (problem.at_home > 0)
-        homeless = {task.name for place, alike in enumerate(classes) if not can_be[place] for task in alike}
-        return problem.only(can_be), homeless
-
-    def _rounded(self, nodes: Sequence[int]) -> Mix:
-        """Spread the nodes of each type evenly over its zones."""
-        mix, spent = list(nodes), dict.fromkeys((column.zone for column in self._columns), 0.0)
-        for at, shape in enumerate(self._wish.shapes):
-            mine = [place for place, column in enumerate(self._columns) if column.shape == at]
-            total = self._with_spare(sum(mix[place] for place in mine), mine)
-            # The remainder goes to the zones with the lowest cost so far.
-            by_zone = sorted(mine, key=lambda place: spent[self._columns[place].zone])
-            for turn, place in enumerate(by_zone):
-                mix[place] = total // len(mine) + (turn < total % len(mine))
-                spent[self._columns[place].zone] += mix[place] * shape.price
-        return tuple(mix)
-
-    def _with_spare(self, count: int, columns: Sequence[int]) -> int:
-        """Increase a node count so that about `count` nodes remain after the zone failures."""
-        zones = len({self._columns[place].zone for place in columns})
-        lost = self._wish.survive_zones
-        return -(-count * zones // (zones - lost)) if 0 < lost < zones else count
-
-    def _of_one_shape(self, problem: Problem) -> Iterator[list[int]]:
-        """Yield starting mixes of a single type. Large nodes waste less, and small ones are cheaper to round up."""
-        for at in range(len(self._wish.shapes)):
-            others = [0 if other != at else limit for other, limit in enumerate(problem.limit)]
-            bound = least_cost(replace(problem, limit=others))
-            if bound is not None:
-                yield bound.nodes.tolist()
-
-    def _mended(self, mix: Mix, homeless: set[str], most: float) -> Mix:
-        """Add nodes until all placeable pods fit, more nodes do not help, or the cost reaches `most`."""
-        while self._may_go_on and self._cost(mix) < most:
-            if self._open(mix, homeless) == _NOBODY:
-                return mix
-            more = self._more(mix, homeless)
-            if more is None:
-                return mix
-            mix = more
-        return mix
-
-    def _more(self, mix: Mix, homeless: set[str]) -> Mix | None:
-        """Return a larger mix that leaves fewer pods unscheduled, or None if no node helps."""
-        now = self._open(mix, homeless)
-        lacking = [task for task in self._try(mix).lacking if task.name not in homeless]
-        bound = least_cost(self._problem(lacking, with_home=False)[0])
-        if bound is not None and bound.nodes.any():
-            more = tuple(a + b for a, b in zip(mix, bound.nodes.tolist(), strict=True))
-            if self._is_to_be_had(more) and self._open(more, homeless) < now:
-                return more
-        # The relaxation sees enough capacity or picks the wrong zone. Add the node that helps most for its
-        # price.
-        for many in _STEPS:
-            best: tuple[tuple[float, float], Mix] | None = None
-            for place in range(len(self._columns)):
-                more = _changed(mix, {place: many})
-                if not self._is_to_be_had(more) or not self._may_go_on:
-                    continue
-                then, price = self._open(more, homeless), max(self._price(place), _NOTHING)
-                worth = (now[0] - then[0]) / price, (now[1] - then[1]) / price
-                if then < now and (best is None or worth > best[0]):
-                    best = worth, more
-            if best is not None:
-                return best[1]
-        return None
-
-    def _shrunk(self, mix: Mix, homeless: set[str], worth: Floats) -> Mix:
-        """Remove unneeded nodes, most expensive first, and swap in cheaper ones if they suffice."""
-        by_price = sorted(range(len(mix)), key=lambda place: -self._price(place))
-        moved = True
-        while moved and self._may_go_on:
-            moved = False
-            for place in by_price:
-                step = max(mix[place] // 2, 1)
-                while mix[place] and step and self._may_go_on:
-                    less = _changed(mix, {place: -min(step, mix[place])})
-                    if self._open(less, homeless) == _NOBODY:
-                        mix, moved = less, True
-                    else:
-                        step //= 2
-            for less in self._cheaper(mix, worth):
-                if not self._may_go_on:
-                    break
-                if self._open(less, homeless) == _NOBODY:
-                    mix, moved = less, True
-                    break
-        return mix
-
-    def _cheaper(self, mix: Mix, worth: Floats) -> Iterator[Mix]:
-        """Yield mixes that replace a few nodes of one column with a cheaper set from another.
-
-        Swaps from the worst value for money to the best, according to `Patterns.worth`, come first.
-        """
-        found: list[tuple[float, float, Mix]] = []
-        for place, other in permutations(range(len(mix)), 2):
-            for gone in range(1, min(mix[place], _MOST_SWAPPED) + 1):
-                price = max(self._price(other), _NOTHING)
-                come = min(ceil(gone * self._price(place) / price - _NOTHING) - 1, _MOST_COMING)
-                swapped = _changed(mix, {place: -gone, other: come})
-                if come > 0 and self._is_to_be_had(swapped):
-                    saved = gone * self._price(place) - come * self._price(other)
-                    found.append((float(worth[place] - worth[other]), saved, swapped))
-        yield from (swapped for _, _, swapped in sorted(found))
-
-    def _open(self, mix: Mix, homeless: set[str]) -> tuple[int, int]:
-        """Count the placeable pods left unscheduled: without failures, and summed over all required failures."""
-        trial = self._try(mix)
-        count = sum(task.name not in homeless for task in trial.lacking)
-        if trial.blocker:
-            return 0, _ANY
-        return (0, count) if trial.failed else (count, _ANY if count else 0)
-
-    def _try(self, mix: Mix) -> _Trial:
-        if mix not in self._trials:
-            self._observer.progress("mixes simulated", len(self._trials), None)
-            self._trials[mix] = self._simulated(mix)
-        return self._trials[mix]
-
-    def _simulated(self, mix: Mix, inspect: Inspect | None = None) -> _Trial:
-        plan = self._wish.plan
-        added = [
-            self._wish.shapes[column.shape].bought(column.zone, count)
-            for column, count in zip(self._columns, mix, strict=True)
-            if count
-        ]
-        changes = (*plan.changes, *added, *self._last)
-        found = simulate(
-            self._loaded,
-            self._options,
-            replace(plan, changes=changes),
-            inspector=None if inspect is None else lambda _: inspect,
-        )
-        if lacking := [task for task in found.unscheduled if self._counts(task)]:
-            return _Trial(found, lacking)
-        if found.stuck and self._wish.scope is None:
-            return _Trial(
-                found, [], (), f"the rollout of {found.stuck[0].workload} is stuck: {found.stuck[0].stuck}"
-            )
-        if fatal := list(self._survival.failures(found.simulator)):
-            return _Trial(
-                found, [task for loss in fatal for task in loss.pending], fatal[0].failed, fatal[0].untested
-            )
-        return _Trial(found, [])
-
-    def _counts(self, task: Task) -> bool:
-        ignored = self._wish.plan.ignore_pending and task.was_pending
-        return not ignored and (self._wish.scope is None or self._wish.scope(task))
-
-    def _is_to_be_had(self, mix: Mix) -> bool:
-        counts = [0] * len(self._wish.shapes)
-        for column, count in zip(self._columns, mix, strict=True):
-            counts[column.shape] += count
-        limits = (shape.limit for shape in self._wish.shapes)
-        return all(limit is None or count <= limit for count, limit in zip(counts, limits, strict=True))
-
-    def _price(self, place: int) -> float:
-        return self._wish.shapes[self._columns[place].shape].price
-
-    def _cost(self, mix: Mix) -> float:
-        return sum(self._price(place) * count for place, count in enumerate(mix))
+    def _try_single_types(self, mix: Ints) -> None:
+        """Size fleets of one type for the load of a trial, counting pods again each time that they fail."""
+        load = self._load(mix)
+        for _ in range(_SINGLE_TYPES):
+            mixes = map(self._spread, proposals.single_type_mixes(proposals.fragmented(self._demand(load))))
+            untried = next(filter(self._is_untried, mixes), None)
+            if untried is None or self._deficit(untried) == _MET:
+                return
+            load += self._trial(untried).worst
 
     @property
-    def _may_go_on(self) -> bool:
-        return len(self._trials) < self._until
+    def _solved(self) -> bool:
+        return self._deficit(self._best) == _MET
 
+    def _spread(self, mix: Ints) -> Ints:
+        spread = proposals.spread_over_zones(self._problem, mix, self._zones, self._wish.survive_zones)
+        return spread if covers(self._required @ spread) else mix
 
-def _changed(mix: Mix, by: dict[int, int]) -> Mix:
-    return tuple(count + by.get(place, 0) for place, count in enumerate(mix))
+    def _grow(self, mix: Ints, attempts: int | None = 2) -> None:
+        """Add nodes until the mix works, costs more than one that does, or `attempts` additions do not help."""
+        limit, rounds = self._price @ self._best if self._solved else inf, 0
+        while self._price @ mix < limit and (deficit := self._deficit(mix)) != _MET:
+            larger = (
+                m for m in islice(self._larger(mix, 1 + rounds // 3), attempts) if self._price @ m < limit
+            )
+            better = next((m for m in larger if self._deficit(m) < deficit), None)
+            if better is None:
+                return
+            mix, rounds = better, rounds + 1
+
+    def _larger(self, mix: Ints, factor: int) -> Iterator[Ints]:
+        """Yield ever more generous additions for the pods that a mix leaves unscheduled."""
+        trial = self._trial(mix)
+        problem = self._demand([task for task in trial.worst if not task.blocked_by_quota])
+        problem = replace(problem, count=problem.count * factor)
+        avoided = np.flatnonzero(np.isin(self._zone_names, trial.failed)).tolist()
+        yield proposals.with_nodes_for(problem, mix, self._zones, avoided)
+        # Inter-pod constraints may need a particular zone, or new nodes in all zones at once.
+        numbers, everywhere = range(len(self._zone_names)), mix
+        for zone in numbers:
+            everywhere = proposals.with_nodes_for(
+                problem, everywhere, self._zones, [z for z in numbers if z != zone]
+            )
+        yield everywhere
+        yield everywhere + np.minimum(everywhere, proposals.available(problem, everywhere) // len(numbers))
+        # Or they need a label that only some types have. Try the largest node of each kind.
+        pods = msgspec.json.encode([task.pod.spec for task in trial.worst]).decode()
+        named = {
+            key for key in {k for n in self._sample.nodes for k in n.metadata.labels} if f'"{key}"' in pods
+        }
+        kinds, left = {}, proposals.available(problem, mix)
+        for column in np.lexsort((-self._price, problem.most.sum(axis=0))):
+            if left[column] and (trial.blocker or problem.most[:, column].any()):
+                labels = self._sample.nodes[column].metadata.labels
+                kinds[self._zones[column], *map(labels.get, sorted(named - {HOSTNAME}))] = column
+        for count in (1, max(len(trial.worst), 4)):
+            for column in kinds.values():
+                yield mix + min(count, left[column]) * (np.arange(len(mix)) == column)
+
+    def _improve(self, bound: float) -> None:
+        """Try large and small savings in turn, until the bound is reached or trials stop paying off."""
+        patience, last_gain, before = max(self._wish.most_trials // 16, _PATIENCE), len(self._trials), 0
+        while (
+            before < len(self._trials) < last_gain + patience and self._price @ self._best > bound + _ROUNDING
+        ):
+            before, cost = len(self._trials), self._variable_cost
+            for share in _SAVINGS:
+                while self._try_next(self._cheaper(share)) and share >= _SAVINGS[1]:
+                    pass
+            if self._variable_cost < cost * (1 - _MIN_GAIN):
+                last_gain = len(self._trials)
+
+    def _remove_nodes(self) -> bool:
+        """Try without one node of each column, most expensive first, and return whether any could go."""
+        columns = sorted(np.flatnonzero(self._best), key=lambda column: -self._price[column])
+        return sum(self._try_next([self._best - (np.arange(len(self._best)) == c)]) for c in columns) > 0
+
+    @property
+    def _variable_cost(self) -> float:
+        return float((self._price - self._flat_price) @ self._best)
+
+    def _cheaper(self, share: float) -> Iterator[Ints]:
+        """Yield cheaper mixes, skipping those that offer no more in any zone than one that failed."""
+        load = self._demand(self._load(self._best))
+        offer = np.vstack([load.room.T[load.request.any(axis=0)], load.most])
+        offer = np.vstack([offer * (self._zones == zone) for zone in range(len(self._zone_names))])
+        failed = np.array(self._failed) @ offer.T
+        max_cost = float(self._price @ self._best) - share * self._variable_cost
+        near_misses = [
+            m for m in self._failed if sum(self._deficit(m)) <= _NEAR_MISS and self._price @ m < max_cost
+        ]
+        for mix in proposals.cheaper_mixes(
+            load, self._required, [self._best, *near_misses[-1:]], self._zones, max_cost
+        ):
+            if not (offer @ mix <= failed).all(axis=1).any():
+                yield mix
+
+    def _load(self, mix: Ints) -> list[Task]:
+        """Return the pods that the existing nodes do not take in a trial."""
+        return [task for task in self._trial(mix).pods if task.node not in self._loaded.cluster.nodes.row_of]
+
+    def _demand(self, tasks: Sequence[Task]) -> Problem:
+        problem, _ = self._sample.problem(tasks, with_home=False)
+        return replace(problem.only(problem.most.sum(axis=1) > 0), price=self._price)
+
+    def _is_close(self, mix: Ints) -> bool:
+        return len(self._trial(mix).worst) < len(self._trial(mix).pods) / 4
+
+    def _is_untried(self, mix: Ints) -> bool:
+        return mix.tobytes() not in self._trials
+
+    def _try_next(self, mixes: Iterable[Ints]) -> bool:
+        """Simulate the first new mix that the relaxation allows, and return whether it is the best so far."""
+        for mix in filter(self._is_untried, mixes):
+            if not self._solved or (
+                covers(self._required @ mix) and self._price @ mix <= self._price @ self._best
+            ):
+                best = self._best
+                if sum(self._deficit(mix)) <= _NEAR_MISS and self._solved:
+                    self._grow(mix, attempts=1)
+                return self._best is not best
+        return False
+
+    def _deficit(self, mix: Ints) -> tuple[float, float]:
+        """Count the placeable pods left unscheduled: without failures, and summed over all required failures."""
+        trial = self._trial(mix)
+        count = sum(task.name not in self._unplaceable for task in trial.unscheduled)
+        if trial.blocker:
+            return 0, inf
+        return (0, count) if trial.failed else (count, 0)
+
+    def _trial(self, mix: Ints) -> _Trial:
+        """Simulate a mix once, and keep it if it is the best so far."""
+        if mix.tobytes() not in self._trials:
+            if len(self._trials) >= self._wish.most_trials:
+                raise _OutOfTrialsError
+            self._observer.progress("mixes simulated", len(self._trials), self._wish.most_trials)
+            self._trials[mix.tobytes()], result = self._simulate(mix)
+            if self._deficit(mix) != _MET:
+                self._failed.append(mix)
+            if (self._deficit(mix), self._price @ mix, mix.sum()) < (
+                self._deficit(self._best),
+                self._price @ self._best,
+                self._best.sum(),
+            ):
+                self._best, self._result = mix, result
+        return self._trials[mix.tobytes()]
+
+    def _simulate(self, mix: Ints, inspect: Inspect | None = None) -> tuple[_Trial, SimulationResult]:
+        wish, columns = self._wish, self._sample.columns
+        added = [
+            wish.shapes[columns[c].shape].bought(columns[c].zone, int(mix[c])) for c in np.flatnonzero(mix)
+        ]
+        plan = replace(wish.plan, changes=(*wish.plan.changes, *added, *self._headroom))
+        result = simulate(
+            self._loaded, self._options, plan, inspector=None if inspect is None else lambda _: inspect
+        )
+        tasks = [t for t in filter(wish.scope, result.tasks) if not (plan.ignore_pending and t.was_pending)]
+        pods = [task for task in tasks if not is_daemon(task.pod)]
+        if unscheduled := [task for task in tasks if not task.placed]:
+            return _Trial(pods, unscheduled, unscheduled), result
+        if result.stuck and wish.scope is None:
+            return _Trial(
+                pods, blocker=f"the rollout of {result.stuck[0].workload} is stuck: {result.stuck[0].stuck}"
+            ), result
+        if fatal := list(
+            Survival(wish.survive_nodes, wish.survive_zones, wish.fail_mode).failures(result.simulator)
+        ):
+            worst = max(fatal, key=lambda loss: len(loss.pending))
+            stranded = [task for loss in fatal for task in loss.pending]
+            return _Trial(pods, stranded, worst.pending, fatal[0].failed, fatal[0].untested), result
+        return _Trial(pods), result

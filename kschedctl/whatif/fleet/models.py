@@ -4,33 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.errors import InputError, KschedError, UsageError
+from kschedctl.autoscaling.instance_types.from_nodes import TYPE_KEYS
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import Quantity, parse
 from kschedctl.simulation.world import World
-from kschedctl.sources.document import raise_all
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
-from kschedctl.whatif.fleet.catalogue import Catalogue, Shape
-
-_TYPE_KEYS = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
-
-
-def check_models(catalogue: Catalogue, world: World) -> None:
-    """Check that every node named by a `like` field exists.
-
-    Raises:
-        InputError: One node was not found.
-        InputErrors: Several were not found.
-    """
-    problems = list[KschedError]()
-    for shape, place in zip(catalogue.shapes, catalogue.places, strict=True):
-        try:
-            if shape.like:
-                find_nodes(world, shape.like)
-        except UsageError as error:
-            problems.append(InputError(error.message, place=place, hint=error.hint))
-    raise_all(problems)
+from kschedctl.whatif.fleet.catalogue import Shape
 
 
 class ShapesOfNodes:
@@ -43,26 +23,26 @@ class ShapesOfNodes:
     def __init__(self, shapes: Sequence[Shape], world: World) -> None:
         models = ((shape, _model(shape, world)) for shape in shapes)
         self._known = [
-            (shape, {shape.name, model.metadata.first_label(_TYPE_KEYS)} - {None}, _room(model))
+            (shape, {shape.name, model.metadata.first_label(TYPE_KEYS)} - {None}, _resources(model))
             for shape, model in models
             if model is not None
         ]
 
     def of(self, node: Node) -> Shape | None:
         """Return a node's type, or None if no type matches."""
-        kind, zone = node.metadata.first_label(_TYPE_KEYS), node.metadata.first_label(ZONE_KEYS)
-        room = _room(node)
+        kind, zone = node.metadata.first_label(TYPE_KEYS), node.metadata.first_label(ZONE_KEYS)
+        resources = _resources(node)
         sold = [entry for entry in self._known if not entry[0].zones or zone in entry[0].zones]
-        alike = [shape for shape, types, _ in sold if kind in types]
-        alike += [shape for shape, _, offered in sold if offered == room]
-        return alike[0] if alike else None
+        matches = [shape for shape, types, _ in sold if kind in types]
+        matches += [shape for shape, _, offered in sold if offered == resources]
+        return matches[0] if matches else None
 
 
 def _model(shape: Shape, world: World) -> Node | None:
     return find_nodes(world, shape.like)[0] if shape.like else shape.template
 
 
-def _room(node: Node) -> dict[str, Quantity]:
+def _resources(node: Node) -> dict[str, Quantity]:
     """Return the allocatable resources except `pods`, which is a kubelet setting and does not affect the price."""
     offered = node.status.allocatable or node.status.capacity
     return {name: parse(raw) for name, raw in offered.items() if name != PODS and parse(raw).nano}

@@ -13,14 +13,15 @@ from typing import Any, Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Problem, highspy, scaled
+from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Problem, add_column, add_row, highspy, new_solver, scaled
 
-_MOST_ROUNDS: Final = 80
-_MOST_BRANCHES: Final = 500
+_MAX_ROUNDS: Final = 80
+_MAX_COLUMNS: Final = 16
+_MAX_CLASSES: Final = 100
+"""Each round solves a knapsack problem per column, which is too slow beyond these sizes."""
 _CLOSE: Final = 1e-4
 _ROUNDING: Final = 1e-6
 
-_Kind = tuple[float, bytes, bytes, int | None]
 
 
 class Patterns(Struct, frozen=True):
@@ -53,10 +54,9 @@ def least_by_patterns(problem: Problem) -> Patterns | None:
     if problem.evictable or not len(problem.count) or not len(problem.price) or (problem.price <= 0).any():
         return None
     request, room, free = scaled(problem)
-    alike: dict[_Kind, int] = {}
-    for at in range(len(problem.price)):
-        alike.setdefault(_kind(problem, room, at), at)
-    columns = list(alike.values())
+    columns = problem.undominated(np.arange(len(problem.price))).tolist()
+    if len(columns) > _MAX_COLUMNS or len(problem.count) > _MAX_CLASSES:
+        return None
     master = _Master(problem, request, free)
     knapsacks = [
         _Knapsack(request, room[at], np.minimum(problem.most[:, at], problem.count)) for at in columns
@@ -66,18 +66,18 @@ def least_by_patterns(problem: Problem) -> Patterns | None:
             pods = np.zeros(len(problem.count), np.int64)
             pods[kind] = knapsack.most[kind]
             master.add(_Pattern(at, pods))
-    best, ratio = 0.0, np.zeros(len(columns))
-    for _ in range(_MOST_ROUNDS):
-        found = master.solve()
-        if found is None:
+    best, ratio = 0.0, np.zeros(len(problem.price))
+    for _ in range(_MAX_ROUNDS):
+        solution = master.solve()
+        if solution is None:
             return None
-        cost, worth, toll = found
+        cost, worth, toll = solution
         most, wanted = 1.0, list[_Pattern]()
-        for turn, (at, knapsack) in enumerate(zip(columns, knapsacks, strict=True)):
+        for at, knapsack in zip(columns, knapsacks, strict=True):
             price = float(problem.price[at])
             value, at_most, pods = knapsack.best(worth)
             extra = toll.get(int(problem.shape[at]), 0.0)
-            ratio[turn] = value / price
+            ratio[at] = value / price
             most = max(most, (at_most - extra) / price)
             if value - extra > price * (1 + _CLOSE):
                 wanted.append(_Pattern(at, pods))
@@ -89,16 +89,7 @@ def least_by_patterns(problem: Problem) -> Patterns | None:
     nodes = np.zeros(len(problem.price), np.int64)
     for pattern, times in master.whole():
         nodes[pattern.column] += times
-    worth_of = ratio[[list(alike).index(_kind(problem, room, at)) for at in range(len(problem.price))]]
-    return Patterns(nodes, max(best - _ROUNDING, 0.0), worth_of)
-
-
-def _kind(problem: Problem, room: Floats, column: int) -> _Kind:
-    """Return a key shared by interchangeable columns, such as the identical zones of one node type."""
-    shape = int(problem.shape[column])
-    limited = None if problem.limit[shape] is None else shape
-    price = float(problem.price[column])
-    return price, room[column].tobytes(), problem.most[:, column].tobytes(), limited
+    return Patterns(nodes, max(best - _ROUNDING, 0.0), ratio)
 
 
 class _Master:
@@ -107,21 +98,21 @@ class _Master:
     def __init__(self, problem: Problem, request: Floats, free: Floats) -> None:
         self._problem = problem
         self._patterns: list[_Pattern] = []
-        self._solver = solver = _quiet()
+        self._solver = solver = new_solver()
         classes, resources = request.shape
         for count in problem.count.tolist():
-            _row(solver, float(count), solver.inf)
+            add_row(solver, float(count), solver.inf)
         for amount in free.tolist():
-            _row(solver, -solver.inf, amount)
+            add_row(solver, -solver.inf, amount)
         self._limited = [shape for shape, limit in enumerate(problem.limit) if limit is not None]
         for shape in self._limited:
-            _row(solver, -solver.inf, float(problem.limit[shape] or 0))
+            add_row(solver, -solver.inf, float(problem.limit[shape] or 0))
         self._limits = classes + resources
         self._at_home = np.flatnonzero(problem.at_home).tolist()
         for kind in self._at_home:
             asked = np.flatnonzero(request[kind])
             rows, values = [kind, *(classes + asked).tolist()], [1.0, *request[kind, asked].tolist()]
-            _column(solver, 0.0, rows, values, float(problem.at_home[kind]))
+            add_column(solver, 0.0, rows, values, float(problem.at_home[kind]))
 
     def add(self, pattern: _Pattern) -> None:
         kinds = np.flatnonzero(pattern.pods)
@@ -130,7 +121,7 @@ class _Master:
         if shape in self._limited:
             rows.append(self._limits + self._limited.index(shape))
             values.append(1.0)
-        _column(self._solver, float(self._problem.price[pattern.column]), rows, values)
+        add_column(self._solver, float(self._problem.price[pattern.column]), rows, values)
         self._patterns.append(pattern)
 
     def solve(self) -> tuple[float, Floats, dict[int, float]] | None:
@@ -149,7 +140,6 @@ class _Master:
         kinds = [highspy().HighsVarType.kInteger] * len(self._patterns)
         places = np.arange(first, first + len(self._patterns), dtype=np.int32)
         self._solver.changeColsIntegrality(len(places), places, np.array(kinds))
-        self._solver.setOptionValue("mip_max_nodes", _MOST_BRANCHES)
         self._solver.run()
         values = self._solver.getSolution().col_value[first:]
         counts = np.rint(np.array(values)).astype(np.int64).tolist()
@@ -166,13 +156,12 @@ class _Knapsack:
     def __init__(self, request: Floats, room: Floats, most: Ints) -> None:
         self.most = most
         self._kinds = np.flatnonzero(most)
-        self._solver = solver = _quiet()
-        solver.setOptionValue("mip_max_nodes", _MOST_BRANCHES)
+        self._solver = solver = new_solver()
         for amount in room.tolist():
-            _row(solver, -solver.inf, amount)
+            add_row(solver, -solver.inf, amount)
         for kind in self._kinds.tolist():
             asked = np.flatnonzero(request[kind])
-            _column(solver, 0.0, asked.tolist(), request[kind, asked].tolist(), float(most[kind]), whole=True)
+            add_column(solver, 0.0, asked.tolist(), request[kind, asked].tolist(), float(most[kind]), whole=True)
 
     def best(self, worth: Floats) -> tuple[float, float, Ints]:
         """Return the best value found, an upper bound on that value, and the pattern."""
@@ -186,28 +175,3 @@ class _Knapsack:
         return float(worth @ pods), -float(self._solver.getInfo().mip_dual_bound), pods
 
 
-def _quiet() -> Any:
-    solver = highspy().Highs()
-    solver.setOptionValue("output_flag", False)
-    solver.setOptionValue("threads", 1)
-    return solver
-
-
-def _row(solver: Any, low: float, high: float) -> None:
-    solver.addRow(low, high, 0, np.array([], np.int32), np.array([], np.float64))
-
-
-def _column(
-    solver: Any,
-    cost: float,
-    rows: Sequence[int],
-    values: Sequence[float],
-    most: float | None = None,
-    *,
-    whole: bool = False,
-) -> None:
-    high = solver.inf if most is None else most
-    solver.addCol(cost, 0.0, high, len(rows), np.array(rows, np.int32), np.array(values, np.float64))
-    if whole:
-        last = solver.getNumCol() - 1
-        solver.changeColIntegrality(last, highspy().HighsVarType.kInteger)

@@ -2,20 +2,29 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
+import numpy as np
+
+from kschedctl.autoscaling.instance_types.labels import zone_of
+from kschedctl.cluster.resources import CPU
 from kschedctl.observer import Observer
 from kschedctl.simulation.scheduler.loop import Inspect, Reporting
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.survival import FatalFailure, Survival, stranded_without
+from kschedctl.whatif.fleet.demand import free_room, requests_of
 from kschedctl.whatif.fleet.fixed_nodes import Held, Hold
 from kschedctl.whatif.fleet.least_kept import LeastKept, least_kept
+from kschedctl.whatif.fleet.lower_bound import covers
 from kschedctl.workloads.controllers import is_recreated
 
-_NOTHING: Final = 1e-9
+_ROUNDING: Final = 1e-9
+_SOLVER_TOLERANCE: Final = 1e-5
+_FIRST_BATCH: Final = 6
 _ROUNDS: Final = 4
 """How many times to repeat a walk with its removable nodes cordoned from the start."""
 
@@ -46,7 +55,8 @@ class RemovalSearch:
         self._price = price
         self._survival = survival
         self._observer = observer
-        self._tried = 0
+        self._walked: dict[tuple[tuple[str, ...], frozenset[str]], list[str]] = {}
+        self._movable = {name: sum(map(is_recreated, simulator.world.pods_on([name]))) for name in price}
         self._last_fatal: FatalFailure | None = None
         self.walks = walks
         # Save half of the remaining walks for later rounds.
@@ -55,16 +65,17 @@ class RemovalSearch:
         self.least: LeastKept | None = least_kept(
             session, {row_of[name]: price for name, price in price.items()}
         )
+        self._coverage = np.sum(list(self.least.shares.values()) if self.least else [], axis=0)
 
     def nodes(self) -> list[str]:
         """Return the best set of removable nodes found."""
         best: list[str] = []
         if not self._price:
             return best
-        for closed, order in self._ways():
-            if not self.may_go_on or self._is_least(best):
+        for cordoned, order in self._first_walks():
+            if not self.may_go_on or self._is_optimal(best):
                 break
-            best = self._better(best, self._steady(self._walk(order, closed)))
+            best = self._better(best, self._stabilized(self._walk(order, cordoned)))
         return self._swapped(best)
 
     def why_not(self, stuck: Collection[str], inspect: Inspect | None) -> dict[str, Held]:
@@ -77,7 +88,7 @@ class RemovalSearch:
         return held
 
     def _held(self, fork: Simulator, name: str, stuck: Collection[str]) -> Held:
-        tasks = _empty(fork, name)
+        tasks = _empty(fork, name, until_pending=not self._has_capacity_without([name]))
         pending = [task for task in tasks if not task.placed]
         fork.explain(pending[:1])
         back = [task for task in tasks if task.node == name]
@@ -93,100 +104,136 @@ class RemovalSearch:
             return Held(Hold.DRAIN, "Its drain would not complete")
         return Held(Hold.TRIALS, "Search limit reached (raise --trials)")
 
-    def _ways(self) -> list[tuple[Collection[str], list[str]]]:
+    def _first_walks(self) -> list[tuple[Collection[str], list[str]]]:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""
-        by_worth = sorted(self._price, key=self._worth)
+        by_saving = sorted(self._price, key=self._removal_order)
         by_fill = sorted(self._price, key=lambda name: (self._fill(name), name))
-        ways: list[tuple[Collection[str], list[str]]] = []
+        walks: list[tuple[Collection[str], list[str]]] = []
         target = self._target()
         if target:
-            rest = [name for name in by_worth if name not in target]
-            ways.append((target, [*(name for name in by_worth if name in target), *rest]))
-        ways += [((), by_worth), ((), by_fill)]
-        return ways
+            rest = [name for name in by_saving if name not in target]
+            walks.append((target, [*(name for name in by_saving if name in target), *rest]))
+        walks += [((), by_saving), ((), by_fill)]
+        return walks
 
     def _target(self) -> set[str]:
-        """Return the nodes that the relaxation removes. Among equivalent nodes, prefer those with fewer pods."""
-        names = self._session.cluster.nodes.names
-        target: set[str] = set()
-        for rows, kept in self.least.kept if self.least is not None else ():
-            alike = sorted((names[row] for row in rows), key=self._worth)
-            target.update(alike[: len(alike) - kept])
+        """Return the nodes that the relaxation removes.
+
+        Among nodes of one size, take empty ones, then those of the largest zone, because topology spread needs
+        capacity in every zone, and then those with fewer pods.
+        """
+        nodes = self._session.cluster.nodes
+        zone = {node.name: zone_of(node.metadata.labels) for node in nodes.objects}
+        cpu = dict(zip(nodes.names, nodes.allocatable[:, CPU].tolist(), strict=True))
+        capacity, target = Counter[str](), set[str]()
+        for name in nodes.names:
+            capacity[zone[name]] += cpu[name]
+        groups = self.least.kept if self.least else []
+        size = {name: (price, cpu[name]) for name, price in self._price.items()}
+        surplus = Counter(size[nodes.names[row]] for rows, kept in groups for row in rows[kept:])
+        candidates = sorted(self._price, key=self._removal_order)
+        while candidates := [name for name in candidates if surplus[size[name]]]:
+            name = min(candidates, key=lambda name: (self._movable[name] > 0, -capacity[zone[name]]))
+            candidates.remove(name)
+            if self._has_capacity_without([*sorted(target), name]):
+                target.add(name)
+                surplus[size[name]] -= 1
+                capacity[zone[name]] -= cpu[name]
         return target
 
-    def _walk(self, order: Sequence[str], closed: Collection[str]) -> list[str]:
-        """Return the nodes that can be emptied in order, with `closed` cordoned from the start."""
+    def _walk(self, order: Sequence[str], cordoned: Collection[str]) -> list[str]:
+        """Return the nodes that can be emptied in order, with `cordoned` cordoned from the start."""
+        if (key := (tuple(order), frozenset(cordoned))) in self._walked:
+            return self._walked[key]
         self.walks += 1
         gone: list[str] = []
         with self._simulator.fork() as walk:
-            for name in closed:
+            for name in cordoned:
                 Cordon(name).apply(walk.world)
-            for name in order:
-                self._tried += 1
-                self._observer.progress("nodes tried", self._tried, None)
-                shut = {*closed, *gone, name}
-                with walk.fork() as fork:
-                    moved = all(task.placed and task.node not in shut for task in _empty(fork, name))
-                    if moved and not self._fatal(fork, [*gone, name]):
-                        gone.append(name)
-                        fork.keep()
-                        continue
-                if name in closed:
+            for done, name in enumerate(order):
+                self._observer.progress("nodes tried", done, len(order))
+                if self._has_capacity_without([*gone, name]) and self._try_removal(
+                    walk, [*gone, name], cordoned
+                ):
+                    gone.append(name)
+                elif name in cordoned:
                     Cordon(name, cordoned=False).apply(walk.world)
+        self._walked[key] = gone
+        if gone == list(order[: len(gone)]) and set(gone) == set(cordoned):
+            self._walked[tuple(gone), frozenset(gone)] = gone
         return gone
 
-    def _steady(self, nodes: Sequence[str]) -> list[str]:
+    def _try_removal(self, walk: Simulator, gone: Sequence[str], cordoned: Collection[str]) -> bool:
+        """Empty the last node of `gone`, and keep the result if all requirements still hold."""
+        leaving = {*cordoned, *gone}
+        with walk.fork() as fork:
+            tasks = _empty(fork, gone[-1])
+            if any(not task.placed or task.node in leaving for task in tasks) or self._fatal(fork, gone):
+                return False
+            fork.keep()
+            return True
+
+    def _has_capacity_without(self, nodes: Sequence[str]) -> bool:
+        """Return whether the relaxation allows removing some nodes. If not, no simulation is needed."""
+        if self.least is None:
+            return True
+        row_of = self._session.cluster.nodes.row_of
+        return bool(covers(self._coverage - sum(self.least.shares[row_of[name]] for name in nodes)))
+
+    def _stabilized(self, nodes: Sequence[str]) -> list[str]:
         """Repeat a walk with its removable nodes cordoned from the start, until the set is stable."""
-        going = sorted(nodes, key=self._worth)
+        removed = sorted(nodes, key=self._removal_order)
         for _ in range(_ROUNDS):
-            rest = sorted((name for name in self._price if name not in going), key=self._worth)
-            found = sorted(self._walk([*going, *rest], going), key=self._worth)
-            if found == going or not self.may_go_on:
+            rest = sorted((name for name in self._price if name not in removed), key=self._removal_order)
+            emptied = sorted(self._walk([*removed, *rest], removed), key=self._removal_order)
+            if emptied == removed or not self.may_go_on:
                 break
-            going = found
+            removed = emptied
         # Other removals may depend on nodes that joined the set later. Keep only those removable together.
         for _ in range(_ROUNDS):
-            found = self._walk(going, going)
-            if found == going:
+            emptied = self._walk(removed, removed)
+            if emptied == removed:
                 break
-            going = found
-        return going
+            removed = emptied
+        return removed
 
     def _swapped(self, nodes: list[str]) -> list[str]:
         """Try removing a more expensive node instead of a cheaper one."""
         moved = True
-        while moved and not self._is_least(nodes):
+        while moved and not self._is_optimal(nodes):
             moved = False
             pairs = sorted(
                 (self._price[back] - self._price[name], back, name)
                 for back in nodes
                 for name in self._price
-                if name not in nodes and self._price[name] > self._price[back] + _NOTHING
+                if name not in nodes and self._price[name] > self._price[back] + _ROUNDING
             )
             for _, back, name in pairs:
                 if not self.may_go_on:
                     return nodes
-                other = [one for one in nodes if one != back]
+                other = [node for node in nodes if node != back]
+                if not self._has_capacity_without([name, *other]):
+                    continue
                 better = self._better(nodes, self._walk([name, *other], [name, *other]))
                 if better is not nodes:
-                    nodes, moved = sorted(better, key=self._worth), True
+                    nodes, moved = sorted(better, key=self._removal_order), True
                     break
         return nodes
 
     def _better(self, nodes: list[str], others: list[str]) -> list[str]:
         def value(names: Sequence[str]) -> tuple[float, int]:
-            return round(self._sum(names), 9), -sum(map(self._movers, names))
+            return round(self._sum(names), 9), -sum(self._movable[name] for name in names)
 
         return others if value(others) > value(nodes) else nodes
 
-    def _is_least(self, nodes: Sequence[str]) -> bool:
+    def _is_optimal(self, nodes: Sequence[str]) -> bool:
         left = self._sum(self._price) - self._sum(nodes)
         cheapest = min(self._price.values(), default=0.0)
         if self.least is None:
             return False
         # If all nodes cost the same, a result less than one node above the bound is optimal.
         slack = cheapest if cheapest == max(self._price.values(), default=0.0) else 0.0
-        return left < self.least.cost + max(slack, _NOTHING) - _NOTHING
+        return left < self.least.cost + max(slack - _ROUNDING, _SOLVER_TOLERANCE)
 
     def _fatal(self, simulator: Simulator, gone: Sequence[str]) -> FatalFailure | None:
         """Return a failure that the cluster does not survive once some empty nodes are deleted."""
@@ -207,15 +254,10 @@ class RemovalSearch:
         self._last_fatal = fatal or last
         return fatal
 
-    def _worth(self, name: str) -> tuple[bool, float, str]:
+    def _removal_order(self, name: str) -> tuple[bool, float, str]:
         """Return a sort key: empty nodes first, then the largest saving per evicted pod."""
-        movers = self._movers(name)
+        movers = self._movable[name]
         return movers > 0, -self._price[name] / max(movers, 1), name
-
-    def _movers(self, name: str) -> int:
-        cluster = self._session.cluster
-        records = (cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[name]])
-        return sum(is_recreated(record.pod) for record in records)
 
     def _fill(self, name: str) -> float:
         cluster = self._session.cluster
@@ -234,10 +276,25 @@ class RemovalSearch:
         return self.walks < self._last_walk
 
 
-def _empty(simulator: Simulator, node: str) -> list[Task]:
-    """Evict all pods of a node at once, and return the pods that need a new node. A full drain verifies the result."""
+def _empty(simulator: Simulator, node: str, *, until_pending: bool = False) -> list[Task]:
+    """Evict all pods of a node at once, and return the pods that need a new node. A full drain verifies the result.
+
+    With `until_pending`, evict in growing batches, largest pods first, and stop once a pod is unschedulable.
+    """
     Cordon(node).apply(simulator.world)
-    for pod in filter(is_recreated, simulator.world.pods_on([node])):
-        simulator.world.evict_pod(pod)
-    simulator.settle()
-    return simulator.tasks
+    pods = list(filter(is_recreated, simulator.world.pods_on([node])))
+    batch = _FIRST_BATCH if until_pending else len(pods)
+    if batch < len(pods):
+        cluster = simulator.session.cluster
+        records = [cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[node]]]
+        requests = requests_of(cluster, records)
+        shares = (requests / np.maximum(free_room(cluster).clip(0).sum(axis=0), 1)).max(axis=1)
+        size = {record.full_name: share for record, share in zip(records, shares, strict=True)}
+        pods.sort(key=lambda pod: -size.get(pod.full_name, 0))
+    while True:
+        for pod in pods[:batch]:
+            simulator.world.evict_pod(pod)
+        simulator.settle()
+        pods, batch = pods[batch:], 2 * batch
+        if not pods or simulator.stranded:
+            return simulator.tasks

@@ -59,6 +59,7 @@ class Fleet(Struct, frozen=True):
         trials: The number of mixes simulated.
         all_tried: Whether the search finished within its limit.
         blocker: A stuck rollout, or a failure that could not be simulated.
+        unusable: The existing nodes that none of the pods could use.
     """
 
     columns: Sequence[ShapeColumn]
@@ -72,6 +73,7 @@ class Fleet(Struct, frozen=True):
     trials: int
     all_tried: bool
     blocker: str = ""
+    unusable: Sequence[str] = ()
 
     @property
     def possible(self) -> bool:

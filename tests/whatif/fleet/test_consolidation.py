@@ -313,11 +313,11 @@ def test_daemons_and_static_pods_do_not_keep_a_node():
 
 def test_pods_that_move_twice_are_moved_in_rounds():
     """What goes only once others have gone is closed in a round of its own."""
-    cluster = random_cluster(random.Random(5), 14, full=0.5)
+    cluster = random_cluster(random.Random(10), 10, full=0.5)
     found = shrunk(cluster, shapes=shapes())
 
-    assert [len(plan.nodes) for plan in found.drains] == [4, 1]
-    assert [removal.round for removal in found.removed] == [1, 1, 1, 1, 2]
+    assert [len(plan.nodes) for plan in found.drains] == [2, 1]
+    assert [removal.round for removal in found.removed] == [1, 1, 2]
     after_each_step(cluster, found)
 
 

@@ -134,7 +134,7 @@ def random_release(rng):
                 }
             ]
         yield workload(
-            "Deployment", name, rng.randint(1, 8), cpu=f"{rng.choice((250, 500, 1000, 1500))}m", **more
+            "Deployment", name, rng.randint(1, 8), cpu=f"{rng.choice((250, 500, 1000, 1500))}m", pod=more
         )
 
 

@@ -1,0 +1,26 @@
+"""Released functions of node planning that it no longer uses."""
+
+from __future__ import annotations
+
+from kschedctl.errors import InputError, KschedError, UsageError
+from kschedctl.simulation.world import World
+from kschedctl.sources.document import raise_all
+from kschedctl.whatif.changes.targets import find_nodes
+from kschedctl.whatif.fleet.catalogue import Catalogue
+
+
+def check_models(catalogue: Catalogue, world: World) -> None:
+    """Check that every node named by a `like` field exists.
+
+    Raises:
+        InputError: One node was not found.
+        InputErrors: Several were not found.
+    """
+    problems = list[KschedError]()
+    for shape, place in zip(catalogue.shapes, catalogue.places, strict=True):
+        try:
+            if shape.like:
+                find_nodes(world, shape.like)
+        except UsageError as error:
+            problems.append(InputError(error.message, place=place, hint=error.hint))
+    raise_all(problems)
