@@ -28,7 +28,6 @@ _SOURCES: Final = {
     "argocd.argoproj.io/instance": "the source of Argo CD Application",
     "meta.helm.sh/release-name": "the values of Helm release",
 }
-_RESTARTED: Final = ("Deployment", "StatefulSet", "DaemonSet")
 _CLAIMS: Final = ("PersistentVolumeClaim", "ResourceClaim")
 _IMMUTABLE: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate")
 """Kinds that must be recreated to change their spec."""
@@ -101,11 +100,9 @@ class PodHome(Struct, frozen=True):
                 yield kubectl.recreate(target, operations)
         elif operations:
             yield kubectl.patch(target, operations)
-            if target.kind not in ("Pod", "CronJob") and not target.group:
-                for name in suggestion.proof.stale:
-                    yield kubectl.delete_pending(Reference("Pod", target.namespace, name))
-        elif self.needs_new_pod(suggestion) and target.kind in _RESTARTED:
-            yield kubectl.kubectl("rollout", "restart", target)
+        if target.kind not in ("Pod", "CronJob") and not target.group:
+            for name in suggestion.proof.stale:
+                yield kubectl.delete_pending(Reference("Pod", target.namespace, name))
 
 
 def _has_new_claims(changes: Sequence[Measure]) -> bool:

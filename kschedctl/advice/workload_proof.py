@@ -102,7 +102,8 @@ class WorkloadProver:
 
         Return None if it restarts or evicts pods and still leaves a replica unscheduled.
         """
-        if pod_patches(changes) and not self._replaces_pending_pods():
+        new_claims = any(change.kind == "devices" for change in changes)  # a pod keeps its generated claims
+        if not self._replaces_pending_pods() if pod_patches(changes) else new_claims:
             proof = replace(proof, stale=tuple(record.name for record in self._pending))
         if pod_patches(changes) and changes[0].kind != "gate" and self._change_stops_all_pods():
             changes = (

@@ -7,7 +7,7 @@ from kschedctl.advice.risk import EFFECTS
 
 ROOT = Path(__file__).parents[2]
 WITHOUT_COMMAND = {
-    "autoscale", "device-plugin", "gate", "new-node", "new-volume", "node-repair", "pod-limit", "pool-limit",
+    "autoscale", "device-plugin", "gate", "new-node", "new-volume", "node-repair", "pod-limit",
     "volume-limit", "wait",
 }  # fmt: skip
 
@@ -24,7 +24,8 @@ def test_every_kind_with_a_command_is_named_in_an_end_to_end_test():
 def test_exempt_kinds_are_given_no_command():
     with_command = {
         getattr(call.args[0], "value", None)
-        for path in (ROOT / "kschedctl/advice").rglob("*.py")
+        for package in ("advice", "reports/scale_up", "reports/suggest")
+        for path in (ROOT / "kschedctl" / package).rglob("*.py")
         for call in syntax_nodes(path, ast.Call)
         if call.args and any(keyword.arg == "command" for keyword in call.keywords)
     }

@@ -44,6 +44,21 @@ def test_what_is_printed(run, golden, verb):
     golden(STORED / f"long-names-{verb}.txt", run(*VERBS[verb], "-c", "cluster.yaml").out)
 
 
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [
+        ("snapshot-info", "snapshot info cluster.yaml"),
+        ("snapshot-diff", "snapshot diff cluster.yaml later.yaml"),
+        ("versions", "simulate manifests -c cluster.yaml --kubernetes-version 1.34,1.37"),
+    ],
+)
+def test_other_reports(run, golden, name, command):
+    Path("later.yaml").write_text(Path("cluster.yaml").read_text().replace("12-34.", "12-99."))
+    out = run(*command.split()).out
+    assert out
+    golden(STORED / f"long-names-{name}.txt", out)
+
+
 @pytest.mark.parametrize("width", [70, 80, 100, 120, 160])
 @pytest.mark.parametrize("output", ["table", "wide"])
 @pytest.mark.parametrize("verb", VERBS)

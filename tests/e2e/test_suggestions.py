@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from tests.autoscaling.karpenter import clusters as karpenter
+from tests.consistency import cli
 from tests.consistency import manifests as m
 
 from .cluster import Pods
@@ -340,3 +342,34 @@ def test_pod_group(cluster, fix, scheduled):
     assert (
         sum(bool(pod["node"]) for pod in snapshot.predict("simulate", *arguments).report["pods"]) == scheduled
     )
+
+
+def test_raise_node_pool_limit(cluster):
+    """No Karpenter runs here, so a minimal CRD stores the NodePool and kschedctl scales the patched one."""
+    cluster.add_nodes("a1")
+    name, path = "nodepools.karpenter.sh", cluster.directory / "eks.json"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    spec = {
+        "group": "karpenter.sh",
+        "scope": "Cluster",
+        "names": {"kind": "NodePool", "plural": "nodepools"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+    }
+
+    def simulate():
+        pool = json.loads(cluster.kubectl("get", name, "general", "-o", "json"))
+        path.write_text(json.dumps(m.as_list(karpenter.cluster(pool))))
+        return cli.run(
+            "simulate", cluster.write(karpenter.web()), "-c", str(path), "--autoscale", "-o", "json"
+        )
+
+    cluster.apply(m.manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", name, spec=spec))
+    try:
+        cluster.kubectl("wait", f"crd/{name}", "--for=condition=Established")
+        cluster.apply(karpenter.pool(limits={"cpu": "8"}))
+        fix = simulate().report["pending"][0]["suggestions"][0]
+        assert fix["changes"][0]["kind"] == "pool-limit"
+        cluster.shell("\n".join(fix["commands"]))
+        assert simulate().passed
+    finally:
+        cluster.kubectl("delete", "crd", name)
