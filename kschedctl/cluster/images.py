@@ -47,8 +47,6 @@ class ImageSpread(Struct, frozen=True):
     def among(self, nodes: Mask) -> ImageSpread | None:
         """Restrict the spread to `nodes`, bool (N,). Return None if none of them has the image."""
         held = nodes[self.rows]
-        if np.count_nonzero(held) == len(held) > 0 and self.known_counts is None:
-            return self
         return ImageSpread(self.rows[held], self.sizes[held], self.size) if held.any() else None
 
 

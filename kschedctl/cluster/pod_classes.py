@@ -171,6 +171,12 @@ class PodClasses:
         self._complete()
         return len(self._templates_with_affinity)
 
+    def amounts(self, index: int) -> tuple[Ints, Ints]:
+        """Return one class's rows of `requests` and `non_zero`."""
+        if index >= self._tabulated or self._requests.shape[1] < len(self.resources.names):
+            return self.requests[index], self.non_zero[index]
+        return self._requests[index], self._non_zero[index]
+
     def matching(self, groups: Mask) -> Mask:
         """Return the classes whose group is in a mask bool (G,): bool (C,)."""
         return groups[self.group]

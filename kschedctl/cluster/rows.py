@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import numpy as np
@@ -18,6 +18,20 @@ if TYPE_CHECKING:
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 Column = TypeVar("Column", bound=npt.NDArray[np.generic])
+
+
+class _LazyColumn:
+    """`functools.cached_property` without its lock, which in Python 3.11 costs more than selecting a column."""
+
+    def __init__(self, compute: Callable[[Rows], Ints]) -> None:
+        self._compute, self.__doc__ = compute, compute.__doc__
+
+    def __get__(self, rows: Rows | None, owner: type | None = None) -> Ints:
+        if rows is None:
+            return self  # type: ignore[return-value]
+        column = self._compute(rows)
+        setattr(rows, self._compute.__name__, column)
+        return column
 
 
 class Rows:
@@ -51,34 +65,34 @@ class Rows:
 
     def column(self, values: Column) -> Column:
         """Select these rows from a per-node array, (N, ...) -> (R, ...). A view of all nodes makes no copy."""
-        return values if self._whole else values[self.index]  # type: ignore[return-value]
+        return values if self._whole else values.take(self.index, axis=0)  # type: ignore[return-value]
 
-    @cached_property
+    @_LazyColumn
     def present(self) -> Ints:
         """int64 (k,): positions of the rows whose nodes have not been removed from the cluster."""
         return np.flatnonzero(self.cluster.present.mask[self.index])
 
-    @cached_property
+    @_LazyColumn
     def allocatable(self) -> Ints:
         """int64 (R, resources): allocatable resources, in millicores for cpu and whole units otherwise."""
         return self.column(self.cluster.nodes.allocatable)
 
-    @cached_property
+    @_LazyColumn
     def allowed_pods(self) -> Ints:
         """int64 (R,): allocatable `pods`."""
         return self.column(self.cluster.nodes.allowed_pods)
 
-    @cached_property
+    @_LazyColumn
     def requested(self) -> Ints:
         """int64 (R, resources): the total requests of each node's pods."""
         return self.column(self.cluster.usage.requested)
 
-    @cached_property
+    @_LazyColumn
     def non_zero(self) -> Ints:
         """int64 (R, 2): milli cpu and bytes of memory, with defaults."""
         return self.column(self.cluster.usage.non_zero)
 
-    @cached_property
+    @_LazyColumn
     def pod_count(self) -> Ints:
         """int64 (R,): the number of pods on each node."""
         return self.column(self.cluster.usage.pod_count)

@@ -291,10 +291,11 @@ class ClusterState:
 
     def _ports_busy(self, pod: int, row: int) -> list[bool]:
         """Return which of the pod's host ports are in use. Undo needs this because port sets have no owners."""
-        return [bool(self.usage.ports.column(p)[row]) for p in self.pods.records[pod].pod_class.ports]
+        ports = self.pods.records[pod].pod_class.demand.ports
+        return [bool(self.usage.ports.column(port)[row]) for port in ports] if ports else []
 
     def _restore_ports(self, pod: int, row: int, busy: list[bool]) -> None:
-        for port, was in zip(self.pods.records[pod].pod_class.ports, busy, strict=True):
+        for port, was in zip(self.pods.records[pod].pod_class.ports, busy, strict=True) if busy else ():
             self.usage.ports.column(port)[row] = was
 
     def nodes_by_addition(self) -> list[Node]:

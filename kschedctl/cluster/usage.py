@@ -150,16 +150,16 @@ class Usage:
         """Update a node's totals after its pod list has changed."""
         self._all = None
         pod_class, classes = self._table.records[pod].pod_class.index, self._table.classes
-        amounts = classes.requests[pod_class]
+        amounts, defaulted = classes.amounts(pod_class)
         if len(amounts) > self._requested.shape[1]:
             self._requested = widened(self._requested, len(amounts))
         requested, non_zero = self._requested[row], self.non_zero[row]  # views, updated in place
         if times == -1:
             requested -= amounts
-            non_zero -= classes.non_zero[pod_class]
+            non_zero -= defaulted
         else:
             requested += amounts if times == 1 else times * amounts
-            non_zero += classes.non_zero[pod_class] if times == 1 else times * classes.non_zero[pod_class]
+            non_zero += defaulted if times == 1 else times * defaulted
         self.pod_count[row] += times
         if classes.resources.may_saturate:
             self._recount(row)

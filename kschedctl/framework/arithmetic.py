@@ -20,7 +20,7 @@ def saturating_add(left: Ints, right: Ints | int) -> Ints:
 def truncated_divide(dividend: Ints, divisor: Ints | int) -> Ints:
     """Divide like Go's int64, toward zero. Shapes broadcast, and no divisor may be 0."""
     quotient: Ints = dividend // divisor
-    signs = dividend ^ divisor
+    signs = dividend if isinstance(divisor, int) and divisor > 0 else dividend ^ divisor
     if not signs.size or signs.item(signs.argmin()) >= 0:
         return quotient
     inexact = quotient * divisor != dividend

@@ -305,8 +305,7 @@ class Framework:
 
         `among`, bool (R,), restricts the rows to evaluate.
         """
-        rivals = rivals_among(pod, rows, among)
-        if not len(rivals):
+        if not rows.cluster.nominations or not len(rivals := rivals_among(pod, rows, among)):
             return None
         if isinstance(rows, HypotheticalRows):
             world = rows.take(rivals.at)

@@ -41,19 +41,19 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         """Compute scores of all nodes, int64 (N,)."""
         spec = pod.pod.spec
         nodes, there, volumes = cluster.nodes, cluster.present, self.context.facts.image_volumes
-        present, met = np.zeros(nodes.count, np.int64), False
-        for name in images_of(spec, volumes):
-            spread = nodes.images.get(name)
-            met = met or spread is not None
-            if spread is not None and not there.all:
-                spread = spread.among(there.mask)
-            if spread is not None:
-                present[spread.rows] += spread.spread_size(there.count)
+        spreads = [spread for name in images_of(spec, volumes) if (spread := nodes.images.get(name))]
+        present, met = np.zeros(nodes.count, np.int64), bool(spreads)
+        is_exact = all(spread.known_counts is None for spread in spreads)
+        if is_exact and sum(abs(spread.size) * len(spread.rows) for spread in spreads) < _LOW * there.count:
+            return PreScoreResult(present, counts_nodes=met)  # the usual case: too few nodes have the images
+        for spread in spreads:
+            if held := (spread if there.all else spread.among(there.mask)):
+                present[held.rows] += held.spread_size(there.count)
         holders = len(spec.init_containers) + len(spec.containers)
         if volumes is ImageVolumes.COUNTED:
             holders += len(image_volumes(spec))
         high = _HIGH_PER_CONTAINER * holders
-        if high <= _LOW or not np.count_nonzero(present > _LOW):
+        if high <= _LOW:
             return PreScoreResult(np.zeros(nodes.count, np.int64), counts_nodes=met)
         clamped = np.minimum(np.maximum(present, _LOW), high)
         return PreScoreResult(MAX_SCORE * (clamped - _LOW) // (high - _LOW), counts_nodes=met)

@@ -10,7 +10,6 @@ import numpy.typing as npt
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.arithmetic import truncated_divide
 from kschedctl.framework.configuration.args import NodeResourcesBalancedAllocationArgs
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PluginContext, PreScoreResult, Scores
@@ -23,6 +22,8 @@ from kschedctl.plugins.signatures import Fragments, of_requests
 Floats = npt.NDArray[np.float64]
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
+
+_MIN_INT64 = float(INT64_MIN)
 
 
 class NodeResourcesBalancedAllocation(Plugin[None, tuple[Packing, ...]]):
@@ -72,48 +73,45 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[Packing, ...]]):
         if not any(packing.added or packing.added_by_node is not None for packing in state):
             return np.zeros(len(rows), np.int64)
         if not self.context.facts.balance_is_relative:
-            return _balance(state, rows, (True,))[0]
-        after, before = _balance(state, rows, (True, False))
-        return 50 + truncated_divide(50 + after - before, 2)
+            return np.asarray(_balance(state, rows, (True,))[0])
+        balances = _balance(state, rows, (True, False))
+        change: Ints = balances[0] - balances[1] + 50
+        return 50 + ((change + (change < 0)) >> 1)  # halved toward zero
 
 
-def _balance(state: Sequence[Packing], rows: Rows, worlds: Sequence[bool]) -> list[Ints]:
-    """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (R,) for each world.
+def _balance(state: Sequence[Packing], rows: Rows, worlds: Sequence[bool]) -> Ints:
+    """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (worlds, R).
 
     Each entry of `worlds` says whether to include the incoming pod.
     """
-    amounts, masks = [], []
-    for packing in state:
-        if packing.counts:
-            total, used = packing.amounts(rows, rows.requested)
-            has = None if np.count_nonzero(total) == len(total) else total != 0
-            divisor = total.astype(np.float64) if has is None else np.where(has, total, np.inf)
-            amounts.append((divisor, used, packing.with_pod(used, rows)))
-            masks.append(has)
-    balances = []
-    for with_pod in worlds:
-        fractions = [
-            np.minimum((after if with_pod else before) / total, 1.0) for total, before, after in amounts
-        ]
-        balance = (1.0 - _deviation(fractions, masks, len(rows))) * 100.0
-        # Out-of-range values become the smallest int64, as on amd64.
-        balances.append(np.maximum(balance, float(INT64_MIN)).astype(np.int64))
-    return balances
+    scored = [packing for packing in state if packing.counts]
+    fractions, masks = np.empty((len(scored), len(worlds), len(rows))), []
+    for at, packing in enumerate(scored):
+        total, used = packing.amounts(rows, rows.requested)
+        masks.append(has := None if np.count_nonzero(total) == len(total) else total != 0)
+        own = fractions[at]
+        for world, with_pod in enumerate(worlds):
+            own[world] = packing.with_pod(used, rows) if with_pod else used
+        own /= total.astype(np.float64) if has is None else np.where(has, total, np.inf)
+    fractions[fractions > 1.0] = 1.0
+    balance = (1.0 - _deviation(fractions, masks)) * 100.0
+    balance[balance < _MIN_INT64] = _MIN_INT64  # out-of-range values convert to this on amd64
+    return balance.astype(np.int64)
 
 
-def _deviation(fractions: Sequence[Floats], masks: Sequence[Mask | None], rows: int) -> Floats:
-    """Return the standard deviation of the fractions, float64 (R,), with a shortcut for two.
+def _deviation(fractions: Floats, masks: Sequence[Mask | None]) -> Floats:
+    """Return the standard deviation of the fractions, float64 (worlds, R), with a shortcut for two.
 
     Sums follow the configured order, which determines the last bit. Adding 0.0 for excluded resources is
     exact.
 
     Args:
-        fractions: float64 (R,) for each resource, with 0.0 on rows that lack it.
+        fractions: float64 (resources, worlds, R), with 0.0 on rows that lack it.
         masks: bool (R,) for each resource, the rows that have it, or None if all do.
-        rows: R.
     """
     if len(masks) == 2 and masks[0] is None and masks[1] is None:  # the usual case, a tenth of the work
-        return np.abs((fractions[0] - fractions[1]) * 0.5)
+        return np.asarray(np.abs((fractions[0] - fractions[1]) * 0.5))
+    rows = fractions.shape[1:]
     has = [np.ones(rows, bool) if mask is None else mask for mask in masks]
     count = sum(has, np.zeros(rows, np.int64))
     safe = np.maximum(count, 1)

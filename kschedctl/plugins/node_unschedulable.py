@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+import numpy.typing as npt
 
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
@@ -59,3 +60,7 @@ class NodeUnschedulable(Plugin[bool, None]):
     def details(self, state: bool, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report that the node is cordoned."""
         return (Detail(self.name, REASON, "cordoned", "Node is cordoned", cause=Cause(CauseCode.CORDONED)),)
+
+    def details_of(self, state: bool, rows: Rows, index: npt.NDArray[np.int64]) -> list[tuple[Detail, ...]]:
+        """Return the same details for every row."""
+        return [self.details(state, rows, 0)] * len(index)

@@ -151,7 +151,8 @@ def _mean_share(state: Sequence[Packing], rows: Rows, *, free: bool) -> Ints:
         if np.count_nonzero(total) < len(total):
             weight, total = np.where(total, weight, 0), np.where(total, total, 1)
         used = np.minimum(packing.with_pod(used, rows), total)
-        scores += _percent(total - used if free else used, total, rows) * weight
+        percent = _percent(total - used if free else used, total, rows)
+        scores += percent if isinstance(weight, int) and weight == 1 else percent * weight
         weights = weights + weight
     return truncated_divide(scores, weights + (weights == 0))
 

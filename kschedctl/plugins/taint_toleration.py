@@ -111,6 +111,14 @@ class TaintToleration(Plugin[_State, _State]):
             for taint, text in zip(taints, texts, strict=True)
         )
 
+    def details_of(self, state: _State, rows: Rows, index: npt.NDArray[np.int64]) -> list[tuple[Detail, ...]]:
+        """Return details for many rows, sharing them between nodes with the same taints."""
+        nodes = rows.cluster.nodes.objects
+        taints = [nodes[row].spec.taints for row in rows.index[index].tolist()]
+        examples = dict(zip(taints, index.tolist(), strict=True))
+        details = super().details_of(state, rows, np.array(list(examples.values()), np.int64))
+        return list(map(dict(zip(examples, details, strict=True)).__getitem__, taints))
+
     def score_gap(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
     ) -> str:

@@ -135,7 +135,8 @@ class DryRun(Struct, frozen=True):
     @property
     def errors(self) -> dict[int, str]:
         """The error message for each row that could not be evaluated."""
-        return {row: status.message for row, status in self.failed.items() if status.code is Code.ERROR}
+        error = Code.ERROR
+        return {row: status.message for row, status in self.failed.items() if status.code is error}
 
 
 class PreemptionResult(Struct, frozen=True):

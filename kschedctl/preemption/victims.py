@@ -34,6 +34,8 @@ def dry_run(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState, potential: Ints
 ) -> DryRun:
     """Find the victims on every potential node, int64 (R,) rows."""
+    if not framework.takes_groups and not (cluster.pods.classes.priority < pod.priority).any():
+        return DryRun(Candidates.none(), dict.fromkeys(potential.tolist(), NO_VICTIMS))
     grouped = with_groups(framework, cluster, potential)
     in_lockstep = partial(_in_lockstep, framework, phase, pod, cluster)
     known = KnownTrials.of(cluster)
@@ -82,12 +84,9 @@ def _in_lockstep(
 
 def lower_pods(cluster: ClusterState, pod: PodRecord, potential: Ints) -> Victims:
     """Return the pods of lower priority on the potential nodes, in list order per row."""
-    is_lower = cluster.pods.classes.priority < pod.priority
-    if not is_lower.any():
-        potential = potential[:0]
     pods, counts = cluster.usage.listed(potential)
     rows = np.repeat(np.arange(len(potential)), counts)
-    lower = is_lower[cluster.pods.pod_class[pods]]
+    lower = (cluster.pods.classes.priority < pod.priority)[cluster.pods.pod_class[pods]]
     return ranked(pods[lower], rows[lower])
 
 

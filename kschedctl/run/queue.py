@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Hashable, Iterable
-from itertools import product
 from typing import Any, Final, Protocol
 
 from msgspec import Struct, field
@@ -37,6 +36,16 @@ class Wakes(Protocol):
 
     def answers(self, event: ClusterEvent) -> HelpedKinds | None:
         """Return the mutable cache for events equivalent to this one, or None if it cannot be cached."""
+
+
+class Topics(Protocol):
+    """An index key for hints: an assigned-pod event can requeue only pods that share a topic with it."""
+
+    def topics_of_pod(self, pod: QueuedPod) -> Iterable[Hashable]:
+        """Return the topics of an unschedulable pod."""
+
+    def topics_of_event(self, event: ClusterEvent) -> Iterable[Hashable]:
+        """Return the topics of an assigned-pod event."""
 
 
 class Listener(Protocol):
@@ -84,7 +93,7 @@ class SchedulingQueue:
         wakes: The queueing hints.
         sort: Returns a pod's sort key.
         listener: Observes every move.
-        labels_of: Returns the labels of the assigned pods that can make a plugin requeue a pod, or None for any.
+        topics: Narrows down the pods whose hints are evaluated.
     """
 
     def __init__(
@@ -95,9 +104,9 @@ class SchedulingQueue:
         wakes: Wakes,
         sort: QueueSort,
         listener: Listener,
-        labels_of: Callable[[QueuedPod, str], Iterable[Hashable] | None] = lambda _pod, _plugin: None,
+        topics: Topics | None = None,
     ) -> None:
-        self._labels_of = labels_of
+        self._topics = topics
         self._clock = clock
         self._backoff = backoff
         self._gate = gate
@@ -299,9 +308,8 @@ class SchedulingQueue:
             return other is not None and self._may_help(other, event, listeners)
 
         rejectors: Iterable[Hashable] | None = None if event.resource is Resource.ANYTHING else listeners
-        if event.resource is Resource.ASSIGNED_POD:
-            labels = [label for pod in (event.old, event.new) if pod for label in pod.pod.labels.items()]
-            rejectors = product(listeners, (None, *labels))
+        if event.resource is Resource.ASSIGNED_POD and self._topics is not None:
+            rejectors = self._topics.topics_of_event(event)
         known = None if subjects else self._wakes.answers(event)
         kinds = self._unschedulable.helped(helps, rejectors, known or HelpedKinds())
         found = [pod for kind in kinds for key, pod in kind.pods.items() if key not in subjects]
@@ -380,9 +388,7 @@ class SchedulingQueue:
 
     def _to_unschedulable(self, pod: QueuedPod) -> None:
         self._enter(pod, Pool.UNSCHEDULABLE)
-        topics = (
-            (plugin, label) for plugin in pod.rejectors for label in self._labels_of(pod, plugin) or [None]
-        )
+        topics = () if self._topics is None else self._topics.topics_of_pod(pod)
         self._unschedulable.add(pod, (pod.gate, self._wakes.kind_of(pod)), topics)
 
     def _is_gated(self, pod: QueuedPod) -> bool:

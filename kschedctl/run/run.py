@@ -63,6 +63,8 @@ class RunOptions(Struct, frozen=True):
         known: The only pods to index at the start, none of which is queued. The caller adds others with `add`
             and `adopt`, so that a run costs only what it touches. None means all pods.
         on_delivered: Called whenever the scheduler has seen all writes. It may write again.
+        skips_futile_retries: Do not retry a pod just because capacity was freed on a cordoned node that it cannot
+            use. kube-scheduler does, for every pending pod after every wave of a drain.
     """
 
     controllers: Controllers | None = None
@@ -78,6 +80,7 @@ class RunOptions(Struct, frozen=True):
     epoch: datetime = EPOCH
     known: Sequence[PodRecord] | None = None
     on_delivered: Callable[[], None] | None = None
+    skips_futile_retries: bool = False
 
 
 class Run:
@@ -122,7 +125,10 @@ class Run:
         self._entered = 0
         self._rested = options.rested
         wakes = PluginWakes(
-            scheduler.frameworks, cluster, taints_wake_whom_nodes_wake=facts.taints_wake_whom_nodes_wake
+            scheduler.frameworks,
+            cluster,
+            taints_wake_whom_nodes_wake=facts.taints_wake_whom_nodes_wake,
+            skips_futile_retries=options.skips_futile_retries,
         )
         self.groups = RunGroups.of(scheduler, self.view)
         self.queue = SchedulingQueue(
@@ -132,7 +138,7 @@ class Run:
             wakes,
             lambda pod: scheduler.queue_order(pod, cluster),
             self,
-            wakes.labels_of,
+            wakes,
         )
         self._delivery = Delivery(
             self.api,

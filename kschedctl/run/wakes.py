@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from functools import cached_property
+from itertools import product
 
 from kschedctl.cluster.state import ClusterState
 from kschedctl.extenders.chain import EXTENDER
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Hint, Interest, Resource
+from kschedctl.framework.plugin import AnyPlugin
+from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.runtime import Framework
+from kschedctl.plugins.node_unschedulable import NodeUnschedulable
 from kschedctl.run.queued_pod import QueuedPod
 from kschedctl.run.unschedulable import HelpedKinds
 
+_SCHEDULABLE_NODE = "on a node that is not cordoned"
 _Hints = dict[tuple[str, frozenset[str]], tuple[Hint | None, ...]]
 """By scheduler name and rejecting plugins."""
 
@@ -24,6 +29,7 @@ class PluginWakes:
         cluster: The cache that hints read.
         taints_wake_whom_nodes_wake: Also register every taint update for plugins that watch node additions
             but not taints.
+        skips_futile_retries: See `RunOptions`.
     """
 
     def __init__(
@@ -32,7 +38,9 @@ class PluginWakes:
         cluster: ClusterState,
         *,
         taints_wake_whom_nodes_wake: bool,
+        skips_futile_retries: bool = False,
     ) -> None:
+        self._skips_futile_retries = skips_futile_retries
         self._cluster = cluster
         self._frameworks, self._watches_taints = frameworks, taints_wake_whom_nodes_wake
         self._listeners: dict[tuple[Resource, Action], tuple[str, ...]] = {}
@@ -55,13 +63,41 @@ class PluginWakes:
             for plugin in framework.plugins
         }
 
-    def labels_of(self, pod: QueuedPod, plugin: str) -> Collection[tuple[str, str]] | None:
-        """Return the labels of the assigned pods that can make a plugin requeue a pod, or None for any."""
-        interests = self._interests.get((pod.record.pod.spec.scheduler_name, plugin), ())
-        match [interest.labels for interest in interests if interest.resource is Resource.ASSIGNED_POD]:
-            case [labels] if labels is not None:
-                return labels(pod.record)
-        return None
+    def topics_of_pod(self, pod: QueuedPod) -> Iterator[Hashable]:
+        """Yield the topics of the assigned-pod events that may requeue a pod."""
+        scheduler = pod.record.pod.spec.scheduler_name
+        for plugin in pod.rejectors:
+            interests = self._interests.get((scheduler, plugin), ())
+            match [interest.labels for interest in interests if interest.resource is Resource.ASSIGNED_POD]:
+                case [labels_of] if labels_of is not None and (labels := labels_of(pod.record)):
+                    yield from ((plugin, label) for label in labels)
+                case [_, *_] if self._needs_schedulable_node(pod, self._frameworks[scheduler].plugin(plugin)):
+                    yield plugin, _SCHEDULABLE_NODE
+                case _:
+                    yield plugin, None
+
+    def topics_of_event(self, event: ClusterEvent) -> Iterable[Hashable]:
+        """Return the topics of an assigned-pod event."""
+        labels = [label for pod in (event.old, event.new) if pod for label in pod.pod.labels.items()]
+        node = None if self._is_on_cordoned_node(event) else _SCHEDULABLE_NODE
+        return product(self.listeners(event), (None, node, *labels))
+
+    def _needs_schedulable_node(self, pod: QueuedPod, plugin: AnyPlugin) -> bool:
+        """Return whether a retry on behalf of a plugin is futile after a pod has left a cordoned node.
+
+        It is not if the pod can preempt: the departure may have lifted a later filter's rejection elsewhere.
+        """
+        record, table = pod.record, self._cluster.pods
+        if not (self._skips_futile_retries and self._is_known and plugin.spec.reads is Reads.USAGE):
+            return False
+        if NodeUnschedulable.spec.name not in pod.rejectors or record.pod.spec.pod_group:
+            return False
+        is_lower = table.classes.priority < record.priority
+        return not (is_lower.any() and (is_lower[table.pod_class] & (table.node >= 0)).any())
+
+    def _is_on_cordoned_node(self, event: ClusterEvent) -> bool:
+        row = self._cluster.nodes.row_of.get((event.new or event.old).pod.node_name)
+        return row is not None and bool(self._cluster.nodes.unschedulable[row])
 
     def helps(self, pod: QueuedPod, event: ClusterEvent) -> bool:
         """Return whether a plugin that rejected a pod wants it requeued for an event.
@@ -122,7 +158,7 @@ class PluginWakes:
         classes = [None if pod is None else pod.pod_class.index for pod in (old, new)]
         subject = (new or old).pod
         node = self._has_resizes and (subject.node_name or subject.nominated_node_name)
-        alike = (event.action, *classes, bool(subject.node_name), node)
+        alike = (event.action, *classes, bool(subject.node_name), node, self._is_on_cordoned_node(event))
         known = self._answers.get(alike)
         if known is None:
             known = self._answers[alike] = HelpedKinds()

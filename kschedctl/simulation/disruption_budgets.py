@@ -72,6 +72,7 @@ class DisruptionBudgets:
         self._world = world
         self._budgets: dict[str, Budget] = {}
         self._selecting: dict[object, list[Budget]] = {}
+        self._counted: dict[Budget, list[Pod]] = {}
         self._current: set[Budget] = set()
         self._loaded_counts: dict[Budget, tuple[bool, tuple[int, int, int]]] = {}
 
@@ -112,10 +113,13 @@ class DisruptionBudgets:
 
     def request_eviction(self, pod: Pod) -> list[Budget]:
         """Use up one allowed disruption for a pod, or return the PDBs that block its eviction."""
-        blocking = self.refusing(pod)
-        for budget in self.of(pod) if not blocking and is_healthy(pod) else ():
-            budget.healthy, budget.allowed = budget.healthy - 1, budget.allowed - 1
-        return blocking
+        budgets = self.of(pod)
+        if len(budgets) != 1 or not budgets[0].allows(pod):
+            return budgets
+        if is_healthy(pod):
+            budgets[0].healthy, budgets[0].allowed = budgets[0].healthy - 1, budgets[0].allowed - 1
+            self._counted.pop(budgets[0], None)
+        return []
 
     def _updated(self, budget: Budget) -> Budget:
         """Believe a reported status, and adjust it only by what the simulation has changed since."""
@@ -124,9 +128,10 @@ class DisruptionBudgets:
         self._current.add(budget)
         world, pdb, status = self._world, budget.source, budget.source.status
         pods = world.pods_matching(pdb.namespace, budget.selector)
-        counts = _counts(
-            world, pdb, [p for p in pods if pod_key(p) not in world.requested] if world.requested else pods
-        )
+        pods = [pod for pod in pods if pod_key(pod) not in world.requested] if world.requested else pods
+        if self._counted.get(budget) == pods:
+            return budget
+        self._counted[budget], counts = pods, _counts(world, pdb, pods)
         loaded = (
             world.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace) if status.is_reported else None
         )

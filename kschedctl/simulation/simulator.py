@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import cached_property, partial
+from itertools import cycle
 from typing import Final
 
 import numpy as np
@@ -33,6 +35,7 @@ from kschedctl.simulation.world import World
 
 _MAX_ROUNDS: Final = 10_000
 """Rounds after which controllers are considered to be in a loop, in addition to two for each pod."""
+_FORKS_UNTIL_COLLECTION: Final = cycle(range(127, -1, -1))
 
 
 class Simulator:
@@ -190,6 +193,10 @@ class Simulator:
                 self.__dict__ = {**vars(fork), "_kept": self._kept}
             else:
                 cluster.undo_to(mark)
+            if not next(_FORKS_UNTIL_COLLECTION):
+                gc.collect(
+                    0
+                )  # forks hold arrays in reference cycles, and the CLI defers automatic collection
 
     def keep(self) -> None:
         """Make the enclosing simulator continue from this fork, with the fork's history."""

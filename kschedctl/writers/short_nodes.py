@@ -55,7 +55,7 @@ class _Shortener:
         """Return a copy of any part of a document with short node names."""
         match part:
             case str() if self.suffix and self.suffix in part:
-                return _TOKEN.sub(self._shorten, part)
+                return self._short.get(part) or _TOKEN.sub(self._shorten, part)
             case list() | tuple():
                 return type(part)(map(self.apply, part))
             case Table():

@@ -35,6 +35,7 @@ def drain_report(
 ) -> Drain:
     """Build the report. Failures must have been inspected with an `Inspector`."""
     rooms = rooms_of(plan.before, plan.after, plan.session.cluster)
+    held = {drained.pod.full_name: drained for drained in plan.held}
     return Drain(
         scheduler=head.scheduler,
         cluster=head.cluster,
@@ -44,7 +45,7 @@ def drain_report(
         effects=plan.effects.value,
         waves=plan.waves,
         pods=[_pod(drained) for drained in plan.pods],
-        deadlocks=[_held(deadlock, plan.pods) for deadlock in plan.deadlocks],
+        deadlocks=[_held(deadlock, [held[name] for name in deadlock.pods]) for deadlock in plan.deadlocks],
         groups=groups_of_pods(plan.tasks, plan.session.cluster, plan.group_messages),
         pending=pending_groups(plan.unscheduled),
         waits_for_removal=[
@@ -82,9 +83,7 @@ def _pod(drained: Drained) -> DrainedPod:
     )
 
 
-def _held(deadlock: Deadlock, pods: Sequence[Drained]) -> HeldByBudget:
-    names = set(deadlock.pods)
-    held = [drained for drained in pods if drained.pod.full_name in names]
+def _held(deadlock: Deadlock, held: Sequence[Drained]) -> HeldByBudget:
     why = f"allows no disruption: {deadlock.state}"
     if unready := [drained.pod.name for drained in held if not is_ready(drained.pod)]:
         why += f". {names_text(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected"

@@ -36,7 +36,7 @@ def refusals_of(decision: Decision) -> list[Refusal]:
     kinds, alike = _kinds(decision, details), dict[Hashable, list[int]]()
     for row, kind in enumerate(kinds):
         if row not in feasible:
-            by_extender = decision.refusal_by_extender(row)
+            by_extender = decision.by_extenders and decision.refusal_by_extender(row)
             alike.setdefault(by_extender or kind, []).append(row)
     return [Refusal(*_told(decision, details, rows[0]), rows) for rows in alike.values()]
 

@@ -43,7 +43,9 @@ class _Candidate(msgspec.Struct, frozen=True):
 def pdb_fixes(plan: DrainPlan, options: DrainOptions) -> list[SuggestionReport]:
     """Return at most one fix for each PDB that blocks the drain."""
     world, fixes = plan.simulator.world, []
-    blocked = {held.waited_for[0].name: held for held in plan.held if len(held.waited_for) == 1}
+    unschedulable = {task.workload for task in plan.unscheduled}  # their PDBs are not the cause
+    pods = [held for held in plan.held if len(held.waited_for) == 1 and held.workload not in unschedulable]
+    blocked = {held.waited_for[0].name: held for held in pods}
     for held in list(blocked.values())[:_MAX_PDBS]:
         budget = held.waited_for[0]
         workload = world.ownership.workload(world.ownership.scaled_by(held.pod))

@@ -32,6 +32,8 @@ SHORTEST_END: Final = 1.0
 class InFlightLoop(SchedulerLoop):
     """Connects a `Run` to the API objects of a simulation."""
 
+    skips_futile_retries = True
+
     def __init__(self, informer: Informer, reporting: Reporting, epoch: datetime | None = None) -> None:
         super().__init__(informer, reporting)
         informer.sync()  # cheaper before there is a queue to notify
@@ -51,6 +53,7 @@ class InFlightLoop(SchedulerLoop):
             epoch=epoch or _epoch(cluster.looked_at, [record.pod for record in terminating]),
             rested=self._on_rest,
             on_delivered=self._sync,
+            skips_futile_retries=self.skips_futile_retries,
         )
         self._run = informer.run = Run(cluster, scheduler, options)
         self.events = self._run.story.events

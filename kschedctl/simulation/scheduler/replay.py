@@ -123,6 +123,8 @@ class ReplayLoop(InFlightLoop):
     Pending pods arrive at their `creationTimestamp`. Pods from manifests and changes arrive with the last of them.
     """
 
+    skips_futile_retries = False  # the report counts attempts
+
     def __init__(self, replay: Replay, informer: Informer, reporting: Reporting) -> None:
         world, cluster = informer.world, informer.session.cluster
         self._times: dict[Task, _Times] = {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -119,14 +120,18 @@ class DrainPlan(SimulationResult):
         for drained in self.held:
             for budget in drained.waited_for:
                 blocked.setdefault(budget.name, (budget, []))[1].append(drained)
-        pending = [task for task in self.tasks if task.pending]
+        pending: dict[str, list[Task]] = defaultdict(list)
+        for task in self.tasks if blocked else ():
+            pending[task.pod.namespace] += [task] if task.pending else []
         return [
             Deadlock(
                 budget=budget.name,
                 pods=tuple(drained.pod.full_name for drained in pods),
                 several=all(len(drained.waited_for) > 1 for drained in pods),
                 state=budget.state(),
-                waiting=tuple(task.name for task in pending if budget.covers(task.pod)),
+                waiting=tuple(
+                    task.name for task in pending[budget.source.namespace] if budget.covers(task.pod)
+                ),
             )
             for budget, pods in blocked.values()
         ]
