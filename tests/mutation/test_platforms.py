@@ -155,7 +155,7 @@ def test_fargate_pods_use_no_other_capacity(ask):
     assert counts(ask(SIMULATE, c=[node("a", pods="1", labels=EKS)], m=release)[1]) == (6, 1)
 
 
-@pytest.mark.parametrize(("cpu", "verdict"), [("1", "fits on a"), ("5", "3 Insufficient cpu")])
+@pytest.mark.parametrize(("cpu", "verdict"), [("1", "would fit on a"), ("5", "3 Insufficient cpu")])
 def test_unknown_scheduler_shows_the_default_filters(ask, cpu, verdict):
     for code, report in (explain(ask, nodes(), pod("p", cpu=cpu, schedulerName="volcano")), ask(SIMULATE)):
         (message,) = messages(report, "unknown-scheduler")

@@ -22,4 +22,4 @@ def test_blocked_drain_does_not_suggest_deleting_nodes(ask, blocked):
     ]
     _, report = ask("drain a -c c.json", c=[*NODES, *pods, pdb(maxUnavailable=1 if blocked else 2)])
     assert report["waitsForRemoval"]
-    assert ("Next step:" in cli.run("drain", "a", "-c", "c.json").stdout) != blocked
+    assert ("being retired" in cli.run("drain", "a", "-c", "c.json").stdout) != blocked

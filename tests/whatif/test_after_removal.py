@@ -8,7 +8,7 @@ from builders import HOST, made, node, pod
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.drain import DrainQuestion, drain
 from kschedctl.questions.scheduler import scheduler_of
-from kschedctl.reports.drain.sentences import blockers, verdict
+from kschedctl.reports.drain.sentences import blockers, next_steps, verdict
 
 _OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}
 
@@ -32,11 +32,8 @@ def test_an_empty_node_is_a_domain_until_it_is_deleted():
     (waiting,) = report.waits_for_removal
     assert (waiting.pod, waiting.node, waiting.avoided_by_honor) == ("default/dns-2", "n0", True)
     assert verdict(report) == "n2 can be emptied, but 1 pod stays pending until the node is deleted"
-    assert any(
-        "nodeTaintsPolicy: Honor in the constraint" in text
-        for label, text in blockers(report)
-        if label == "waiting"
-    )
+    assert "still counts the cordoned node" in dict(blockers(report))["waiting"]
+    assert any("nodeTaintsPolicy: Honor" in step for step in next_steps(report))
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from itertools import groupby
 from msgspec import Struct
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod
+from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget
 from kschedctl.reports.head import cluster_facts
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import listed
@@ -17,7 +17,7 @@ from kschedctl.reports.simulate.other_schedulers import left_to_others
 from kschedctl.reports.simulate.sentences import not_created, refused
 from kschedctl.reports.upgrade.document import upgrade_verdict
 
-_MAX_PDB_STEPS = 5
+_MAX_PDBS = 5
 _NOT_RESCHEDULED = {
     "delete": ("deleted", "permanently: no controller"),
     "finished": ("deleted", "already completed"),
@@ -118,12 +118,17 @@ def others(report: Drain) -> list[tuple[str, str]]:
     ]
 
 
-def blockers(report: Drain) -> Iterator[tuple[str, str]]:
+def blockers(report: Drain, *, brief: bool = False) -> Iterator[tuple[str, str]]:
     """Yield what blocks evictions or keeps replacement pods from running, apart from scheduler filters."""
     if unmanaged := [pod.full_name for pod in report.treated("refuse")]:
         has, them = ("has", "it") if len(unmanaged) == 1 else ("have", "them")
         yield "blocked", f"{listed(unmanaged)} {has} no controller; --force would delete {them} permanently"
-    yield from (("blocked", text) for text in _blocking_pdbs(report))
+    # PDBs that wait for pending pods are a consequence, so a brief report sums them up after the causes.
+    merges = brief and sum(map(_only_waits, report.deadlocks)) > 1
+    texts = list(_blocking_pdbs(pdb for pdb in report.deadlocks if not (merges and _only_waits(pdb))))
+    if brief and len(texts) > _MAX_PDBS + 1:
+        texts[_MAX_PDBS:] = [f"{len(texts) - _MAX_PDBS} more PDBs, see -o wide"]
+    yield from (("blocked", text) for text in texts)
     if waiting := report.waits_for_removal:
         keys = " and ".join(dict.fromkeys(key for entry in waiting for key in entry.topology_keys))
         nodes, are = ("node", "is") if len(report.nodes) == 1 else ("nodes", "are")
@@ -138,11 +143,18 @@ def blockers(report: Drain) -> Iterator[tuple[str, str]]:
         yield "returning", f"{listed(report.returning)} would be recreated on a drained node: {reason}"
     yield from not_created(report.not_created)
     yield from refused(report.refused)
+    if merges:
+        pdbs = listed([pdb.budget for pdb in report.deadlocks if _only_waits(pdb)])
+        yield "blocked", f"PDBs {pdbs} allow no further evictions while some of their pods are pending."
 
 
-def _blocking_pdbs(report: Drain) -> Iterator[str]:
+def _only_waits(pdb: HeldByBudget) -> bool:
+    return bool(pdb.waits_for) and not pdb.overlapping
+
+
+def _blocking_pdbs(deadlocks: Iterable[HeldByBudget]) -> Iterator[str]:
     overlapping: dict[tuple[str, ...], list[str]] = {}
-    for pdb in report.deadlocks:
+    for pdb in deadlocks:
         if pdb.overlapping:
             overlapping.setdefault(tuple(pdb.pods), []).append(pdb.budget)
         else:
@@ -156,7 +168,7 @@ def next_steps(report: Drain) -> Iterator[str]:
     """Yield what to do about the blockers that have no verified fix."""
     fixed = {fix.unblocks for fix in report.suggestions}
     steps = (pdb.next_step for pdb in report.deadlocks if pdb.next_step and pdb.budget not in fixed)
-    yield from list(dict.fromkeys(steps))[:_MAX_PDB_STEPS]
+    yield from list(dict.fromkeys(steps))[:_MAX_PDBS]
     if report.treated("refuse"):
         yield "Ask the owners of the pods without a controller to move them, or to agree to --force"
     if report.returning:

@@ -182,6 +182,8 @@ def _causes(report: SimulationVersions) -> Iterator[tuple[str, str]]:
             versions.setdefault(cause, []).append(version)
     for (label, text), affected in versions.items():
         yield label, f"{text} (in {' and '.join(affected)})"
+    if versions:
+        yield "next step", "To see fixes, run the same command with a single --kubernetes-version"
 
 
 def _many_sentence(report: SimulationVersions) -> str:
