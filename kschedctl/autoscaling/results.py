@@ -18,10 +18,10 @@ class AutoscalerName(StrEnum):
     CLUSTER_AUTOSCALER = "Cluster Autoscaler"
 
 
-def pool_title(autoscaler: str, pool: str) -> str:
+def pool_title(autoscaler: str, pool: str, *, several: bool = False) -> str:
     """Return `NodePool NAME` or `node group NAME`, or the autoscaler's name if there is no pool."""
     kind = "NodePool" if autoscaler == AutoscalerName.KARPENTER else "node group"
-    return f"{kind} {pool}" if pool else str(autoscaler)
+    return f"{kind}{'s' if several else ''} {pool}" if pool else str(autoscaler)
 
 
 class NewNode(Struct, frozen=True, kw_only=True):

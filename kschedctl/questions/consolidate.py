@@ -25,7 +25,9 @@ from kschedctl.questions.manifests import read_manifests
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.consolidation.build import consolidation_report
 from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import explainer
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import Change
@@ -102,6 +104,15 @@ def consolidate(
         question.most_walks,
     )
     head = head_of(cluster, release)
+    if cluster.autoscales:
+        text = (
+            "--autoscale is ignored with --shrink: removing a node saves nothing if an autoscaler replaces it"
+        )
+        ignored = Caveat(code="autoscaler-not-modeled", message=text, may_change_answer=False)
+        cluster, head = (
+            cluster.with_autoscaling(False),
+            replace(head, cluster=with_caveats(head.cluster, ignored)),
+        )
     options = replace(cluster.options, every_failure=False, score_single=False)
     shrunk = shrink(cluster.session, options, wish, explainer(head, every_failure=True), observer)
     run = shrunk.drains[0] if shrunk.drains else shrunk.found

@@ -28,7 +28,7 @@ from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of
 from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.scale_up.build import unmodeled_caveats
+from kschedctl.reports.scale_up.build import CLOUD_CAPACITY, unmodeled_caveats
 from kschedctl.reports.summaries import scheduler_summary, with_caveats
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
@@ -149,6 +149,9 @@ def _run(
     caveats += unmodeled_caveats(
         run.found.world.scale_up
     )  # the checks may rely on more than the simulation did
+    disrupts = expectations.drains or expectations.survives_nodes or expectations.survives_zones
+    if disrupts and cluster.autoscales and run.found.session.has_autoscaler:
+        caveats.append(CLOUD_CAPACITY)
     summary, messages = run.report.cluster, {caveat.message for caveat in caveats}
     summary = replace(
         summary, caveats=[caveat for caveat in summary.caveats if caveat.message not in messages]

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.admission.invalid import Invalid
+from kschedctl.advice.guard import best_effort
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.cluster.pods import PodRecord
@@ -17,7 +18,7 @@ from kschedctl.errors import KschedError
 from kschedctl.objects.pod import Pod
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.scale_up.build import with_counted_nodes, with_scale_up
-from kschedctl.reports.scale_up.fixes import AutoscalerFixes
+from kschedctl.reports.scale_up.fixes import AutoscalerFixes, without_new_nodes
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Outcome
@@ -26,8 +27,8 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import pod_count
 from kschedctl.whatif.evaluation.explain import judging
-from kschedctl.whatif.scale_up.limits import raise_limits
-from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.scale_up.limits import RaisedLimit, raise_limits
+from kschedctl.whatif.scale_up.outcome import Rerun, ScaleUpOutcome
 from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -65,9 +66,7 @@ def with_autoscaler_advice(
         outcome = ScaleUpOutcome.of(result) if counted else rerun(settings)
     except KschedError as error:  # the answer for the current nodes still stands
         return replace(report, cluster=_not_previewed(report.cluster, error.message))
-    fixes = AutoscalerFixes(None if counted else outcome)
-    with suppress(KschedError):
-        fixes = replace(fixes, raised=raise_limits(settings, outcome, rerun))
+    fixes = AutoscalerFixes(None if counted else outcome, *_raised_limits(settings, outcome, rerun))
     workload_of = {task.name: task.workload for task in result.tasks}
 
     def with_fixes(group: PendingGroup) -> PendingGroup:
@@ -76,12 +75,26 @@ def with_autoscaler_advice(
             group, suggestions=fixes.merge(group.suggestions, lambda task: task.workload in workloads)
         )
 
+    if outcome.succeeds:
+        groups = [replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups]
+        report = replace(report, groups=groups)
     summary = report.cluster if counted else with_scale_up(report.cluster, outcome, counted=False)
     return replace(report, cluster=summary, pending=[with_fixes(group) for group in report.pending])
 
 
+@best_effort
+def _raised_limits(
+    settings: Autoscaling, outcome: ScaleUpOutcome, rerun: Rerun
+) -> list[tuple[list[RaisedLimit], ScaleUpOutcome]]:
+    """Return one set of higher limits with its result, or nothing."""
+    with suppress(KschedError):  # without limits, a rollout may exceed what can be simulated
+        if raised := raise_limits(settings, outcome, rerun):
+            return [raised]
+    return []
+
+
 def _not_previewed(summary: ClusterSummary, why: str) -> ClusterSummary:
-    message = f"The node autoscaler was not simulated: {why}"
+    message = f"the node autoscaler was not simulated: {why}"
     return with_caveats(summary, Caveat(code="scale-up-unknown", message=message, may_change_answer=False))
 
 
@@ -138,8 +151,8 @@ class PodScaleUp:
         """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""
         if self._preempts:
             return list(others)
-        raised = raise_limits(self._settings, self._outcome, self._rerun)
-        fixes = AutoscalerFixes(None if self._counted else self._outcome, raised)
+        raised = _raised_limits(self._settings, self._outcome, self._rerun)
+        fixes = AutoscalerFixes(None if self._counted else self._outcome, *raised)
         return [
             fix
             if fix in others

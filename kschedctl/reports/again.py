@@ -16,7 +16,8 @@ def ask_again(command: str, cluster: ClusterSummary) -> str:
 
     Adds no option for stdin or the default live cluster.
     """
-    options = (_option(source) for source in cluster.source)
+    options = [_option(source) for source in cluster.source]
+    options += ["--autoscale"] if cluster.scale_up and cluster.scale_up.counted else []
     return " ".join(["kschedctl", command, *filter(None, options)])
 
 

@@ -2,9 +2,11 @@
 
 import argparse
 import gc
+from itertools import count, islice
 from pathlib import Path
 
 from .campaign import Campaign
+from .clusters import autoscaler_of
 from .pairings import PAIRINGS
 
 
@@ -20,6 +22,7 @@ def main() -> int:
     parser.add_argument(
         "--keep", type=Path, metavar="DIR", help="Keep the files of failing seeds in DIR/SEED."
     )
+    parser.add_argument("--autoscaled", action="store_true", help="Skip the seeds without a node autoscaler.")
     options = parser.parse_args()
     pairings = [name for name in PAIRINGS if options.only in name]
     if not pairings:
@@ -29,7 +32,8 @@ def main() -> int:
 
     gc.set_threshold(200_000)
     campaign, failed = Campaign(pairings, options.keep), 0
-    for seed in range(options.start, options.start + options.count):
+    seeds = (seed for seed in count(options.start) if autoscaler_of(seed) or not options.autoscaled)
+    for seed in islice(seeds, options.count):
         if failures := campaign.check(seed):
             failed += 1
             print(*failures, sep="\n\n", end="\n\n", flush=True)

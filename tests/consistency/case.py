@@ -54,8 +54,10 @@ class Case:
         header = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": kind, "metadata": {"name": name}}
         return self.write(name, header | fields)
 
-    def run(self, *arguments: str) -> cli.Result:
+    def run(self, *arguments: str, autoscale: bool = True) -> cli.Result:
         """Run a command once; pairings share its result."""
+        if autoscale and self.cluster.autoscaler:
+            arguments += ("--autoscale",)
         if arguments not in self._results:
             self._results[arguments] = cli.run(*arguments, "-o", "json")
         return self._results[arguments]

@@ -8,6 +8,7 @@ import random
 from collections import Counter
 
 from . import manifests as m
+from .autoscalers import AUTOSCALERS
 
 FEATURES = {
     "pdb": 0.5,
@@ -31,10 +32,16 @@ _DEVICE_DRIVER = "gpu.example.com"
 _DRA = "resource.k8s.io/v1"
 
 
+def autoscaler_of(seed: int) -> str | None:
+    """Return the autoscaler of a seed's cluster. A quarter of the seeds have one, and run with --autoscale."""
+    return {4: "karpenter", 6: "cluster-autoscaler"}.get(seed % 8 - seed // 8 % 2)
+
+
 class GeneratedCluster:
     def __init__(self, seed: int) -> None:
         self._rng = rng = random.Random(seed)
         self.features = {name for name, probability in FEATURES.items() if rng.random() < probability}
+        self.autoscaler = autoscaler_of(seed)
         self.objects: list[dict] = []
         self.zone_of: dict[str, str] = {}
         self.free_cpu: dict[str, int] = {}
@@ -57,6 +64,11 @@ class GeneratedCluster:
             self._add_quota()
         if "pending" in self.features:
             self._add_pending_pod()
+        if self.autoscaler:
+            self.features.add(self.autoscaler)
+            nodes = [item for item in self.objects if item["kind"] == "Node"]
+            for item in AUTOSCALERS[self.autoscaler](nodes, spare=rng.choice([0, 1, 1, 2])):
+                self._add(item)
 
     def _add(self, item, owner=None):
         count, metadata = len(self.objects), item["metadata"]
@@ -259,7 +271,7 @@ class GeneratedCluster:
     def _add_pending_pod(self):
         too_large = m.pod_spec(max(self.free_cpu.values()) + 250, priorityClassName="low")
         wrong_pool = m.pod_spec(500, priorityClassName="medium", nodeSelector={"pool": "retired"})
-        spec = self._rng.choice([too_large, wrong_pool])
+        spec = self._rng.choice([wrong_pool] if self.autoscaler else [too_large, wrong_pool])
         deployment = self._add(m.deployment("stuck", 1, spec, namespace=PENDING_NAMESPACE))
         self._add_replica(self._add_replica_set(deployment), "stuck-7c9f-0", None)
 

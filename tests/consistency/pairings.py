@@ -44,6 +44,7 @@ class _Failure:
                 zone,
                 {"loseDomains": m.ZONE},
             )
+        self.is_zonal = self._scope == "zones"
         self._domain = f"{self._label}={self._target}"
         self.single_question = f"Is the loss of {self._domain} survived?"
         self.any_question = f"Is the loss of any one of the {self._scope} survived?"
@@ -79,7 +80,9 @@ class _Failure:
 
 def remove_node_and_fail_domain(case):
     failure = _Failure(case, "gone")
-    yield Comparison(failure.single_question, failure.remove_node(), failure.fail_domain())
+    # An autoscaler replaces removed nodes in their zone, unless the zone has failed.
+    if not (case.cluster.autoscaler and failure.is_zonal):
+        yield Comparison(failure.single_question, failure.remove_node(), failure.fail_domain())
 
 
 def fail_domain_and_sweep(case, mode):
@@ -160,7 +163,26 @@ def _are_replaced(victims):
     )
 
 
+def preview_and_autoscale(case):
+    """Compare what a report says that the autoscaler would do with the result of --autoscale."""
+    if not case.cluster.autoscaler:
+        return
+    rng = case.rng("preview")
+    spec = m.pod_spec(rng.choice([1000, 2500]), priorityClassName="low")
+    release = case.write("burst", m.deployment("burst", rng.randint(3, 9), spec))
+    for command in (("drain", _drain(case)[0]), ("simulate", "-f", release, "--ignore-pending")):
+        preview = case.run(*command, "-c", "cluster.json", autoscale=False)
+        if scale_up := preview.report["cluster"]["scaleUp"]:
+            counted = case.run(*command, "-c", "cluster.json")
+            yield Comparison(
+                "Does it work with autoscaling, and which nodes are added?",
+                Verdict(preview.command, scale_up["verdict"].startswith("fits"), scale_up["newNodes"]),
+                Verdict(counted.command, counted.passed, counted.report["cluster"]["scaleUp"]["newNodes"]),
+            )
+
+
 PAIRINGS = {
+    "preview/autoscale": preview_and_autoscale,
     "drain/drainable": drain_and_drainable,
     "drain/simulate": drain_and_simulate,
     "remove-node/fail-domain": remove_node_and_fail_domain,

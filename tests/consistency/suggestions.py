@@ -25,7 +25,13 @@ def suggestion_and_edit(case):
         yield Comparison(
             "Is the pod scheduled without a change?", by_exit_code(explain), by_exit_code(unedited)
         )
-    for suggestion in sorted(explain.report["suggestions"], key=lambda fix: fix["cost"])[:1]:
+    # A node group's maximum size is not in any API object, so that fix has no edit to apply.
+    editable = [
+        fix
+        for fix in explain.report["suggestions"]
+        if fix["changes"][0]["kind"] != "pool-limit" or fix["commands"]
+    ]
+    for suggestion in sorted(editable, key=lambda fix: fix["cost"])[:1]:
         kinds = ", ".join(change["kind"] for change in suggestion["changes"])
         objects = _apply(suggestion, [*case.cluster.objects, pod])
         edited = objects.pop(_key(pod))

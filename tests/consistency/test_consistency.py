@@ -5,6 +5,7 @@ import shlex
 import pytest
 
 from . import cli
+from .autoscalers import AUTOSCALERS
 from .campaign import Campaign
 from .case import Comparison, by_exit_code
 from .clusters import FEATURES, GeneratedCluster
@@ -36,7 +37,10 @@ def test_commands_answer_and_both_verdicts_occur(tallies, pairing):
 
 
 def test_sample_has_every_feature():
-    assert {feature for seed in SEEDS for feature in GeneratedCluster(seed).features} == set(FEATURES)
+    assert {feature for seed in SEEDS for feature in GeneratedCluster(seed).features} == {
+        *FEATURES,
+        *AUTOSCALERS,
+    }
 
 
 def test_printed_commands_reproduce_a_disagreement(tmp_path, monkeypatch):

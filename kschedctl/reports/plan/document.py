@@ -18,6 +18,7 @@ from kschedctl.reports.next_steps import FAILURE_ADVICE
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan
 from kschedctl.reports.rooms.grid import room_figures
+from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.causes import pending_reasons, quota_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.load import load_blocks
@@ -42,7 +43,7 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 
 def document(report: NodePlan, context: Context) -> ReportDocument:
     """Lay out one report."""
-    return ReportDocument(
+    layout = ReportDocument(
         Headline(
             Tone.YES if report.possible else Tone.NO,
             qualified(_verdict(report) + _preempted(report), report.cluster.caveats),
@@ -55,6 +56,7 @@ def document(report: NodePlan, context: Context) -> ReportDocument:
         key_figures=plan_key_figures(report),
         blocks=list(_blocks(report)),
     )
+    return with_autoscaler(layout, report.cluster)
 
 
 def _figures(report: NodePlan) -> list[Figure]:
@@ -80,6 +82,8 @@ def _verdict(report: NodePlan) -> str:
     if left := report.pods - report.placed:
         rest = f"; add {added} for the rest" if report.nodes else ""
         return f"{left} of {pods} cannot be scheduled even with new nodes{rest}"
+    if not report.nodes and report.cluster.scale_up:
+        return f"No nodes to add by hand: {pods} scheduled"
     if not report.nodes:
         return f"No new nodes needed: {pods} scheduled"
     if not report.possible:

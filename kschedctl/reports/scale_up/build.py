@@ -22,6 +22,12 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
+CLOUD_CAPACITY = Caveat(
+    code="cloud-capacity-unknown",
+    message="cloud quota and instance availability are unknown; assuming that new nodes launch",
+    may_change_answer=False,
+)
+
 
 def with_scale_up(summary: ClusterSummary, outcome: ScaleUpOutcome, *, counted: bool) -> ClusterSummary:
     """Add the new nodes and their caveats to a report. `counted` means that the command's verdict relies on them."""
@@ -43,7 +49,7 @@ def with_counted_nodes(summary: ClusterSummary, outcome: ScaleUpOutcome, session
     if session.has_autoscaler:
         return with_scale_up(summary, outcome, counted=True)
     text = (
-        "No node autoscaler in the input, so no nodes were added. Include the NodePools or the "
+        "no node autoscaler in the input, so no nodes were added; include the NodePools or the "
         "cluster-autoscaler-status ConfigMap, or pass --node-groups"
     )
     return with_caveats(
@@ -122,8 +128,7 @@ def unmodeled_caveats(scale_up: ScaleUp, *, counted: bool = True) -> Iterator[Ca
 def _caveats(outcome: ScaleUpOutcome, report: ScaleUpReport) -> Iterator[Caveat]:
     yield from unmodeled_caveats(outcome.scale_up, counted=report.counted)
     if report.counted and report.verdict == "unknown":
-        text = "The pending pods count as unschedulable, although an autoscaler may add a node for them"
+        text = "the pending pods count as unschedulable, although an autoscaler may add a node for them"
         yield Caveat(code="scale-up-unknown", message=text, may_change_answer=True)
     if report.new_nodes:
-        text = "Cloud quota and instance availability are unknown; assuming that new nodes launch"
-        yield Caveat(code="cloud-capacity-unknown", message=text, may_change_answer=False)
+        yield CLOUD_CAPACITY

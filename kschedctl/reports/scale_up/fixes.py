@@ -42,8 +42,12 @@ class AutoscalerFixes(Struct, frozen=True):
             change = _limit_change(*self.raised)
         else:
             return list(fixes)
-        others = (fix for fix in fixes if all(other.kind != "new-node" for other in fix.changes))
-        return [object_fix_report(change, _NO_OBJECT, nodes, ""), *others]
+        return [object_fix_report(change, _NO_OBJECT, nodes, ""), *without_new_nodes(fixes)]
+
+
+def without_new_nodes(fixes: Sequence[SuggestionReport]) -> list[SuggestionReport]:
+    """Drop the fixes that add nodes by hand."""
+    return [fix for fix in fixes if all(change.kind != "new-node" for change in fix.changes)]
 
 
 def _nodes_of(outcome: ScaleUpOutcome, covers: Callable[[Task], bool]) -> list[str]:

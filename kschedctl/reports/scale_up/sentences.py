@@ -59,13 +59,18 @@ def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
         by_type.setdefault((pool_title(group.autoscaler, group.pool), kind), []).append(group)
     for (pool, kind), zonal in by_type.items():
         zones = ", ".join(f"{len(g.nodes)} in {g.zone}" if zonal[1:] else g.zone for g in zonal if g.zone)
-        yield f"{plural(sum(len(g.nodes) for g in zonal), kind)} in {pool}" + (f" ({zones})" if zones else "")
+        yield f"{plural(sum(len(g.nodes) for g in zonal), kind)} in {pool}" + (
+            f" ({zones})" if zones not in pool else ""
+        )
 
 
 def _reason_lines(group: NoNodeGroup) -> Iterator[str]:
+    pools: dict[tuple[str, str], list[str]] = {}
     for reason in group.reasons:
-        title = pool_title(reason.autoscaler, reason.pool or "")
-        yield f"{title[0].upper()}{title[1:]}: {reason.message}"
+        pools.setdefault((reason.autoscaler, reason.message), []).append(reason.pool or "")
+    for (autoscaler, message), names in pools.items():
+        title = pool_title(autoscaler, names_text(names, 3), several=len(names) > 1)
+        yield f"{title[0].upper()}{title[1:]}: {message}"
 
 
 def _shortened(lines: list[str]) -> list[str]:

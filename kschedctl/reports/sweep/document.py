@@ -99,6 +99,8 @@ def _verdict(report: SweepReport) -> str:
 def _blocks(report: SweepReport) -> Iterator[Block]:
     failed = sorted((trial for trial in report.trials if not trial.passed), key=_gravity)
     only_cause = bool(failed) and all(trial.only_already_pending for trial in failed)
+    if most := max((trial.new_nodes or 0 for trial in report.trials), default=0):
+        yield FactList.of([("new nodes", f"Autoscaling adds up to {plural(most, 'node')} in a scenario")])
     yield FactList.of([*_causes(report, failed), *cluster_facts(report.cluster, only_cause=only_cause)])
     if report.trials:
         if (heat := heat_map(report)) is not None:

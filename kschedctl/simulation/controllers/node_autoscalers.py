@@ -51,12 +51,15 @@ def detected_autoscalers(world: World) -> list[ScaleUpPass]:
 
 def unschedulable_tasks(world: World) -> list[Task]:
     """Return the pods that an autoscaler considers: those that the scheduler rejected, except DaemonSet pods."""
+    assert world.session is not None
+    rows = world.session.cluster.pods.node
     return [
         task
         for task in world.task_of.values()
         if task.node is None
         and task.outcome is Outcome.UNSCHEDULABLE
         and task.record is not None
+        and rows[task.record.id] < 0  # a pod that waits in Permit already has a node
         and task.key not in world.requested
         and not is_daemon(task.pod)
     ]

@@ -57,6 +57,8 @@ def raise_limits(
 def _reached(outcome: ScaleUpOutcome) -> Iterator[RaisedLimit]:
     """Yield the pool limits that keep pods pending, each with a value that is out of reach."""
     for reason in dict.fromkeys(reason for task in outcome.unscheduled for reason in task.no_node):
+        if any(parse(limit.maximum).is_zero for limit in reason.limits):
+            continue  # the pool was turned off on purpose
         for limit in (limit for limit in reason.limits if not limit.cluster_wide):
             existing = parse(limit.used) - _added(outcome, reason.pool, limit.resource)
             value = str(existing.value() + MAX_NEW_NODES) if limit.resource == "nodes" else "1P"

@@ -6,7 +6,7 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import pool_title
+from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
@@ -22,12 +22,20 @@ def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pe
     Raises:
         UsageError: Pods are pending, and the input shows no autoscaler.
     """
+    assume = result.world.scale_up.assume
     if result.pending and not result.world.autoscaling.enabled:
         loaded = basis.loaded.with_autoscaling(replace(basis.loaded.autoscaling, enabled=True))
-        scaled = simulate(loaded, basis.options, basis.plan)
-        result.world.scale_up.assume(scaled.world.scale_up.unmodeled)
-        result = scaled
+        result = simulate(loaded, basis.options, basis.plan)
+        assume(result.world.scale_up.unmodeled)
     nodes, findings = result.world.scale_up.nodes, []
+    if result.world.autoscaling.instance_types is None and any(
+        new.autoscaler is AutoscalerName.KARPENTER for new in nodes
+    ):
+        assume(
+            [
+                "maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"
+            ]
+        )
     if len(nodes) > maximum:
         pools = Counter(pool_title(new.autoscaler, new.pool) for new in nodes)
         where = names_text([f"{count} in {pool}" for pool, count in pools.items()])
