@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from kschedctl.autoscaling.instance_types.model import SPOT
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
 from kschedctl.autoscaling.karpenter.constraints import untolerated
+from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
 from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes, unmodeled_settings
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import CapacityBuffer, Ec2NodeClass, NodeClaim, NodeOverlay, NodePool
+from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
+
+_FEW_VOLUMES: Final = 8
+"""More volumes than this on one node make an unknown attachment limit worth a caveat."""
 
 
 def cluster_caveats(api: ApiReader) -> Iterator[str]:
@@ -31,13 +37,24 @@ def cluster_caveats(api: ApiReader) -> Iterator[str]:
                 yield f"EC2NodeClass {reference.name}: {setting} are not simulated"
 
 
-def launch_caveats(api: ApiReader, pool: NodePool, known: NodeClassTypes, new: NewNode) -> Iterator[str]:
+def launch_caveats(api: ApiReader, claim: PlannedClaim, known: NodeClassTypes, new: NewNode) -> Iterator[str]:
     """Describe what must hold for a new node to come up."""
+    pool = claim.template.pool
     spec = pool.spec.template.spec
+    kubelet = (api.find(Ec2NodeClass, spec.node_class_ref.name) or Ec2NodeClass()).spec.kubelet
+    is_tuned = (
+        kubelet.kube_reserved or kubelet.system_reserved or kubelet.eviction_hard or kubelet.pods_per_core
+    )
+    if new.instance_type in known.borrowed and (is_tuned or EPHEMERAL_STORAGE in claim.requested):
+        yield f"the disk size and reserved resources of {new.instance_type} come from another node class"
+    if len(claim.volumes) > _FEW_VOLUMES and not (new.like or new.objects):
+        yield f"the volume attachment limit of {new.instance_type} is unknown"
     if (new.instance_type, new.zone) in known.unverified:
         yield f"assuming that {new.instance_type} is offered in {new.zone}, where the cluster has no such node"
     if known.is_partial and any(requirement.min_values for requirement in spec.requirements):
         yield f"NodePool {pool.name}: minValues cannot be checked without a full list of instance types"
+    if known.lacks_daemon_sets and not new.like:
+        yield "no DaemonSets in the input (kubectl get daemonsets -A), so new nodes lack their pods"
     if known.assumes_defaults:
         yield f"node class {spec.node_class_ref.name} is not in the input; assuming default kubelet settings"
     agents = [*(d.spec.template.spec for d in api.all(DaemonSet)), *(pod.spec for pod in known.model_daemons)]

@@ -38,7 +38,7 @@ class PlannedHost(ABC):
         self.requested: Amounts = {}
         self.rejected_in: list[set[PlannedHost]] = []
         self._ports: Ports = ()
-        self._volumes: DriverClaims = frozenset()
+        self.volumes: DriverClaims = frozenset()
 
     @abstractmethod
     def fitting(self, pod: PodShape) -> int:
@@ -56,7 +56,7 @@ class PlannedHost(ABC):
             self.requested[name] = self.requested.get(name, 0) + amount
         self._ports += shape.ports
         if shape.volumes:
-            self._volumes |= shape.volumes
+            self.volumes |= shape.volumes
         if labels is not self.labels:
             # One pod's NotIn defines a custom label, and another pod may then select a value for it.
             self.labels = labels
@@ -88,7 +88,7 @@ class PlannedClaim(PlannedHost):
     def attaching(self, volumes: DriverClaims) -> int:
         """Return the options that can attach more volumes."""
         options = self.options
-        for driver, count in _per_driver(self._volumes | volumes).items():
+        for driver, count in _per_driver(self.volumes | volumes).items():
             options &= self.template.table.volume_limit(driver).at_least(count)
         return options
 
@@ -125,7 +125,7 @@ class ExistingHost(PlannedHost):
 
     def attaching(self, volumes: DriverClaims) -> int:
         """Return 1 if the node can attach more volumes."""
-        counts = _per_driver(self._volumes | volumes)
+        counts = _per_driver(self.volumes | volumes)
         return all(counts[driver] <= limit for driver, limit in self._volume_limits.items())
 
     @cached_property
@@ -149,7 +149,7 @@ class ExistingHost(PlannedHost):
         for pod in self._running:
             self._ports += ports_of(pod.spec)
             if pod.spec.volumes:
-                self._volumes |= driver_claims(pod, self._api)
+                self.volumes |= driver_claims(pod, self._api)
         csi_node = self._api.find(CsiNode, self.state.node.name) if self.state.node else None
         for driver in csi_node.spec.drivers if csi_node else ():
             self._volume_limits.pop(driver.name, None)

@@ -14,10 +14,12 @@ from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
 from kschedctl.autoscaling.karpenter.type_table import TypeTable
+from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import Ec2NodeClass, Ec2NodeClassSpec, NodeClaim, NodeClassReference
 from kschedctl.objects.karpenter_labels import ZONE_ID
 from kschedctl.objects.meta import ObjectMeta, RawQuantity, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, PODS
 from kschedctl.objects.quantity import Quantity, QuantityError, parse
 from kschedctl.objects.storage import CsiNode
@@ -46,7 +48,9 @@ class NodeClassTypes:
         assumes_defaults: Whether allocatable resources were computed without knowing the kubelet settings.
         cluster: The labels of existing nodes.
         subnet_zones: The zones of its subnets. Empty if they are unknown.
+        borrowed: The types whose figures come from nodes with other node class settings.
         unverified: The pairs of instance type and zone that are only assumed to be on offer.
+        lacks_daemon_sets: Whether the input has DaemonSet pods but no DaemonSets.
         model_daemons: The DaemonSet pods of the nodes that the types are modeled on.
     """
 
@@ -59,6 +63,7 @@ class NodeClassTypes:
         pool_zones: Sequence[str],
     ) -> None:
         self.assumes_defaults = node_class is None and file is not None and bool(file.ec2_types)
+        is_edited = node_class != api.find(Ec2NodeClass, reference.name)
         node_class = node_class or Ec2NodeClass()
         nodes, csi_nodes = api.all(Node), api.all(CsiNode)
         self.cluster = ClusterLabels(nodes)
@@ -72,13 +77,18 @@ class NodeClassTypes:
         self.is_partial = known.partial
         self.unverified: set[tuple[str, str]] = set()
         types = [self._completed(t, api, reference) for t in known.for_node_class(reference.name)]
+        self.borrowed: set[str] = set()
+        if settings.ami_family.lower() not in ("", "custom"):
+            types = [t for t in types if (t.labels[OS] == "windows") == settings.windows]
         if file is None:
+            self.borrowed.update(t.name for t in types if is_edited or t.node_class != reference.name)
             types = [self._generalized(t, settings) for t in types]
         elif zone_ids:
             types = [replace(t, offerings=tuple(o for o in t.offerings if o.zone in zone_ids)) for t in types]
         types.sort(key=self._size)
         zones = {offering.zone for t in types for offering in t.offerings}
         self.table = TypeTable(types, {zone: self._location(zone, zone_ids) for zone in zones})
+        self.lacks_daemon_sets = not api.all(DaemonSet) and any(map(is_daemon, api.all(Pod)))
         self.model_daemons = [pod for pod in api.pods_on(t.like for t in types if t.like) if is_daemon(pod)]
 
     def _completed(

@@ -108,7 +108,7 @@ class _KarpenterPass:
             known, key = self._known[pool.name], (claim.labels, claim.options)
             if (new := launched.get(key)) is None:
                 new = launched[key] = launch_claim(claim, known)
-                self._result.assume(launch_caveats(self._world, pool, known, new), launch_notes(known, new))
+            self._result.assume(launch_caveats(self._world, claim, known, new), launch_notes(known, new))
             if self._world.autoscaling.has_failed(new.node.metadata.labels):
                 self._reject(
                     claim.pods, _reason(NoNodeCode.UNKNOWN, "the node may be in a failed domain", pool.name)

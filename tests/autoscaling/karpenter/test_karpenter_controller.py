@@ -20,7 +20,7 @@ from tests.autoscaling.karpenter.clusters import (
 )
 from tests.mutation.clusters import container, counts, manifest
 from tests.simulation.files import catalogue, caveats
-from tests.whatif.builders import workload
+from tests.whatif.builders import controlled, pod, workload
 
 TAINT = {"key": "dedicated", "value": "batch", "effect": "NoSchedule"}
 BY_ZONE = {"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "web"}}}
@@ -133,6 +133,31 @@ def test_reason(simulate, expected):
     assert reason(simulate([node_pool, node_class()], release)).startswith(expected)
 
 
+def test_windows_node_class_cannot_use_the_types_of_linux_nodes(simulate):
+    report = simulate([pool(), node_class(amiFamily="Windows2022")], web())
+    assert reason(report).startswith("unknown: the input shows no instance types")
+
+
+def test_unknown_attachment_limit_is_a_caveat_with_many_volumes(simulate):
+    storage = manifest("storage.k8s.io/v1", "StorageClass", "gp3")
+    storage |= {"provisioner": "ebs.csi.aws.com", "volumeBindingMode": "WaitForFirstConsumer"}
+    spec = {
+        "storageClassName": "gp3",
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+    }
+    release = web(9, volumes=[{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}])
+    report = simulate([pool(), node_class(), storage], release, types=EC2_TYPES)
+    assert counts(report) == (9, 0)
+    assert "attachment limit of m5.4xlarge" in str(report["cluster"]["caveats"])
+
+
+def test_missing_daemon_sets_are_a_caveat(simulate):
+    agent = pod("agent-a", "a", owner=controlled("DaemonSet", "agent"))
+    report = simulate([pool(), node_class(), agent], web(), types=EC2_TYPES)
+    assert any("DaemonSet" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+
+
 def test_full_list_of_types_gives_a_definite_answer(simulate):
     report = simulate([pool()], web(cpu="20"), types=EC2_TYPES)
     assert reason(report) == "incompatible: no instance type has 20 cpu free (at most 15.89)"
@@ -179,6 +204,7 @@ CAVEATS = {
     "NodeOverlay": [pool(), manifest("karpenter.sh/v1alpha1", "NodeOverlay")],
     "capacity reservations": [pool(), node_class(capacityReservationSelectorTerms=[{"id": "cr-1"}])],
     "expressions": [pool(), node_class(kubelet={"maxPods": "vcpus * 8"})],
+    "another node class": [pool(), node_class(kubelet={"kubeReserved": {"cpu": "1"}})],
     "offered in zone-c": [pool(), node_class("c")],
     "minValues": [pool(requirement(INSTANCE_TYPE, "Exists", minValues=5))],
     "startup taint": [pool(template={"startupTaints": [TAINT]})],
