@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from copy import copy
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
-from msgspec import NODEFAULT, Struct, structs
+from msgspec import NODEFAULT, Struct
 
 
 def grouped(verb: Callable[..., int]) -> Callable[..., int]:
@@ -53,14 +53,16 @@ def _parameters_of(group: Any, hint: Any) -> list[inspect.Parameter]:
         assert isinstance(own, Mapping), "group annotations must map field names to options"
         hints |= own
     heading = (inspect.getdoc(group) or "Options").splitlines()[0].rstrip(".")
+    # `structs.fields` would evaluate all annotations again.
+    defaults = dict(zip(reversed(group.__struct_fields__), reversed(group.__struct_defaults__), strict=False))
     return [
         inspect.Parameter(
-            field.name,
+            name,
             inspect.Parameter.KEYWORD_ONLY,
-            default=_default(field),
-            annotation=_under(heading, hints[field.name]),
+            default=_default(defaults.get(name, NODEFAULT)),
+            annotation=_under(heading, hints[name]),
         )
-        for field in structs.fields(group)
+        for name in group.__struct_fields__
     ]
 
 
@@ -72,5 +74,5 @@ def _under(heading: str, hint: Any) -> Any:
     return Annotated[kind, option, *rest]
 
 
-def _default(field: structs.FieldInfo) -> Any:
-    return inspect.Parameter.empty if field.default is NODEFAULT else field.default
+def _default(value: Any) -> Any:
+    return inspect.Parameter.empty if value is NODEFAULT else value

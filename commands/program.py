@@ -110,12 +110,24 @@ def _settle_the_process() -> None:
     # Most objects live until exit, so collection finds little garbage. Scheduling 100,000
     # pods creates over five million objects, and scanning them takes most of a second.
     gc.set_threshold(20_000_000)
-    # Skip the collection at exit, which takes a tenth of a short run.
-    atexit.register(gc.freeze)
+    atexit.register(_skip_freeing_memory)
     # Unwind on termination signals, so that partly written files are removed.
     for number in (signal.SIGTERM, getattr(signal, "SIGHUP", signal.SIGTERM)):
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, _end)
+
+
+def _skip_freeing_memory() -> None:
+    """Keep the interpreter from freeing objects one by one at exit, which takes a tenth of a short run.
+
+    A frozen reference cycle keeps the modules' contents alive. Other modules, such as plugins with open files,
+    are finalized as usual.
+    """
+    packages = ("kschedctl.", "numpy.", "rich.", "typer.", "yaml.")
+    modules = [module for name, module in list(sys.modules.items()) if name.startswith(packages) and module]
+    kept: list[object] = [vars(module).copy() for module in modules]
+    kept.append(kept)
+    gc.freeze()
 
 
 def _end(number: int, _: FrameType | None) -> None:

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.invalid import FieldProblem
 from kschedctl.admission.priority import DEFAULT_POLICY
-from kschedctl.admission.validation.groups import group_problems
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.groups import CompositePodGroup, GroupSpec, PodGroup, Workload
 from kschedctl.objects.phrases import missing_text
@@ -24,6 +23,8 @@ def problems_of_group(
     group: PodGroup | CompositePodGroup | Workload, context: AdmissionContext
 ) -> tuple[FieldProblem, ...]:
     """Return why the API server would reject a new group or Workload. A priority error hides field errors."""
+    from kschedctl.admission.validation.groups import group_problems
+
     match group:
         case PodGroup():
             group, refusal = admit_pod_group(group, context), _priority_refusal(group, "pod group", context)

@@ -1,7 +1,5 @@
 """Pod scheduling constraints: tolerations, affinity and topology spread."""
 
-from __future__ import annotations
-
 from kschedctl.objects.meta import (
     Int32,
     Int64,

@@ -1,7 +1,5 @@
 """Containers, with their resources and ports."""
 
-from __future__ import annotations
-
 from msgspec import field
 
 from kschedctl.objects.meta import Int32, KubeObject, ResourceList

@@ -1,7 +1,5 @@
 """Namespace, Service, LimitRange, ResourceQuota, PriorityClass, RuntimeClass and PodDisruptionBudget."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from kschedctl.objects.constraints import Toleration

@@ -1,7 +1,5 @@
 """Pods: the fields of `spec` and `status` that scheduling, preemption or admission read."""
 
-from __future__ import annotations
-
 from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import (

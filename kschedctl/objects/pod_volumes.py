@@ -1,7 +1,5 @@
 """The pod volume sources that affect scheduling."""
 
-from __future__ import annotations
-
 from msgspec import field
 
 from kschedctl.objects.meta import Int32, KubeObject

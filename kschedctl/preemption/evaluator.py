@@ -22,7 +22,6 @@ from kschedctl.preemption.choice import choose
 from kschedctl.preemption.extended import extended
 from kschedctl.preemption.result import Candidates, DryRun, PreemptionResult
 from kschedctl.preemption.statuses import ALL_REPRIEVED
-from kschedctl.preemption.victims import NO_VICTIMS, dry_run
 
 Ints = npt.NDArray[np.int64]
 
@@ -66,6 +65,8 @@ def preempt(
         limits: Limit the number of candidates as kube-scheduler does. None tries every potential node.
         extenders: Extenders that may filter the candidates.
     """
+    from kschedctl.preemption.victims import dry_run
+
     if (refusal := _not_eligible(framework, pod, cluster, codes, nominated)) is not None:
         return PreemptionResult(eligible=False, message=refusal)
     potential = cluster.present.order[codes[cluster.present.order] == Code.UNSCHEDULABLE]
@@ -149,6 +150,8 @@ def _limited(candidates: Candidates, nodes: int, limits: CandidateLimits) -> Can
 
 def _failed_resize(tried: DryRun) -> PreemptionResult:
     """Describe why preemption cannot free enough for a resize. Its message counts only the pod's own node."""
+    from kschedctl.preemption.victims import NO_VICTIMS
+
     failed = {row: _RESIZE_NO_VICTIMS if s is NO_VICTIMS else s for row, s in tried.failed.items()}
     reasons = [reason for status in failed.values() for reason in status.reasons] or [_RESIZE_NOT_HELPFUL]
     return PreemptionResult(eligible=True, failed=failed, message=fit_error(1, Counter(reasons)))

@@ -20,11 +20,9 @@ from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
-from kschedctl.sources.cluster_autoscaler import with_parsed_data
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import documents_of
-from kschedctl.sources.karpenter import karpenter_problems
 from kschedctl.sources.lines import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.shape import Mismatch, ShapeError, decode
@@ -41,6 +39,8 @@ def decode_auxiliary(data: Any, kind: Kind) -> TopLevel:
     Raises:
         ShapeError: The object is malformed.
     """
+    from kschedctl.sources.cluster_autoscaler import with_parsed_data
+
     obj = decode(data, kind.type)
     if isinstance(obj, AutoscalerConfigMap):
         return with_parsed_data(obj, data)
@@ -63,6 +63,8 @@ def malformed_note(data: Any, kind: Kind, error: ShapeError) -> Note:
 
 def auxiliary_problems(obj: TopLevel) -> Iterator[Mismatch]:
     """Yield the invalid values of a decoded object."""
+    from kschedctl.sources.karpenter import karpenter_problems
+
     match obj:
         case HorizontalPodAutoscaler(spec=hpa):
             yield from _required(hpa.scale_target_ref, "scaleTargetRef", "kind", "name")

@@ -20,7 +20,6 @@ from kschedctl.objects.meta import LabelSelector, ObjectMeta
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.template_digest import UNKNOWN, canonical, digest_of
 from kschedctl.objects.written import WrittenPodSpec, as_read
-from kschedctl.sources.reduction import reduced
 from kschedctl.workloads.limits import pods_made
 from kschedctl.workloads.names import NAME_LIMIT, generated_names, template_hash
 from kschedctl.workloads.template import pod_from
@@ -153,6 +152,8 @@ def is_owned(replica_set: ReplicaSet, deployment: Deployment) -> bool:
 
 def _comparable(template: PodTemplateSpec) -> tuple[dict[str, str], object]:
     """Normalize a template for comparison, since live objects have defaults that manifests lack."""
+    from kschedctl.sources.reduction import reduced
+
     labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
     spec = default_pod_spec(reduced(Pod(spec=as_read(template.spec))).spec)
     # The digest covers local storage, which older snapshots lack.

@@ -30,7 +30,6 @@ from kschedctl.reports.document import (
 )
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.background import BackgroundReport, cell_text
-from kschedctl.reports.explain.figures import figures
 from kschedctl.reports.explain.group_document import group_block
 from kschedctl.reports.explain.groups import GroupReport
 from kschedctl.reports.explain.holders import remarks
@@ -39,6 +38,7 @@ from kschedctl.reports.explain.not_started import not_started_document
 from kschedctl.reports.explain.notes import event_notes, notes
 from kschedctl.reports.explain.reasons import eligible_first, natural_key
 from kschedctl.reports.explain.stories import story_blocks
+from kschedctl.reports.figures import Figure
 from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import explain_key_figures
 from kschedctl.reports.medium import BRIEF, DEFAULT, FULL, NOT_DEFAULT, UNLIMITED, Medium
@@ -122,7 +122,7 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
         head=head(report, context.now),
         changes=report.cluster.changes,
         nodes=report.nodes,
-        figures=lambda: figures(report, registry, group),
+        figures=lambda: _figures(report, registry, group),
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
@@ -263,3 +263,9 @@ def _candidates(candidates: Sequence[PreemptionCandidate], nominated: str | None
         rows.append(Row([candidate.node, victims, verdict]))
     columns = [Column("preempt on", CellKind.NAME_CUT), Column("victims"), Column("verdict", plain=True)]
     return Table(columns, rows, noun="node", limits=UNLIMITED)
+
+
+def _figures(report: Explanation, registry: Registry, group: GroupReport | None) -> list[Figure]:
+    from kschedctl.reports.explain.figures import figures  # only HTML has charts
+
+    return figures(report, registry, group)
