@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import numpy as np
 import numpy.typing as npt
@@ -13,13 +13,15 @@ from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.extenders.call import CallError, ExtenderVerb, Transport
-from kschedctl.extenders.client import ExtenderClient
-from kschedctl.extenders.replies import FilterReply
 from kschedctl.framework.configuration import Extender
 from kschedctl.framework.scoring import ScoreColumn
 from kschedctl.framework.status import Code, Status
 from kschedctl.objects.go import wrap_int64
 from kschedctl.objects.node import Node
+
+if TYPE_CHECKING:
+    from kschedctl.extenders.client import ExtenderClient
+    from kschedctl.extenders.replies import FilterReply
 
 Ints = npt.NDArray[np.int64]
 
@@ -60,8 +62,11 @@ class Extenders:
 
     def __init__(self, extenders: Sequence[Extender] = (), transport: Transport | None = None) -> None:
         """Create clients for `extenders`, given in call order. Without a transport, none is called."""
-        called = extenders if transport is not None else ()
-        self._clients = [ExtenderClient(extender, transport) for extender in called if transport is not None]
+        self._clients: list[ExtenderClient] = []
+        if extenders and transport is not None:
+            from kschedctl.extenders import client
+
+            self._clients = [client.ExtenderClient(extender, transport) for extender in extenders]
 
     @property
     def are_called(self) -> bool:

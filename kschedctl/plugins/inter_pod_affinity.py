@@ -31,11 +31,6 @@ from kschedctl.plugins.affinity_counts import (
     TermCounter,
 )
 from kschedctl.plugins.existing_terms import ExistingTerms
-from kschedctl.plugins.explanations.affinity import (
-    affinity_details,
-    filter_backgrounds,
-    score_backgrounds,
-)
 from kschedctl.plugins.hints.affinity import AffinityHints
 from kschedctl.plugins.signatures import Fragments
 from kschedctl.plugins.term_namespaces import TermNamespaces
@@ -189,6 +184,8 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
 
     def details(self, state: FilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the matching pod, the direction of the term, and its topology."""
+        from kschedctl.plugins.explanations.affinity import affinity_details
+
         return tuple(affinity_details(state, rows, row))
 
     def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
@@ -201,6 +198,8 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
         self, pod: PodRecord, cluster: ClusterState, state: FilterState | None, feasible: Ints | None
     ) -> tuple[Background, ...]:
         """List the matching pods of each term by domain."""
+        from kschedctl.plugins.explanations.affinity import filter_backgrounds, score_backgrounds
+
         found = [] if state is None else [*filter_backgrounds(state, cluster)]
         if feasible is not None and not self.pre_score(pod, cluster, feasible).skip:
             hard_weight = self.context.args.hard_pod_affinity_weight

@@ -29,12 +29,6 @@ from kschedctl.framework.status import Background, Code, Detail, Status
 from kschedctl.framework.verdicts import Verdicts, first_of
 from kschedctl.objects.selectors import SelectorError
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.plugins.explanations.spread import (
-    hard_background,
-    soft_backgrounds,
-    spread_details,
-    spread_gap,
-)
 from kschedctl.plugins.hints.spread import SpreadHints
 from kschedctl.plugins.signatures import Fragments
 from kschedctl.plugins.spread_constraints import HARD, ConstraintBuilder, SpreadConstraint
@@ -174,6 +168,8 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
 
     def details(self, state: tuple[HardCounts, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return the count of the node's domain, the minimum, and the skew that would follow."""
+        from kschedctl.plugins.explanations.spread import spread_details
+
         return tuple(spread_details(state, rows, row))
 
     def details_of(self, state: tuple[HardCounts, ...], rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
@@ -191,6 +187,8 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
 
     def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Compare the number of matching pods for the two nodes."""
+        from kschedctl.plugins.explanations.spread import spread_gap
+
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
         return spread_gap(state, row, other, cluster)
@@ -203,6 +201,8 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
         feasible: Ints | None,
     ) -> tuple[Background, ...]:
         """Return the domains of every constraint with their counts, and which of them count."""
+        from kschedctl.plugins.explanations.spread import hard_background, soft_backgrounds
+
         tolerated = self._constraints.tolerated(pod, cluster)
         found = [hard_background(hard, pod, cluster, tolerated) for hard in state or ()]
         if feasible is not None:

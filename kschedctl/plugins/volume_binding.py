@@ -30,7 +30,6 @@ from kschedctl.volumes.claims import class_of_claim
 from kschedctl.volumes.cluster_storage import ClusterStorage
 from kschedctl.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, sort_claims
 from kschedctl.volumes.utilization import utilizations
-from kschedctl.volumes.wording import room, sentence, subject
 
 UNREACHABLE = "node(s) didn't match PersistentVolume's node affinity"
 UNBINDABLE = "node(s) didn't find available persistent volumes to bind"
@@ -199,6 +198,8 @@ class VolumeBinding(Plugin[_State, _State]):
 
     def details(self, state: _State, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the PVC, PV, StorageClass or capacity that blocks the node."""
+        from kschedctl.volumes.wording import room, sentence, subject
+
         node, binder = int(rows.index[row]), state.storage.binder
         found = []
         for finding in (f for f in state.answer.findings if f.mask[node]):

@@ -22,7 +22,6 @@ from kschedctl.plugins.hints.volumes import ZONE
 from kschedctl.plugins.signatures import Fragments, of_volumes
 from kschedctl.volumes.advice import advice
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.wording import place_of_labels
 from kschedctl.volumes.zones import UnknownZones, ZoneConstraint, ZoneProblem, violations, zone_constraints
 
 REASON = "node(s) had no available volume zone"
@@ -84,6 +83,8 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
 
 
 def _detail(constraint: ZoneConstraint) -> Detail:
+    from kschedctl.volumes.wording import place_of_labels
+
     where = place_of_labels(constraint.key, constraint.values)
     text = f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {where}"
     cause = Cause.of_pvc(CauseCode.VOLUME_TOPOLOGY, constraint.claim.namespace, constraint.claim.name)

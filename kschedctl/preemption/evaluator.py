@@ -18,8 +18,6 @@ from kschedctl.extenders.chain import Extenders
 from kschedctl.framework.fit_error import fit_error
 from kschedctl.framework.runtime import Framework, PreFilterPhase
 from kschedctl.framework.status import Code, Status
-from kschedctl.preemption.choice import choose
-from kschedctl.preemption.extended import extended
 from kschedctl.preemption.result import Candidates, DryRun, PreemptionResult
 from kschedctl.preemption.statuses import ALL_REPRIEVED
 
@@ -65,6 +63,8 @@ def preempt(
         limits: Limit the number of candidates as kube-scheduler does. None tries every potential node.
         extenders: Extenders that may filter the candidates.
     """
+    from kschedctl.preemption.choice import choose
+    from kschedctl.preemption.extended import extended
     from kschedctl.preemption.victims import dry_run
 
     if (refusal := _not_eligible(framework, pod, cluster, codes, nominated)) is not None:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from enum import Enum, auto
-from functools import reduce
+from functools import cache, reduce
 from operator import or_
 from types import UnionType
 from typing import Any, Union, get_args, get_origin
 
 from msgspec import Struct
 from msgspec.structs import fields
+
+_fields = cache(fields)  # it evaluates all annotations on each call
 
 
 class Nesting(Enum):
@@ -45,7 +47,7 @@ class FieldType(Struct, frozen=True):
 
 def field_types(type_: type[Struct]) -> Iterator[FieldType]:
     """The fields of a struct, in order."""
-    for field in fields(type_):
+    for field in _fields(type_):
         optional, inside = _without_null(field.type)
         container = None
         if (origin := get_origin(inside)) in (tuple, list):

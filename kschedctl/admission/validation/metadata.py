@@ -13,7 +13,6 @@ from kschedctl.admission.validation.syntax import dns_label, dns_subdomain, with
 from kschedctl.admission.validation.tolerations import validate_tolerations
 from kschedctl.objects.go import parse_int, quote
 from kschedctl.objects.names import dns_subdomain_problems, label_key_problems
-from kschedctl.sources.foreign_json import json_value
 
 _MAX_ANNOTATIONS = 256 * 1024
 _FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
@@ -142,6 +141,8 @@ def validate_pod_annotations(
 
 def _validate_tolerations(annotations: Field, text: str, gates: AdmissionGates) -> Problems:
     """Validate the JSON in the legacy tolerations annotation."""
+    from kschedctl.sources.foreign_json import json_value
+
     try:
         tolerations = json_value(text)
     except ValueError:

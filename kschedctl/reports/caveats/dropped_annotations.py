@@ -9,7 +9,6 @@ from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.model import Caveat
-from kschedctl.sources.kept_annotations import ALL, matches
 from kschedctl.sources.snapshot import Header
 
 
@@ -18,6 +17,9 @@ def dropped_annotations_caveats(
 ) -> Iterator[Caveat]:
     """Yield a caveat per affected plugin. One that declares no `PluginSpec.annotations` may read any."""
     kept = [header.kept_annotations for header in headers if header.is_reduced]
+    if not kept:
+        return
+    from kschedctl.sources.kept_annotations import ALL, matches
 
     def is_dropped(key: str) -> bool:
         return not all(matches(key, patterns) for patterns in kept)

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 
 from kschedctl.reports.document import FactList, KeyFigure, ReportDocument
 from kschedctl.reports.model import ClusterSummary
-from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 
 
 def with_autoscaler(
@@ -15,6 +14,8 @@ def with_autoscaler(
     """Extend the verdict and the key figures, and list the new nodes first."""
     if (report := cluster.scale_up) is None:
         return document
+    from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
+
     verdict = document.verdict
     figure = KeyFigure("new nodes" if report.counted else "new nodes with --autoscale", f"{report.count:,}")
     return replace(
