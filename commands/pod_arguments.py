@@ -19,6 +19,7 @@ from kschedctl.questions.ask import (
     question_of_existing,
     questions_of_manifests,
     questions_of_pending,
+    questions_of_resizes,
 )
 from kschedctl.questions.explain import explain_not_started
 from kschedctl.reports.caveats.made_up import PodReport, practical_outcome
@@ -61,10 +62,13 @@ class PodArguments(Struct, frozen=True):
     pending: bool = False
     not_started: Sequence[Explanation] = ()
     """If no pod was named: reports on the pods that are bound but still Pending."""
+    resizes: Sequence[PodQuestion] = ()
+    """If no pod was named: the running pods whose deferred resize kube-scheduler would evaluate."""
 
     def answers(self, answer: Callable[[PodQuestion], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
-        return _LazyResults(self.question, answer) if self.pending else [answer(one) for one in self.question]
+        questions = [*self.question, *self.resizes]
+        return _LazyResults(questions, answer) if self.pending else [answer(one) for one in questions]
 
 
 class _LazyResults(Struct, Generic[A], frozen=True):
@@ -103,6 +107,7 @@ def asked_for(
     every_failure: bool = False,
     timings: Timings | None = None,
     with_not_started: bool = False,
+    with_resizes: bool = False,
 ) -> PodArguments:
     """Load the cluster and select pods by manifest, name or label. The default is all pending pods.
 
@@ -127,13 +132,13 @@ def asked_for(
         namespace = explicit_namespace(namespace)
         pending = questions_of_pending(loaded, namespace)
         not_started = explain_not_started(loaded, namespace) if with_not_started else []
+        resizes = questions_of_resizes(loaded, namespace) if with_resizes else []
         if (
-            not pending
-            and not not_started
+            not (pending or not_started or resizes)
             and (elsewhere := _pending_elsewhere(loaded, namespace)) is not None
         ):
             raise elsewhere
-        return PodArguments(pending, pending=True, not_started=not_started)
+        return PodArguments(pending, pending=True, not_started=not_started, resizes=resizes)
     return PodArguments(_questions(loaded, paths, references, namespace, sys.stdin.buffer, observer))
 
 
@@ -265,7 +270,7 @@ def tell(
     A list of several pending pods starts with an overview.
     """
     above: list[ReportDocument] = []
-    if candidates.pending and not candidates.question and not candidates.not_started:
+    if candidates.pending and not (candidates.question or candidates.not_started or candidates.resizes):
         above = [ReportDocument(Headline(Tone.YES, "No pending pods in the cluster"))]
     if candidates.pending and candidates.question[1:]:
         # Building the overview raises any error before output starts.

@@ -85,6 +85,7 @@ def preempt(
             changes=PreparedChanges.of(changes, option_order(context)),
             selector=selector,
             timings=timings,
+            with_resizes=True,
         )
         rooms = (report.tells_nodes or not report.quiet) and not found.pending
         answers = found.answers(partial(preempt_question, rooms=rooms))

@@ -12,6 +12,7 @@ from kschedctl.objects.groups import CompositePodGroup, PodGroup
 from kschedctl.objects.kinds import BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.resource import ResourceSlice
 
 _Shown = tuple[str, str, Callable[[Any], object]]
 
@@ -40,6 +41,13 @@ _SHOWN_BY: Final[Mapping[type[TopLevel], tuple[_Shown, ...]]] = {
         _POLICY,
     ),
     CompositePodGroup: (_POLICY,),
+    ResourceSlice: (
+        (
+            "a device with nodeAllocatableResources",
+            "DRANodeAllocatableResources",
+            lambda item: any(device.node_allocatable_resources for device in item.spec.devices),
+        ),
+    ),
 }
 """Kind -> field, gate, and whether an object has the field."""
 
@@ -53,5 +61,6 @@ def shown_gates(objects: Iterable[TopLevel]) -> dict[str, str]:
     for obj in objects:
         for field, gate, has_it in _SHOWN_BY.get(type(obj), ()):
             if gate not in found and has_it(obj):
-                found[gate] = f"{BY_TYPE[type(obj)].kind} {obj.full_name} has {field}"
+                kind = BY_TYPE[type(obj)]
+                found[gate] = f"{kind.kind} {obj.full_name if kind.namespaced else obj.name} has {field}"
     return found

@@ -15,7 +15,7 @@ from kschedctl.dra.cel import attribute_text
 from kschedctl.dra.cel_text import with_advice
 from kschedctl.dra.counters import AvailableCounters
 from kschedctl.dra.devices import DeviceEntry
-from kschedctl.dra.errors import AllocationError
+from kschedctl.dra.errors import AllocationError, NodeAllocationError
 from kschedctl.dra.features import Features
 from kschedctl.dra.node_match import NodeSelectionError
 from kschedctl.dra.node_operations import declares_optional_operations
@@ -24,7 +24,7 @@ from kschedctl.dra.problem import CelProblem
 from kschedctl.dra.requests import MAX_DEVICES, Ask, AskedSelector, ClaimAsk
 from kschedctl.dra.selection import Selection
 from kschedctl.dra.symmetry import likeness, order_is_indifferent
-from kschedctl.dra.trace import SearchTrace, SelectorMismatch
+from kschedctl.dra.trace import SearchTrace
 from kschedctl.dra.usage import PoolUsage
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.node import Node
@@ -122,7 +122,8 @@ class DeviceSearch:
             )
             if problem:
                 text = f"asks for all devices, but resource pool {view.id} is {problem}"
-                raise AllocationError(f"{ask.label}: {text}")
+                error = AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
+                raise error(f"{ask.label}: {text}")
             for position in self._positions[at : at + len(view.devices)]:
                 if self._selectable(chooser, position) and self._attempt.roomy(
                     ask, position, unused=self._rules.all_counts_used_up_devices
@@ -219,7 +220,7 @@ class DeviceSearch:
             if verdict.problem is not None:
                 raise AllocationError(self._selector_error(selector, verdict.problem, position))
             if self._trace is not None:
-                self._attempt.note(ask, position, SelectorMismatch(partial(_not_selected, selector)))
+                self._attempt.note(ask, position, partial(_not_selected, selector))
             return False
         return not position.slice.per_device or self._serves(ask, position)
 

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.int_or_percent import IntOrPercent
-from kschedctl.objects.meta import Condition, Int32, KubeObject, LabelSelector, ObjectMeta, TopLevel
+from kschedctl.objects.meta import (
+    Condition,
+    Int32,
+    KubeObject,
+    LabelSelector,
+    ObjectMeta,
+    OpaqueField,
+    TopLevel,
+)
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
 
@@ -59,6 +67,7 @@ class DeploymentSpec(KubeObject, frozen=True):
     strategy: DeploymentStrategy | None = None
     paused: bool | None = None
     template: PodTemplateSpec = PodTemplateSpec()
+    scheduling: OpaqueField | None = None
 
 
 class Deployment(TopLevel, frozen=True):

@@ -29,6 +29,10 @@ class KubeObject(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True
     """
 
 
+class OpaqueField(KubeObject, frozen=True):
+    """A field of a feature that is not simulated. Only its presence is read, for a caveat."""
+
+
 class OwnerReference(KubeObject, frozen=True):
     """The object that owns another one."""
 

@@ -54,6 +54,12 @@ class ContainerImage(KubeObject, frozen=True):
     size_bytes: Int64 = 0
 
 
+class NodeSystemInfo(KubeObject, frozen=True):
+    """`status.nodeInfo` of a node."""
+
+    kubelet_version: str = ""
+
+
 class NodeStatus(KubeObject, frozen=True):
     """`status` of a node."""
 
@@ -62,6 +68,7 @@ class NodeStatus(KubeObject, frozen=True):
     images: tuple[ContainerImage, ...] = ()
     conditions: tuple[Condition, ...] = ()
     declared_features: tuple[str, ...] = ()
+    node_info: NodeSystemInfo | None = None
 
 
 class Node(TopLevel, frozen=True):

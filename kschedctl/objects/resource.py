@@ -11,6 +11,7 @@ from kschedctl.objects.meta import (
     KubeObject,
     NodeSelector,
     ObjectMeta,
+    OpaqueField,
     RawQuantity,
     TopLevel,
 )
@@ -47,6 +48,7 @@ class DeviceClassSpec(KubeObject, frozen=True):
     selectors: tuple[DeviceSelector, ...] = ()
     config: tuple[DeviceConfiguration, ...] = ()
     extended_resource_name: str | None = None
+    extended_resource_request: OpaqueField | None = None
 
 
 class DeviceClass(TopLevel, frozen=True):
@@ -249,6 +251,8 @@ class Counter(KubeObject, frozen=True):
     """An amount of something that devices share."""
 
     value: RawQuantity = "0"
+    consumption_policy: OpaqueField | None = None
+    value_from: OpaqueField | None = None
 
 
 class CounterSet(KubeObject, frozen=True):

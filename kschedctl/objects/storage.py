@@ -9,6 +9,7 @@ from kschedctl.objects.meta import (
     KubeObject,
     LabelSelector,
     NodeSelector,
+    OpaqueField,
     RawQuantity,
     ResourceList,
     TopLevel,
@@ -173,6 +174,7 @@ class CsiNodeSpec(KubeObject, frozen=True):
     """`spec` of a CSINode."""
 
     drivers: tuple[CsiNodeDriver, ...] = ()
+    driver_registrations: tuple[OpaqueField, ...] = ()
 
 
 class CsiNode(TopLevel, frozen=True):

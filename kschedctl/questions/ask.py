@@ -235,6 +235,12 @@ def questions_of_pending(cluster: Cluster, namespace: str | None = None) -> list
     return found
 
 
+def questions_of_resizes(cluster: Cluster, namespace: str | None = None) -> list[PodQuestion]:
+    """Select the running pods whose deferred resize kube-scheduler would evaluate, in one namespace or in all."""
+    records = (record for record in cluster.session.deferred_resizes if namespace in (None, record.namespace))
+    return [PodQuestion(cluster, record, cluster.place) for record in records]
+
+
 def question_of_existing(
     cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod"
 ) -> PodQuestion:

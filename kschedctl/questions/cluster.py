@@ -35,6 +35,12 @@ from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.scheduler import WrittenScheduler, running_version
 from kschedctl.reports.caveats.absent_kinds import absent_kinds_caveats
+from kschedctl.reports.caveats.alpha_features import (
+    alpha_gate_caveats,
+    alpha_object_caveats,
+    alpha_pod_caveats,
+)
+from kschedctl.reports.caveats.assumed_version import KubeletVersion
 from kschedctl.reports.caveats.cluster import caveats_of, left_out_caveat
 from kschedctl.reports.caveats.created_pods import (
     empty_cluster_caveat,
@@ -54,6 +60,7 @@ from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.caveats.quotas import quota_caveats
 from kschedctl.reports.caveats.recorded_reasons import scheduler_mismatches
+from kschedctl.reports.caveats.resizes import resize_caveats
 from kschedctl.reports.explain.nodes import node_reports
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import cluster_summary, scheduler_summary
@@ -301,6 +308,8 @@ class Cluster(Struct, frozen=True, dict=True):
         state = self.session.cluster
         caveats = caveats_of(state, self.scheduler, self.headers, extenders_called=self.transport is not None)
         caveats += shown_gates_caveats(self.shown, self.scheduler.gates)
+        caveats += [*alpha_gate_caveats(self.scheduler.gates), *alpha_object_caveats(self.objects)]
+        caveats += resize_caveats(self.session)
         empty = empty_cluster_caveat(state, pods_absent=Pod in self.absent)
         caveats += [] if empty is None else [empty]
         left_out = left_out_caveat(self.left_out, of_cluster=True)
@@ -325,6 +334,20 @@ class Cluster(Struct, frozen=True, dict=True):
             if any(record.pod.spec.scheduler_name == name for record in pods)
         ]
 
+    @cached_property
+    def _kubelet_version(self) -> KubeletVersion | None:
+        is_default = self.written is not None and self.written.version is None
+        return KubeletVersion.of(self.session) if is_default else None
+
+    def version_caveats(
+        self, pods: Sequence[PodRecord], *, preempts: bool = False, rejected: Sequence[Pod] = ()
+    ) -> list[Caveat]:
+        """Return caveats about the version and the alpha features that admitted and `rejected` pods depend on."""
+        caveats = alpha_pod_caveats([*(record.pod.source for record in pods), *rejected])
+        if self._kubelet_version is not None:
+            caveats.append(self._kubelet_version.caveat(pods, preempts=preempts, rejected=rejected))
+        return caveats
+
     def kinds_caveats(self, decision: Decision) -> list[Caveat]:
         """Return the caveats for one decision, such as kinds that it depends on and that the input lacks."""
         effects = Effects(preempts=decision.preemption is not None and bool(decision.preemption.candidates))
@@ -332,6 +355,7 @@ class Cluster(Struct, frozen=True, dict=True):
         caveats = absent_kinds_caveats(self.absent, scheduler, cluster, pods, effects)
         caveats += namespace_selector_caveats(pods, cluster)
         caveats += self.scheduler_caveats(pods)
+        caveats += self.version_caveats(pods, preempts=effects.preempts)
         caveats += quota_caveats(pods, cluster)
         caveats += [*mutation_caveats(pods), *scheduler_name_caveats(pods, self.session)]
         if decision.selected is not None:
@@ -345,8 +369,9 @@ class Cluster(Struct, frozen=True, dict=True):
         return caveats
 
     def refusal_caveats(self, pod: Pod) -> list[Caveat]:
-        """Return a caveat if a pod may have been rejected only because its class could not be read."""
-        return not_judged_caveats({pod.full_name: why_refusal_not_judged(self.gaps, pod)})
+        """Return caveats if a pod may have been rejected only because of an unread class or the version."""
+        unread = not_judged_caveats({pod.full_name: why_refusal_not_judged(self.gaps, pod)})
+        return [*unread, *self.version_caveats((), rejected=[pod])]
 
     def scheduler_summary(self, profile: Profile | None) -> SchedulerSummary:
         """Return the scheduler section of a report."""

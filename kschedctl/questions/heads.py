@@ -11,6 +11,7 @@ from kschedctl.objects.phrases import names_text
 from kschedctl.objects.template_digest import ROLLED_KINDS
 from kschedctl.questions.cluster import Cluster
 from kschedctl.reports.caveats.absent_kinds import absent_kinds_caveats
+from kschedctl.reports.caveats.alpha_features import alpha_object_caveats
 from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
 from kschedctl.reports.caveats.cluster import (
     custom_pods_caveat,
@@ -32,6 +33,7 @@ from kschedctl.reports.caveats.missing_kinds import (
 )
 from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
+from kschedctl.reports.caveats.resizes import without_resize_caveat
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
@@ -60,6 +62,7 @@ def head_of(cluster: Cluster, release: Release | None = None) -> ReportHead:
             *unread_versions_caveats(release.skipped),
             foreign_kinds_caveat(release.skipped),
             custom_pods_caveat(release),
+            *alpha_object_caveats(release.objects),
             *custom_field_caveats(release, cluster.objects),
             left_out_caveat(release.left_out),
             unknown_fields_caveat(release.unknown),
@@ -92,6 +95,7 @@ def caveats_of_pods(
     caveats += missing_kinds_caveats(cluster.gaps, readings, changes=effects.changes)
     caveats += namespace_selector_caveats(pods, session.cluster)
     caveats += cluster.scheduler_caveats(pods)
+    caveats += cluster.version_caveats(pods, preempts=effects.preempts)
     caveats += multi_attach_caveats(pods, session.cluster)
     return [*caveats, *mutation_caveats(pods), *scheduler_name_caveats(pods, session)]
 
@@ -122,6 +126,10 @@ def with_caveats_of_run(
         whys = unjudged(cluster, run.session, run.unscheduled)
     pods = [task.record for task in run.tasks if task.record is not None]
     groups = run.group_messages is not None
+    if run.simulator.informer.resizing or not run.session.deferred_resizes:
+        head = replace(head, cluster=without_resize_caveat(head.cluster))
+    rejected = [task.pod for task in run.tasks if task.outcome is Outcome.INVALID]
+    of_rejected = cluster.version_caveats((), rejected=rejected) if rejected else []
     head = with_caveats_of_pods(head, cluster, run.session, pods, effects, groups=groups)
     summary = replace(
         head.cluster, already_pending=[t.name for t in run.tasks if t.was_pending and not t.placed]
@@ -133,6 +141,7 @@ def with_caveats_of_run(
         cluster=with_caveats(
             summary,
             *not_judged_caveats(whys),
+            *(caveat for caveat in of_rejected if caveat.may_change_answer),
             *bypassed_budget_caveats(run.world),
             *autoscaler_caveats(run.world, run.plan.changes, cluster.gaps),
             _rollout_caveat(cluster, run),

@@ -13,6 +13,7 @@ Each result is a `kschedctl.reports.preempt.model.Preemption`, the model that `-
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from typing import BinaryIO
 
 from msgspec.structs import replace
@@ -31,6 +32,7 @@ from kschedctl.questions.ask import (
 )
 from kschedctl.questions.cluster import Cluster
 from kschedctl.reports.caveats.made_up import made_up_caveats
+from kschedctl.reports.caveats.resizes import without_resize_caveat
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.preempt.build import answer_of, refusal_answer
@@ -39,7 +41,7 @@ from kschedctl.reports.rooms.build import rooms_now
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Decision
 from kschedctl.scheduling.options import Sampling
-from kschedctl.whatif.evaluation.explain import judging, running_on
+from kschedctl.whatif.evaluation.explain import evaluating_resize, judging, running_on
 from kschedctl.whatif.evaluation.preemption import study
 
 
@@ -68,7 +70,7 @@ def preempt_existing(
 ) -> Preemption:
     """Evaluate preemption for a pod in the cluster, or one more replica of a workload.
 
-    A running pod is evaluated as if it were recreated.
+    A running pod is evaluated as if it were recreated, unless kube-scheduler would evaluate its deferred resize.
 
     Raises:
         UsageError: The object was not found, or would create no pod.
@@ -101,7 +103,13 @@ def preempt_question(question: PodQuestion, *, rooms: bool = True) -> Preemption
 def _preempt(question: PodQuestion, *, rooms: bool) -> Preemption:
     cluster, summary = question.cluster, question.summary_with_others  # before the pod is added
     node = running_on(cluster.session, question.pod)
-    with judging(cluster.session, question.pod, question.others) as found:
+    resizing = next((pod for pod in cluster.session.deferred_resizes if pod is question.pod), None)
+    evaluation: AbstractContextManager[Decision | Invalid]
+    if resizing is None:
+        evaluation = judging(cluster.session, question.pod, question.others)
+    else:
+        evaluation, summary = evaluating_resize(cluster.session, resizing), without_resize_caveat(summary)
+    with evaluation as found:
         if isinstance(found, Invalid):
             summary = with_caveats(summary, *question.refusal_caveats)
             head = ReportHead(cluster.scheduler_summary(None), summary)

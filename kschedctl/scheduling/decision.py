@@ -190,6 +190,11 @@ class Decision(Struct, frozen=True):
             found.add(EXTENDER)
         return frozenset(found)
 
+    @property
+    def is_resize(self) -> bool:
+        """Whether this is about a running pod's deferred resize."""
+        return self.framework is not None and self.framework.is_resize(self.pod)
+
     def status_of(self, row: int) -> Status | None:
         """Return the status that kube-scheduler reports for a node, or None if no plugin rejected it."""
         self.check_readable()

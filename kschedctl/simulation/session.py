@@ -94,7 +94,7 @@ class Session:
             self.admission, classes, known = like.admission, like.cluster.pods.classes, like._records
         else:
             self.admission, known = Admission(context), None
-            classes = PodClasses(_resize_rules(gates))
+            classes = PodClasses(resize_rules(gates))
         self.scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
         self.cluster = build_cluster(
             objects,
@@ -278,7 +278,8 @@ def placed_anew(record: PodRecord) -> PodRecord:
     return PodRecord(record.id, unbound, record.pod_class)
 
 
-def _resize_rules(gates: FeatureGates) -> ResizeRules | None:
+def resize_rules(gates: FeatureGates) -> ResizeRules | None:
+    """Return how a pod's status affects its requests, or None if it does not."""
     if not gates.enabled("InPlacePodVerticalScaling"):
         return None
     return replace(

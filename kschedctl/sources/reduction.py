@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from kschedctl.objects import apps, groups, karpenter
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import Condition, ObjectMeta, TopLevel
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, NodeSystemInfo
 from kschedctl.objects.platforms import AksScheduler
 from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus, PodTemplateSpec
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
@@ -51,7 +51,9 @@ def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
                 metadata = replace(metadata, generation=generation)
             return replace(obj, metadata=metadata, spec=_pod_spec(obj.spec, keep), status=kept)
         case Node():
-            return replace(obj, status=replace(obj.status, conditions=()))
+            return replace(
+                obj, status=replace(obj.status, conditions=(), node_info=_node_info(obj.status.node_info))
+            )
         case StorageClass() | VolumeAttributesClass():
             return replace(obj, parameters={})
         case PersistentVolume():
@@ -108,6 +110,11 @@ def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
             )
         case _:
             return obj
+
+
+def _node_info(info: NodeSystemInfo | None) -> NodeSystemInfo | None:
+    """Keep the kubelet's release without its build suffix, which may name a company."""
+    return info and NodeSystemInfo(info.kubelet_version.partition("-")[0].partition("+")[0])
 
 
 def _metadata(meta: ObjectMeta, keep: AnnotationFilter) -> ObjectMeta:

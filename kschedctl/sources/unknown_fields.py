@@ -14,7 +14,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.errors import Place
-from kschedctl.objects.meta import KubeObject
+from kschedctl.objects.meta import KubeObject, OpaqueField
 from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.unread_fields import UNREAD
@@ -112,7 +112,7 @@ def _fields(type_: _Type) -> dict[str, _Field]:
 
 
 def _inside(field: FieldType) -> _Field:
-    if field.container is Nesting.MAP:
+    if field.container is Nesting.MAP or field.struct is OpaqueField:
         return _Field()
     struct, many = field.struct, field.container is Nesting.LIST
     return _Field(struct if struct is not None and issubclass(struct, KubeObject) else None, many=many)

@@ -40,7 +40,7 @@ def shown_gates_caveats(shown: Mapping[str, str], gates: FeatureGates) -> Iterat
     for name, why in shown.items():
         text = f"feature gate {name} is assumed to be enabled: {why}, which the API server drops without it"
         yield Caveat(code="gate-shown", message=text, may_change_answer=False)
-    if shown and _GANGS in gates and not gates[_GANGS]:
+    if _GROUPS in shown and _GANGS in gates and not gates[_GANGS]:
         text = (
             f"cannot detect feature gate {_GANGS}; assuming it is disabled, so minCount has no effect "
             f"(--feature-gates {_GANGS}=true)"

@@ -29,6 +29,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "drain-timeout": "The drain may take longer than `--timeout`.",
     "extender-bind-not-called": "The extender that binds pods was not asked to.",
     "extenders-not-called": "Extenders are configured but were not called.",
+    "feature-not-simulated": "An alpha feature that is not simulated is enabled or in use.",
     "gate-not-seen": "A feature gate cannot be detected and is assumed to be off.",
     "gate-shown": "A feature gate is assumed to be on, because objects use its fields.",
     "group-field-dropped": "The API server would drop a pod group field whose feature gate is off.",
@@ -63,6 +64,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "pods-on-unknown-nodes": "Pods bound to nodes that are not in the input were ignored.",
     "quota-exceeded": "A ResourceQuota would reject the pod.",
     "replicas-not-applied": "A requested replica count or autoscaler bound could not be applied.",
+    "resize-preempts": "A deferred resize will preempt pods, which the result does not include.",
     "rollout-may-be-stuck": "A rollout would get stuck, and the input does not show whether one starts.",
     "scale-up-unknown": "It is unknown whether an autoscaler adds a node for the pending pods.",
     "scheduler-differs": "The cluster's scheduler reported a reason that the assumed configuration cannot produce.",
@@ -71,6 +73,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "unknown-version": "The Kubernetes version is not supported, so the nearest one was simulated.",
     "upgrade-assumed": "A node pool upgrade was simulated in one node order, and assumes that new nodes start.",
     "upgrade-timeout": "A step of a node pool upgrade may outlast the platform's drain timeout.",
+    "version-assumed": "The input has no version, and its kubelets run another one than the default.",
     "version-not-read": "Objects in an unsupported API version were ignored.",
 }
 

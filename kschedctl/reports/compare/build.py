@@ -72,9 +72,13 @@ def side_by_side(
 def moved_pods(first: ComparedSide, second: ComparedSide) -> Iterator[MovedPod]:
     """Yield the pods whose results differ, in order of arrival."""
     tasks = [{task.name: task for task in side.found.tasks} for side in (first, second)]
+    victims = {eviction.victim for side in (first, second) for eviction in side.found.evictions}
     for name in dict.fromkeys((*tasks[0], *tasks[1])):
         pair = [by_name.get(name) for by_name in tasks]
         ends = [(_outcome(task), task.node if task else None) for task in pair]
+        for at, side in enumerate((first, second)):
+            if pair[at] is None and name in victims and (node := _still_on(side, name)):
+                ends[at] = ("Scheduled", node)
         if ends[0] == ends[1]:
             continue
         known = next(task for task in pair if task is not None)
@@ -86,6 +90,14 @@ def moved_pods(first: ComparedSide, second: ComparedSide) -> Iterator[MovedPod]:
             messages=["" if task is None or task.placed else task.why for task in pair],
             why=list(_whys(pair)),
         )
+
+
+def _still_on(side: ComparedSide, name: str) -> str | None:
+    """Return the node of an existing pod that the simulation left running."""
+    session = side.found.session
+    namespace, _, pod = name.partition("/")
+    record = session.find(namespace, pod)
+    return record.pod.node_name if record is not None and session.cluster.pods.node[record.id] >= 0 else None
 
 
 def _outcome(task: Task | None) -> str:

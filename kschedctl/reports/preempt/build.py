@@ -44,6 +44,7 @@ def answer_of(
         aftermath=None if found.cascade is None else _aftermath(found.cascade, facts, profiles),
         event=None if event is None else event.message,
         group=group_report(decision.group),
+        resize=decision.is_resize,
     )
 
 

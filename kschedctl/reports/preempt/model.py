@@ -208,6 +208,7 @@ class Preemption(ReportObject, frozen=True, kw_only=True):
         GroupReport | None,
         doc("The pod's group, if any."),
     ] = None
+    resize: Annotated[bool, doc("Whether a running pod's deferred resize was evaluated.")] = False
     event: Annotated[str | None, doc("The event message. Null if kube-scheduler emits none.")]
     rooms: Annotated[
         list[NodeRoom],

@@ -32,6 +32,13 @@ def verdict(answer: Preemption) -> str:
     fits = "each fit" if many else "fits"
     but = sentences.but(answer)
     match answer.outcome:
+        case "Scheduled" if answer.resize:
+            return f"{name} can be resized on {answer.selected_node} without preemption"
+        case "Preempts" if answer.resize:
+            return f"{name} can be resized after {_room(answer)}"
+        case "Unschedulable" if answer.resize:
+            why = "does not help" if answer.eligible else "is not allowed"
+            return f"{name} cannot be resized on {answer.pod.running_on}, and preemption {why}"
         case "Scheduled" if but:
             return f"{name} {fits} on {answer.selected_node}{but}"
         case "Scheduled" if answer.group is None:
@@ -195,11 +202,11 @@ def notes(answer: Preemption) -> list[tuple[str, str]]:
     if after is not None and (kept := [v.full_name for v in deep(after.victims) if v.keeps_claims]):
         told = f"{listed(kept)} {'is' if len(kept) == 1 else 'are'} evaluated with the old volumes or devices"
         rows.append(("note", f"{told}, which may tie {'it' if len(kept) == 1 else 'them'} to the old node"))
-    if answer.no_candidates and not answer.candidates:
+    if answer.no_candidates and not answer.candidates and not answer.resize:
         rows.append(
             ("next step", "For fixes that need no preemption, run the same pod through: kschedctl explain")
         )
-    rows += pod_notes(answer.pod, answer.cluster)
+    rows += [] if answer.resize else pod_notes(answer.pod, answer.cluster)
     rows += [("caveat", caveat.message) for caveat in answer.cluster.caveats]
     if answer.event and answer.outcome not in ("Preempts", "Scheduled"):
         rows.append(("event", answer.event))

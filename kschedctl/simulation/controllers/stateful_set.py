@@ -14,7 +14,10 @@ from kschedctl.workloads.stateful_set_update import partition_of, replaces_on_de
 
 
 class StatefulSetRollout(WorkloadRollout):
-    """Creates missing replicas, deletes surplus ones, and then replaces one at a time, highest ordinal first."""
+    """Creates missing replicas, deletes surplus ones, and then replaces one at a time, highest ordinal first.
+
+    With the Recreate strategy, it first deletes all outdated replicas.
+    """
 
     def __init__(self, world: World, workload: StatefulSet, new: Sequence[Pod]) -> None:
         super().__init__(world, workload, new)
@@ -25,6 +28,10 @@ class StatefulSetRollout(WorkloadRollout):
     def on_idle(self, world: World) -> bool:
         """Take the next step, once all new pods are scheduled."""
         old = self._old_pods()
+        strategy = self._workload.spec.update_strategy
+        if strategy is not None and strategy.type == "Recreate" and (outdated := self._outdated(old)):
+            self._delete(outdated)
+            return True
         if missing := sorted(self._updates.keys() - {ordinal_of(pod.name) for pod in old}):
             self._steps += len(missing)
             self._create([self._updates.pop(ordinal) for ordinal in missing])

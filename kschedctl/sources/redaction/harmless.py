@@ -44,6 +44,7 @@ KEPT: Final = MappingProxyType(
         pod_volumes.EmptyDirVolume: ("medium",),
         n.PodPreemptionPolicy: ("disable_resize_preemption",),
         n.NodeStatus: ("declared_features",),
+        n.NodeSystemInfo: ("kubelet_version",),
         p.PodSpec: ("priority_class_name", "preemption_policy", "runtime_class_name", "restart_policy"),
         containers.Container: ("restart_policy",),
         containers.ContainerResourceClaim: ("request",),

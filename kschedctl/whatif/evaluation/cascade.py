@@ -11,9 +11,10 @@ from kschedctl.cluster.pods import PodRecord
 from kschedctl.run.entries import as_written
 from kschedctl.scheduling.decision import Decision
 from kschedctl.simulation.placement import nominated_candidate
+from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.task import Eviction, Task
+from kschedctl.simulation.task import Eviction, PodOrigin, Task
 from kschedctl.workloads.controllers import is_static
 
 
@@ -89,18 +90,24 @@ def cascade(session: Session, decision: Decision) -> Cascade:
             cluster.drop_nomination(record.id)
         if session.find(preemptor.namespace, preemptor.name) is None:
             session.quotas.charge(preemptor.pod)
-        task = fork.world.enqueue(as_written(preemptor.pod), preemptor)
+        if decision.is_resize:
+            pod = running_pod(preemptor.pod, node)
+            task = Task(pod, preemptor, fork.world.workload_of(pod), PodOrigin.PENDING, node=node)
+            fork.informer.resizing = [pod]
+        else:
+            task = fork.world.enqueue(as_written(preemptor.pod), preemptor)
         fork.settle()
         fork.explain()
+    tasks = list(dict.fromkeys([task, *fork.tasks]))
     by_preemptor: dict[str, list[Eviction]] = {}
     for eviction in fork.world.evictions:
         if not eviction.placed_here and not (eviction.pod.is_terminating and eviction.by == task.name):
-            by_preemptor.setdefault(_preemptor(eviction, fork.tasks), []).append(eviction)
+            by_preemptor.setdefault(_preemptor(eviction, tasks), []).append(eviction)
     direct = [_evicted(eviction, by_preemptor) for eviction in by_preemptor.pop(task.name, ())]
     direct += [
         Evicted(v, node, v.id in chosen.breaking, Fate.LEAVING) for v in victims if v.pod.is_terminating
     ]
-    return Cascade(task.node, _message(task), tuple(direct), dropped, len(fork.tasks) - 1)
+    return Cascade(task.node, _message(task), tuple(direct), dropped, len(tasks) - 1)
 
 
 def _preemptor(eviction: Eviction, tasks: list[Task]) -> str:

@@ -77,6 +77,16 @@ def _deciding(session: Session, record: PodRecord) -> Iterator[Decision]:
         cluster.undo_to(start)
 
 
+@contextmanager
+def evaluating_resize(session: Session, pod: PodRecord) -> Iterator[Decision]:
+    """Yield the decision for a running pod's deferred resize. The pod stays on its node."""
+    start = session.cluster.mark()
+    try:
+        yield session.scheduler.decide(pod, session.cluster)
+    finally:
+        session.cluster.undo_to(start)
+
+
 def running_on(session: Session, pod: Pod | PodRecord) -> str | None:
     """Return the current node of a pod, or of the existing pod with the same name."""
     record = pod if isinstance(pod, PodRecord) else session.find(pod.namespace, pod.name)

@@ -144,7 +144,11 @@ def obstacles(decision: Decision) -> tuple[Obstacle, ...]:
     assert preemption is not None
     emptied = _when_emptied(decision, [row for row, status in preemption.failed.items() if status.plugin])
     found = []
-    for row in range(cluster.nodes.count):
+    for row in (
+        [cluster.nodes.row_of[decision.pod.pod.node_name]]
+        if decision.is_resize
+        else range(cluster.nodes.count)
+    ):
         tried = preemption.failed.get(row)
         if tried is not None and (tried.plugin or tried.code is not Code.ERROR):
             known = emptied.get(row)
