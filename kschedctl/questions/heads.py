@@ -22,7 +22,7 @@ from kschedctl.reports.caveats.cluster import (
 )
 from kschedctl.reports.caveats.created_pods import multi_attach_caveats, namespace_selector_caveats
 from kschedctl.reports.caveats.custom_resources import custom_field_caveats
-from kschedctl.reports.caveats.drains import bypassed_budget_caveats
+from kschedctl.reports.caveats.drains import bypassed_budget_caveats, quota_delay_caveats
 from kschedctl.reports.caveats.groups import pod_groups_caveat, release_groups_caveats
 from kschedctl.reports.caveats.helm_hooks import unphased_hooks_caveat
 from kschedctl.reports.caveats.kinds_read import Effects, readings_of
@@ -143,6 +143,7 @@ def with_caveats_of_run(
             *not_judged_caveats(whys),
             *(caveat for caveat in of_rejected if caveat.may_change_answer),
             *bypassed_budget_caveats(run.world),
+            *quota_delay_caveats(run),
             *autoscaler_caveats(run.world, run.plan.changes, cluster.gaps),
             _rollout_caveat(cluster, run),
             unphased_hooks_caveat(run.plan, cluster.objects),

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.objects.phrases import names_text
 from kschedctl.reports.model import Caveat
 from kschedctl.simulation.controllers.node_drainer import Treatment
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.world import OVERDUE, World
 from kschedctl.whatif.disruption.drain import DrainPlan
+from kschedctl.whatif.simulate import SimulationResult
 
 
 def bypassed_budget_caveats(world: World) -> Iterator[Caveat]:
@@ -24,6 +27,20 @@ def bypassed_budget_caveats(world: World) -> Iterator[Caveat]:
             "run kschedctl drain for details"
         )
         yield Caveat(code="drain-blocked-by-pdb", message=message, may_change_answer=True)
+
+
+def quota_delay_caveats(run: SimulationResult) -> Iterator[Caveat]:
+    """Name the namespaces whose quota would delay replacement pods if evicted pods took time to terminate."""
+    quotas, replacements = run.session.quotas, dict[str, list[AdmittedPod]]()
+    for task in run.tasks if run.effects is EffectsModel.IMMEDIATE else ():
+        if task.running_on and task.record is not None and quotas.of(task.pod.namespace):
+            replacements.setdefault(task.pod.namespace, []).append(task.record.pod)
+    if names := sorted(name for name, pods in replacements.items() if not quotas.max_sets(pods, 1)):
+        message = (
+            f"terminating pods would exhaust a ResourceQuota in {names_text(names)}, which can change the order in "
+            "which replacement pods are scheduled; run without --effects immediate and --single-pass"
+        )
+        yield Caveat(code="quota-delay-ignored", message=message, may_change_answer=True)
 
 
 def drain_wait_caveats(plan: DrainPlan, timeout: float | None, skip_wait: int) -> Iterator[Caveat]:

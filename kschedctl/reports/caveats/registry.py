@@ -62,6 +62,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "pod-groups-unknown": "A pod group was ignored, because this Kubernetes version lacks its field.",
     "pods-mutated": "New pods got sidecars, requests or other changes from existing pods, a VPA or the platform.",
     "pods-on-unknown-nodes": "Pods bound to nodes that are not in the input were ignored.",
+    "quota-delay-ignored": "Immediate effects ignored the quota that terminating pods would hold.",
     "quota-exceeded": "A ResourceQuota would reject the pod.",
     "replicas-not-applied": "A requested replica count or autoscaler bound could not be applied.",
     "resize-preempts": "A deferred resize will preempt pods, which the result does not include.",
