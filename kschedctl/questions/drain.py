@@ -31,6 +31,7 @@ from kschedctl.reports.caveats.drains import drain_wait_caveats
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.scale_down import scale_down_report
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.upgrade.build import with_upgrade
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
@@ -40,6 +41,7 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.disruption.drain import DrainPlan
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
+from kschedctl.whatif.disruption.scale_down.nodes import check_scale_down
 from kschedctl.whatif.disruption.upgrade import UpgradePlan
 from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
@@ -139,6 +141,9 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     report = drain_report(plan, head, texts, list(whys), timeline=question.timeline)
     if isinstance(plan, UpgradePlan):
         report = with_upgrade(report, plan, surge)
+    else:
+        checked = check_scale_down(cluster.session, options, question.changes, plan.nodes)
+        report = replace(report, scale_down=list(map(scale_down_report, checked)))
     if plan.held:
         from kschedctl.reports.suggest.drains import pdb_fixes
 

@@ -21,6 +21,7 @@ from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.framework.status import Status
 from kschedctl.objects.units import amount_text
+from kschedctl.objects.well_known import HOSTNAME
 
 _NOT_TRIGGERED: Final = "pod didn't trigger scale-up: "
 _NODE_LIMIT: Final = "max total nodes in cluster reached"
@@ -118,9 +119,12 @@ def group_candidates(
         for template in group.templates
         if not settings.has_failed(template.node.metadata.labels)
     ]
-    # Empty nodes affect one another only through topology spread.
-    batches = [[template] for template in templates] if any(map(spread_keys, samples)) else [templates]
-    fits = [fit for batch in batches if batch for fit in _fits(trial, batch, samples)]
+    # An empty node affects another only by adding a spread domain, so those in the same domains are tried together.
+    keys = sorted({key for pod in samples for key in spread_keys(pod)} - {HOSTNAME})
+    batches: dict[tuple[str | None, ...], list[NewNode]] = {}
+    for template in templates:
+        batches.setdefault(tuple(map(template.node.metadata.labels.get, keys)), []).append(template)
+    fits = [fit for batch in batches.values() for fit in _fits(trial, batch, samples)]
     candidates = []
     for name, group in autoscaler.groups.items():
         size = GroupSize(len(members[name]) + group.unseen, settings.max_sizes.get(name, group.max_size))

@@ -8,6 +8,7 @@ from typing import Final
 
 import numpy as np
 
+from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.cluster.pods import PodRecord
@@ -20,8 +21,8 @@ from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.effects import reserve
 from kschedctl.scheduling.evaluation import Evaluation, evaluate
 
-Launch = Callable[[Sequence[NewNode]], tuple[list[str], list[PodRecord]]]
-"""Adds nodes to the scheduler's cache. Returns their names and their pending DaemonSet pods."""
+Launch = Callable[[Sequence[NewNode], bool], tuple[list[str], list[PodRecord]]]
+"""Adds nodes to the scheduler's cache. Returns their names and, if requested, their pending DaemonSet pods."""
 
 _CACHE_AFTER: Final = 4
 """Building a cache entry costs several evaluations, so it waits for this many equivalent pods in a row."""
@@ -33,6 +34,7 @@ class TrialCluster:
     def __init__(self, cluster: ClusterState, framework: Framework, launch: Launch) -> None:
         self.cluster, self._framework, self._launch = cluster, framework, launch
         self._cache, self._template, self._repeats = ClassCache(), -1, 0
+        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
 
     @contextmanager
     def fork(self) -> Iterator[None]:
@@ -45,9 +47,19 @@ class TrialCluster:
 
     def add_nodes(self, templates: Sequence[NewNode]) -> list[str]:
         """Add nodes with their DaemonSet pods, and return their names."""
-        names, daemon_pods = self._launch(templates)
-        for pod in sorted(daemon_pods, key=lambda pod: -pod.priority):
+        cluster, keys = self.cluster, [(template.pool, template.zone) for template in templates]
+        is_new = any(key not in self._daemon_pods for key in keys)
+        names, pending = self._launch(templates, is_new)
+        for pod in sorted(pending, key=lambda pod: -pod.priority):
             self.place_anywhere(pod)
+        # Admitting and filtering DaemonSet pods would dominate an estimate, so later nodes reuse the first one's.
+        for key, name in zip(keys, names, strict=True):
+            row = cluster.nodes.row_of[name]
+            if not is_new:
+                for admitted in self._daemon_pods[key]:
+                    cluster.assume(cluster.add_pod(admitted).id, row)
+            elif not any(pod.pod_class.has_own_claims for pod in pending):
+                self._daemon_pods[key] = [pod.pod for pod in pending if cluster.pods.node[pod.id] == row]
         self._repeats = 0
         return names
 

@@ -11,6 +11,7 @@ from kschedctl.reports.document import Block, Context, FactList, Headline, Only,
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.figures import figures
 from kschedctl.reports.drain.model import Drain, DrainedPod
+from kschedctl.reports.drain.scale_down import scale_down_facts
 from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import drain_key_figures
 from kschedctl.reports.medium import FULL, Medium
@@ -73,6 +74,8 @@ def _blocks(report: Drain) -> Iterator[Block]:
         ]
     )
     yield FactList.of(sentences.notes(report))
+    if report.scale_down:
+        yield scale_down_facts(report.scale_down, len(report.nodes))
     if report.upgrade:
         yield step_table(report.upgrade)
     elif report.evicted:

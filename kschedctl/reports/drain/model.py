@@ -7,6 +7,7 @@ from typing import Annotated, Final, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
@@ -141,6 +142,10 @@ class Drain(ReportObject, frozen=True, kw_only=True):
         UpgradeReport | None,
         doc("Null without --replace. With it, pods lists a pod once for each step that drains its node."),
     ] = None
+    scale_down: Annotated[
+        list[ScaleDownReport],
+        doc("What keeps the autoscaler, if any, from removing each of the first 20 nodes."),
+    ] = []
 
     @property
     def undecided(self) -> bool:

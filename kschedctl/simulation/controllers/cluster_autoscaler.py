@@ -41,10 +41,14 @@ def trial_cluster(world: World) -> TrialCluster:
     return TrialCluster(world.session.cluster, framework, partial(_launch, world))
 
 
-def _launch(world: World, templates: Sequence[NewNode]) -> tuple[list[str], list[PodRecord]]:
+def _launch(
+    world: World, templates: Sequence[NewNode], with_daemons: bool
+) -> tuple[list[str], list[PodRecord]]:
     assert world.session is not None
     fork = world.forked()
     launched, informer = launch_nodes(fork, templates), Informer(fork, world.session)
+    if not with_daemons:
+        fork.watch.created.clear()
     informer.sync()
     daemon_pods = [task.record for task in informer.creation.schedulable if task.record is not None]
     return [new.node.name for new in launched], daemon_pods

@@ -4,26 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct
 
 from kschedctl.cluster.mutation.fargate import is_fargate_node
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
-from kschedctl.simulation.controllers.node_drainer import Treatment, treatment_of
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
-
-_NODE_STAYS = (
-    ("cluster-autoscaler.kubernetes.io/scale-down-disabled", "true"),
-    ("karpenter.sh/do-not-disrupt", "true"),
-)
-_POD_STAYS = (
-    ("cluster-autoscaler.kubernetes.io/safe-to-evict", "false"),
-    ("karpenter.sh/do-not-disrupt", "true"),
-)
+from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 
 
 class Hold(StrEnum):
@@ -51,6 +41,17 @@ class Hold(StrEnum):
     """Its drain gets stuck, although its pods fit elsewhere."""
     TRIALS = "trials"
     """The search reached its limit before trying it."""
+    AUTOSCALER = "autoscaler"
+    """Another scale-down rule of the autoscaler protects it, such as a minimum size."""
+
+
+_HOLDS: Final = {
+    BlockerCode.NODE_ANNOTATION: Hold.ANNOTATION,
+    BlockerCode.POD_ANNOTATION: Hold.ANNOTATION,
+    BlockerCode.BARE_POD: Hold.BARE_POD,
+    BlockerCode.PDB: Hold.BUDGET,
+    BlockerCode.SEVERAL_PDBS: Hold.BUDGET,
+}
 
 
 class Held(Struct, frozen=True):
@@ -79,49 +80,25 @@ def fixed_nodes(world: World, asked: Collection[str], unpriced: Collection[str])
         asked: The nodes that the user wants to keep.
         unpriced: The nodes that match no type in the catalogue.
     """
-    budgets = DisruptionBudgets(world)
+    rules = ScaleDownRules(world)
     found = {}
     for node in world.nodes:
-        held = next(_holds(node, world, budgets, asked, unpriced), None)
+        held = next(_holds(node, rules, asked, unpriced), None)
         if held is not None:
             found[node.name] = held
     return found
 
 
 def _holds(
-    node: Node, world: World, budgets: DisruptionBudgets, asked: Collection[str], unpriced: Collection[str]
+    node: Node, rules: ScaleDownRules, asked: Collection[str], unpriced: Collection[str]
 ) -> Iterator[Held]:
-    labels, annotations = node.metadata.labels, node.metadata.annotations
     if node.name in asked:
         yield Held(Hold.ASKED, "Excluded by --keep")
-    if any(key in labels for key in CONTROL_PLANE_ROLES):
+    if any(key in node.metadata.labels for key in CONTROL_PLANE_ROLES):
         yield Held(Hold.CONTROL_PLANE, "Control plane node")
     if is_fargate_node(node):
         yield Held(Hold.RETURN, "Fargate would start another node for its pod")
-    for key, value in _NODE_STAYS:
-        if annotations.get(key) == value:
-            yield Held(Hold.ANNOTATION, f"Node is annotated {key}: {value}")
     if node.name in unpriced:
         yield Held(Hold.PRICE, "Unknown price: no node type in the catalog matches")
-    pods = world.pods_on([node.name])
-    bare = tuple(pod.full_name for pod in pods if treatment_of(pod, force=False) is Treatment.REFUSE)
-    if bare:
-        yield Held(Hold.BARE_POD, "Runs a pod without a controller", bare)
-    moving = [pod for pod in pods if treatment_of(pod, force=False) is Treatment.EVICT]
-    for key, value in _POD_STAYS:
-        marked = tuple(pod.full_name for pod in moving if pod.metadata.annotations.get(key) == value)
-        if marked:
-            yield Held(Hold.ANNOTATION, f"Runs a pod annotated {key}: {value}", marked)
-    yield from _budgets(moving, budgets)
-
-
-def _budgets(pods: list[Pod], budgets: DisruptionBudgets) -> Iterator[Held]:
-    for pod in pods:
-        refusing = budgets.refusing(pod)
-        if len(refusing) > 1:
-            names = " and ".join(budget.name for budget in refusing)
-            yield Held(Hold.BUDGET, f"Cannot evict a pod that several PDBs select: {names}", (pod.full_name,))
-        elif refusing:
-            budget = refusing[0]
-            mine = tuple(other.full_name for other in pods if budget.covers(other))
-            yield Held(Hold.BUDGET, f"PDB {budget.name} allows no disruption: {budget.state()}", mine)
+    for blocker in rules.protections(node):
+        yield Held(_HOLDS.get(blocker.code, Hold.AUTOSCALER), blocker.message, blocker.pods)

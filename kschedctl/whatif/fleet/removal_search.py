@@ -15,6 +15,7 @@ from kschedctl.simulation.scheduler.loop import Inspect, Reporting
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.disruption.survival import FatalFailure, Survival, stranded_without
 from kschedctl.whatif.fleet.demand import free_room, requests_of
 from kschedctl.whatif.fleet.fixed_nodes import Held, Hold
@@ -53,6 +54,7 @@ class RemovalSearch:
         self._simulator = simulator
         self._session = session = simulator.session
         self._price = price
+        self._rules = ScaleDownRules(simulator.world)
         self._survival = survival
         self._observer = observer
         self._walked: dict[tuple[tuple[str, ...], frozenset[str]], list[str]] = {}
@@ -135,7 +137,7 @@ class RemovalSearch:
         while candidates := [name for name in candidates if surplus[size[name]]]:
             name = min(candidates, key=lambda name: (self._movable[name] > 0, -capacity[zone[name]]))
             candidates.remove(name)
-            if self._has_capacity_without([*sorted(target), name]):
+            if self._may_remove(name, sorted(target)):
                 target.add(name)
                 surplus[size[name]] -= 1
                 capacity[zone[name]] -= cpu[name]
@@ -152,9 +154,7 @@ class RemovalSearch:
                 Cordon(name).apply(walk.world)
             for done, name in enumerate(order):
                 self._observer.progress("nodes tried", done, len(order))
-                if self._has_capacity_without([*gone, name]) and self._try_removal(
-                    walk, [*gone, name], cordoned
-                ):
+                if self._may_remove(name, gone) and self._try_removal(walk, [*gone, name], cordoned):
                     gone.append(name)
                 elif name in cordoned:
                     Cordon(name, cordoned=False).apply(walk.world)
@@ -172,6 +172,10 @@ class RemovalSearch:
                 return False
             fork.keep()
             return True
+
+    def _may_remove(self, name: str, gone: Sequence[str]) -> bool:
+        """Run the checks that need no simulation."""
+        return self._rules.keeps_minimums(name, gone) and self._has_capacity_without([*gone, name])
 
     def _has_capacity_without(self, nodes: Sequence[str]) -> bool:
         """Return whether the relaxation allows removing some nodes. If not, no simulation is needed."""

@@ -1,0 +1,113 @@
+"""The reasons why a node does not scale down."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.disruption_budgets import Budget
+
+
+class BlockerCode(StrEnum):
+    """A rule that keeps a node."""
+
+    NOT_MANAGED = "not-managed"
+    NOT_INITIALIZED = "not-initialized"
+    DISABLED = "disabled"
+    NODE_ANNOTATION = "node-annotation"
+    MINIMUM_SIZE = "minimum-size"
+    NODE_POOL_BUDGET = "node-pool-budget"
+    UTILIZATION = "utilization"
+    POD_ANNOTATION = "pod-annotation"
+    BARE_POD = "bare-pod"
+    CUSTOM_CONTROLLER = "custom-controller"
+    MISSING_CONTROLLER = "missing-controller"
+    MINIMUM_REPLICAS = "minimum-replicas"
+    SYSTEM_POD = "system-pod"
+    LOCAL_STORAGE = "local-storage"
+    PDB = "pdb"
+    SEVERAL_PDBS = "several-pdbs"
+    NO_OTHER_NODE = "no-other-node"
+
+
+_SENTENCES: Final = {
+    BlockerCode.NOT_MANAGED: "Node belongs to no {subject}",
+    BlockerCode.NOT_INITIALIZED: "Node is not initialized",
+    BlockerCode.DISABLED: "{subject} sets {field} to {value}",
+    BlockerCode.NODE_ANNOTATION: "Node is annotated {field}: {value}",
+    BlockerCode.MINIMUM_SIZE: "Removal would leave {subject} below its minimum of {limit}",
+    BlockerCode.NODE_POOL_BUDGET: "{subject} allows no disruption: {field} is {limit}",
+    BlockerCode.UTILIZATION: "Pods request {value} of its {subject}; the threshold is {limit}",
+    BlockerCode.POD_ANNOTATION: "Runs a pod annotated {field}: {value}",
+    BlockerCode.BARE_POD: "Runs a pod without a controller",
+    BlockerCode.CUSTOM_CONTROLLER: "Runs a pod of custom controller {subject}",
+    BlockerCode.MISSING_CONTROLLER: "Runs a pod whose controller {subject} was not found",
+    BlockerCode.MINIMUM_REPLICAS: "{subject} has fewer replicas than {field}={limit}",
+    BlockerCode.SYSTEM_POD: "Runs a kube-system pod that has no PDB",
+    BlockerCode.LOCAL_STORAGE: "Runs a pod with local storage ({value})",
+    BlockerCode.PDB: "PDB {subject} allows no disruption: {value}",
+    BlockerCode.SEVERAL_PDBS: "Cannot evict a pod that several PDBs select: {subject}",
+    BlockerCode.NO_OTHER_NODE: "Runs a pod that fits on no other node",
+}
+
+
+class ScaleDownBlocker(Struct, frozen=True):
+    """One reason why a node stays.
+
+    Attributes:
+        code: The rule.
+        subject: The object or resource that it is about.
+        field: The annotation, field path or flag behind it.
+        value: The current value.
+        limit: The bound that applies.
+        condition: When it applies. Empty if it lasts until someone changes the cluster.
+        pods: The pods involved, as `namespace/name`.
+    """
+
+    code: BlockerCode
+    subject: str = ""
+    field: str = ""
+    value: str = ""
+    limit: str = ""
+    condition: str = ""
+    pods: tuple[str, ...] = ()
+
+    @property
+    def message(self) -> str:
+        """The reason in words, without the pods."""
+        sentence = _SENTENCES[self.code]
+        text = sentence.format(subject=self.subject, field=self.field, value=self.value, limit=self.limit)
+        return f"{text} ({self.condition})" if self.condition else text
+
+
+class NodeScaleDown(Struct, frozen=True):
+    """What keeps an autoscaler from removing one node, and what could not be checked."""
+
+    node: str
+    autoscaler: AutoscalerName
+    pool: str
+    blockers: Sequence[ScaleDownBlocker]
+    assumptions: Sequence[str] = ()
+
+
+def by_reason(blocked: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:
+    """Merge the pods that have the same blocker."""
+    pods: dict[ScaleDownBlocker, list[str]] = {}
+    for pod, blocker in blocked:
+        pods.setdefault(blocker, []).append(pod.full_name)
+    return [replace(blocker, pods=tuple(names)) for blocker, names in pods.items()]
+
+
+def pdb_blockers(refusing: list[Budget]) -> Iterator[ScaleDownBlocker]:
+    """Yield the blocker for the PDBs, if any, that refuse a pod's eviction."""
+    names = " and ".join(budget.name for budget in refusing)
+    if len(refusing) > 1:
+        yield ScaleDownBlocker(BlockerCode.SEVERAL_PDBS, names)
+    elif refusing:
+        yield ScaleDownBlocker(BlockerCode.PDB, names, "status.disruptionsAllowed", refusing[0].state())

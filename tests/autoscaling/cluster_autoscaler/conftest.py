@@ -1,0 +1,3 @@
+from tests.simulation.conftest import ask
+
+__all__ = ["ask"]

@@ -1,0 +1,328 @@
+"""Cluster Autoscaler in whole simulations."""
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.autoscaling.cluster_autoscaler.clusters import (
+    EKS_POOL,
+    PREFIX,
+    annotated,
+    asg,
+    config_map,
+    deployment,
+    group,
+    groups_file,
+    member,
+    priorities,
+    spread,
+    status,
+)
+from tests.builders import HOST, ZONE, node, pod
+from tests.consistency import cli
+from tests.whatif.builders import controlled, replica, workload
+
+MAIN = [member("n1"), status(group(asg("main")))]
+ZONAL = [*(member(f"n{zone}", zone=zone) for zone in "abc"), status(group(asg("main"), 3, 20))]
+TWO_POOLS = [
+    member("n1", "small"),
+    member("n2", "large", cpu="8"),
+    status(group(asg("small")), group(asg("large"))),
+]
+GKE_URL = "https://www.googleapis.com/compute/v1/projects/acme/zones/{}/instanceGroups/gke-acme-web-{}-grp"
+
+
+class Outcome:
+    def __init__(self, code, report):
+        cluster, self.fits = report["cluster"], code == 0
+        scale_up = cluster["scaleUp"] or {"newNodes": [], "noNode": [], "notes": [], "verdict": None}
+        new = [entry for entry in scale_up["newNodes"] for _ in entry["nodes"]]
+        self.count, self.verdict, self.notes = len(new), scale_up["verdict"], " ".join(scale_up["notes"])
+        self.pools, self.zones = (Counter(entry[key] for entry in new) for key in ("pool", "zone"))
+        self.reasons = [
+            f"{r['code']}: {r['message']}" for entry in scale_up["noNode"] for r in entry["reasons"]
+        ]
+        self.caveats = " ".join(c["message"] for c in cluster["caveats"] if c["code"] in CAVEATS)
+
+
+CAVEATS = ("autoscaler-not-modeled", "object-malformed")
+
+
+@pytest.fixture
+def deploy(ask):
+    """Deploy replicas that request 1 cpu each."""
+
+    def run(cluster, replicas, options="", groups=None, cpu="1", **spec):
+        files = {"web": [workload("Deployment", "web", replicas, cpu=cpu, pod=spec)]}
+        files |= ({"cluster": cluster} if cluster else {}) | ({"groups": groups} if groups else {})
+        options += " --node-groups groups.json" if groups else ""
+        return Outcome(*ask(f"simulate -c cluster.json -f web.json --autoscale {options}", **files))
+
+    return run
+
+
+def redact():
+    cli.run("snapshot", "convert", "cluster.json", "--redact", "names", "-o", "redacted.json")
+    return Path("redacted.json").replace("cluster.json").read_text()
+
+
+def test_group_grows_up_to_its_maximum(deploy):
+    assert deploy(MAIN, 10).pools == {asg("main"): 2}
+    result = deploy(MAIN, 41)
+    assert (result.fits, result.count, result.reasons) == (False, 9, ["limit: max node group size reached"])
+
+
+def test_limit_is_not_blamed_for_a_pod_that_would_not_fit(deploy):
+    result = deploy([member("n1"), status(group(asg("main"), 1, 1))], 1, cpu="5")
+    assert result.reasons == ["incompatible: Insufficient cpu"]
+
+
+def with_provider_id(provider_id):
+    return node("n1", "a") | {"spec": {"providerID": provider_id}}
+
+
+@pytest.mark.parametrize(
+    ("name", "other", "existing"),
+    [
+        (asg("acme"), asg("acme-spot"), member("n1", "acme")),
+        (
+            "eksctl-prod-nodegroup-acme-NodeGroup-1X2Y",
+            "x",
+            node("n1", labels={"alpha.eksctl.io/nodegroup-name": "acme"}),
+        ),
+        (
+            "acme.prod.example.com",
+            "x.prod.example.com",
+            node("n1", labels={"kops.k8s.io/instancegroup": "acme"}),
+        ),
+        (GKE_URL.format("a", "1f"), GKE_URL.format("b", "1f"), node("gke-acme-web-1f-x7k2", "a")),
+        (
+            GKE_URL.format("a", "1f"),
+            GKE_URL.format("a", "2e"),
+            with_provider_id("gce://acme/a/gke-acme-web-1f-x7k2"),
+        ),
+        ("aks-acme-2048-vmss", "aks-acme2-2048-vmss", node("aks-acme-2048-vmss00000a")),
+        (
+            "acme",
+            "x",
+            with_provider_id("azure:///subscriptions/s/virtualMachineScaleSets/acme/virtualMachines/3"),
+        ),
+        ("aksacme", "aksx", node("n1", labels={"kubernetes.azure.com/agentpool": "acme"})),
+        (
+            "MachineDeployment/ns/acme-md",
+            "MachineDeployment/ns/acme",
+            annotated(node("n1"), {"cluster.x-k8s.io/machine": "acme-md-p7m2b-5pltm"}),
+        ),
+        (
+            "MachinePool/ns/acme",
+            "MachinePool/ns/x",
+            annotated(node("n1"), {"cluster.x-k8s.io/owner-name": "acme"}),
+        ),
+        (
+            "MachineSet/ns/acme-1a",
+            "MachineSet/ns/acme",
+            annotated(node("n1"), {"machine.openshift.io/machine": "ns/acme-1a-5pltm"}),
+        ),
+    ],
+)
+def test_members_are_found_before_and_after_redaction(deploy, name, other, existing):
+    result = deploy([existing, status(group(other, 0, 0), group(name, 1, 2))], 9)
+    assert (result.count, result.verdict, result.caveats) == (1, "does-not-fit", "")
+    assert "acme" not in redact()
+    assert deploy(None, 9).count == 1
+
+
+def test_priorities_and_flags_survive_redaction(deploy):
+    flags = "--expander", "priority", "--max-nodes-total=5", "--cloud-config=/acme", "--namespace=acme"
+    cluster = [
+        *TWO_POOLS,
+        deployment(*flags),
+        priorities("10: [.*]\n50: [-small-]"),
+        config_map("app", key="acme"),
+    ]
+    assert deploy(cluster, 28).pools == {asg("small"): 3}
+    assert not any(word in text for text in [redact()] for word in ("acme", "small"))
+    assert deploy(None, 28).count == 3
+
+
+def test_text_status(deploy):
+    text = f"""Cluster-autoscaler status at 2026-12-01 09:30:00.5 +0000 UTC:
+Cluster-wide:
+  Health:      Healthy (ready=1 unready=0 notStarted=0 longNotStarted=0 registered=1 longUnregistered=0)
+
+NodeGroups:
+  Name:        {asg("main")}
+  Health:      Healthy (ready=1 registered=1 longUnregistered=0 cloudProviderTarget=1 (minSize=1, maxSize=3))
+               LastProbeTime:      2026-12-01 09:30:00.4 +0000 UTC m=+7200.4
+  ScaleUp:     NoActivity (ready=1 cloudProviderTarget=1)
+"""
+    assert deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 20).count == 2
+
+
+@pytest.mark.parametrize("text", ["[", "nodeGroups: 3", "nodeGroups: [{name: a}]", "- a"])
+def test_malformed_status_is_a_caveat(deploy, text):
+    result = deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 5)
+    assert (result.fits, "data.status" in result.caveats) == (False, True)
+
+
+@pytest.mark.parametrize("source", [status(), status(group("unmatched", 0)), deployment()])
+def test_group_without_a_template_is_unknown(deploy, source):
+    assert deploy([member("n1"), source], 5).verdict == "unknown"
+
+
+def test_nodes_flag_supplies_bounds(deploy):
+    assert deploy([member("n1"), deployment(f"--nodes=1:3:{asg('main')}")], 20).count == 2
+
+
+def test_stopped_autoscaler_adds_nothing(deploy):
+    assert not deploy([*MAIN, deployment(replicas=0)], 5).fits
+
+
+def test_group_in_backoff_is_skipped(deploy):
+    result = deploy([member("n1"), status(group(asg("main"), scale_up="Backoff"))], 5)
+    assert result.reasons == ["unavailable: in backoff after failed scale-up"]
+
+
+def test_requested_nodes_arrive_although_the_target_is_at_the_maximum(deploy):
+    result = deploy([member("n1"), status(group(asg("main"), 1, 3, target=3))], 20)
+    assert (result.count, "already requested 2 nodes" in result.notes) == (2, True)
+
+
+def test_daemon_pods_and_template_outlive_the_last_member(deploy):
+    daemon = pod("agent", "n1", cpu="2", owner=controlled("DaemonSet", "agent"))
+    result = deploy([*MAIN, daemon, node("control-plane", cordoned=True)], 6, "--remove-node n1")
+    assert (result.fits, result.count) == (True, 3)
+
+
+@pytest.mark.parametrize(
+    ("key", "fits"),
+    [
+        ("ToBeDeletedByClusterAutoscaler", True),
+        (f"startup-taint.{PREFIX}x", True),
+        ("cni", True),
+        ("gpu", False),
+    ],
+)
+def test_only_transient_taints_are_dropped(deploy, key, fits):
+    cluster = [member("n1", taints=[f"{key}:NoSchedule"]), MAIN[1], deployment("--startup-taint=cni")]
+    assert deploy(cluster, 1).fits is fits
+
+
+def test_label_on_one_member_is_not_copied(deploy):
+    cluster = [member("n1", labels={"disk": "ssd"}), member("n2"), status(group(asg("main"), 2))]
+    assert deploy(cluster, 5, nodeSelector={"disk": "ssd"}).count == 0
+
+
+@pytest.mark.parametrize(("value", "fits"), [(-10, True), (-11, False)])
+def test_expendable_pod_gets_no_node(deploy, value, fits):
+    low = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": "low"},
+        "value": value,
+    }
+    assert deploy([*MAIN, low], 5, priorityClassName="low").fits is fits
+
+
+def test_nodes_are_spread_over_the_zones_that_have_not_failed(deploy):
+    assert deploy(ZONAL, 24).zones == {"a": 1, "b": 1, "c": 1}
+    assert deploy(ZONAL, 24, f"--fail-domain {ZONE}=a").zones == {"b": 2, "c": 2}
+
+
+def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
+    result = deploy(ZONAL, 5, nodeSelector={ZONE: "c"})
+    assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
+
+
+def test_spread_constraints_converge(deploy):
+    assert deploy(ZONAL, 24, **spread(ZONE)).zones == {"a": 1, "b": 1, "c": 1}
+    assert deploy(ZONAL, 24, **spread(HOST)).fits
+
+
+def test_losing_half_of_the_nodes_stops_the_autoscaler(deploy):
+    cluster = [*(member(f"n{i}", zone="ab"[i % 2]) for i in range(8)), status(group(asg("main"), 8))]
+    result = deploy(cluster, 17, f"--fail-domain {ZONE}=a --fail-mode unreachable")
+    assert (result.count, "4 of 8 nodes are unready" in result.reasons[0]) == (0, True)
+
+
+def test_gke_balances_zones_and_flags_an_ambiguous_maximum(deploy):
+    nodes = [node(f"gke-acme-web-{z}-x", z, labels={"cloud.google.com/gke-nodepool": "web"}) for z in "ab"]
+    cluster = [*nodes, status(*(group(GKE_URL.format(z, z), 1, 3) for z in "ab"))]
+    result = deploy(cluster, 16)
+    assert (result.zones, result.caveats) == ({"a": 1, "b": 1}, "")
+    assert "would allow only 2 more nodes" in deploy(cluster, 17).caveats
+
+
+def test_random_choice_is_reported_as_a_set(deploy):
+    choices = f"{asg('large')} or {asg('small')}"
+    assert deploy([*TWO_POOLS, deployment()], 13).notes == ""
+    assert choices in deploy([*TWO_POOLS, deployment(tag="v1.32.0")], 13).notes
+    assert choices in deploy([*TWO_POOLS, deployment("--expander=random", "--max-nodes-total=3")], 20).caveats
+
+
+@pytest.mark.parametrize("flag", ["--expander=grpc", "--gpu-total=t4:0:2", "--max-nodes-total=$(MAX)"])
+def test_flag_that_is_not_simulated_is_a_caveat(deploy, flag):
+    assert flag.partition("=")[0] in deploy([*MAIN, deployment(flag)], 5).caveats
+
+
+def test_pod_that_only_the_real_scheduler_rejects_adds_no_nodes(deploy):
+    term = {"matchExpressions": [{"key": "absent", "operator": "Exists"}]}
+    args = {
+        "addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    }
+    head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    Path("config.yaml").write_text(
+        yaml.safe_dump(head | {"profiles": [{"pluginConfig": [{"name": "NodeAffinity", "args": args}]}]})
+    )
+    result = deploy(MAIN, 2, "--scheduler-config config.yaml")
+    assert (result.count, result.reasons[0].partition(":")[0]) == (0, "ignored")
+
+
+def test_drain_gets_a_new_node(ask):
+    cluster = [*MAIN, replica("web", "n1", cpu="1")]
+    assert ask("drain n1 -c cluster.json", cluster=cluster)[0] == 1
+    assert ask("drain n1 -c cluster.json --autoscale")[0] == 0
+
+
+@pytest.mark.parametrize(
+    "entry", [{"name": "main"}, {"name": asg("main")}, {"name": "mine", "nodeSelector": {EKS_POOL: "main"}}]
+)
+@pytest.mark.parametrize("cluster", [MAIN, MAIN[:1]], ids=["status", "no status"])
+def test_file_sets_the_maximum(deploy, cluster, entry):
+    result = deploy(cluster, 20, groups=groups_file(entry | {"maxSize": 3}))
+    assert (result.count, result.verdict) == (2, "does-not-fit")
+
+
+def test_file_describes_a_group_at_zero(deploy):
+    template = {"allocatable": {"cpu": 16, "memory": "64Gi"}, "labels": {"size": "big"}}
+    groups = groups_file({"name": "big", "template": template, "zones": ["b"]})
+    cluster = [member("n1"), status(group(asg("main")), group(asg("big"), 0))]
+    result = deploy(
+        cluster, 3, groups=groups, cpu="8", nodeSelector={"size": "big", "kubernetes.io/os": "linux"}
+    )
+    assert (result.fits, result.pools, result.zones) == (True, {asg("big"): 2}, {"b": 2})
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("groups:\n- {name: a, maxsize: 3}", r"groups\[0\].maxsize.*maxSize"),
+        ("groups:\n- {name: a, minSize: 4, maxSize: 3}", "maxSize: must be at least minSize"),
+        ("groups:\n- {name: a, template: {allocatable: {cpu: lots}}}", "allocatable.cpu"),
+        ("groups:\n- {name: a, template: {allocatable: {cpu: -1}}}", "must be between"),
+        ("groups:\n- {name: a, zones: [a b]}", r"zones\[0\]"),
+        ("groups:\n [{name: a}, {name: a}]", "duplicate group name"),
+        ("groups:\n- {name: a, maxSize: 3, like: n9}", "node 'n9' not found"),
+        ("groups:\n- {name: mian, maxSize: 3}", "no node to copy"),
+        ("groups:\n- {name: a, like: n1}", "maxSize is required"),
+        ("flags:\n- --expandr=random", "did you mean --expander"),
+        ("flags:\n- --cores-total=8", "expects MIN:MAX"),
+        ("flags:\n- expander", "expected one flag"),
+    ],
+)
+def test_bad_file_is_an_error_with_its_line(deploy, text, expected):
+    Path("groups.yaml").write_text(f"apiVersion: kschedctl.dev/v1alpha1\nkind: NodeGroups\n{text}\n")
+    with pytest.raises(cli.NoAnswerError, match=f"(?s)groups.yaml, line 4.*{expected}"):
+        deploy(MAIN, 1, "--node-groups groups.yaml")

@@ -1,0 +1,170 @@
+"""Why a node does not scale down, in `drain` and in `plan --shrink`."""
+
+from pathlib import Path
+
+import pytest
+
+from kschedctl.sources.snapshot import API_VERSION, KIND
+from tests.autoscaling.cluster_autoscaler.clusters import (
+    PREFIX,
+    annotated,
+    asg,
+    deployment,
+    group,
+    member,
+    status,
+)
+from tests.builders import node, pod
+from tests.consistency import cli
+from tests.whatif.builders import controlled, replica, workload
+
+GROUP = [member("n1"), member("n2"), status(group(asg("main"), 2))]
+WEB = replica("web", "n1", cpu="1", labels={"app": "web"})
+SCRATCH = replica(
+    "web", "n1", volumes=[{"name": "cache", "emptyDir": {}}, {"name": "logs", "hostPath": {"path": "/acme"}}]
+)
+SYSTEM = annotated(
+    replica("dns", "n1", namespace="kube-system"), {}, creationTimestamp="2026-01-01T00:00:00Z"
+)
+NEWER = annotated(replica("newer", "n2"), {}, creationTimestamp="2026-01-01T02:00:00Z")
+CUSTOM = pod("db", "n1", owner=controlled("Cluster", "db"))
+DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
+
+
+def pdb(name="web", minimum=1):
+    spec = {"minAvailable": minimum, "selector": {"matchLabels": {"app": "web"}}}
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
+
+
+def safe(data, value):
+    return annotated(data, {f"{PREFIX}safe-to-evict": value})
+
+
+def karpenter(second=(), **disruption):
+    labels = {"karpenter.sh/nodepool": "default", "karpenter.sh/initialized": "true"}
+    reference = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"}
+    spec = {"template": {"spec": {"nodeClassRef": reference, "requirements": []}}, "disruption": disruption}
+    pool = {
+        "apiVersion": "karpenter.sh/v1",
+        "kind": "NodePool",
+        "metadata": {"name": "default"},
+        "spec": spec,
+    }
+    return [node("n1", labels=labels), node("n2", labels=labels, taints=second), pool]
+
+
+def codes(report):
+    (entry,) = report["scaleDown"]
+    return " ".join(blocker["code"] for blocker in entry["blockers"])
+
+
+CASES = [
+    ([*GROUP, WEB], ""),
+    ([node("n1"), member("n2"), status(group(asg("main")))], "not-managed"),
+    ([*GROUP[:2], status(group(asg("main"), 2, minimum=2))], "minimum-size"),
+    ([*GROUP, deployment("--cores-total=5:100")], "minimum-size"),
+    ([*GROUP, deployment("--scale-down-enabled=false")], "disabled"),
+    ([annotated(GROUP[0], {f"{PREFIX}scale-down-disabled": "true"}), *GROUP[1:]], "node-annotation"),
+    ([*GROUP, replica("a", "n1", cpu="2")], ""),
+    ([*GROUP, replica("a", "n1", cpu="2"), deployment(tag="v1.34.0")], "utilization"),
+    ([*GROUP, WEB, replica("b", "n2", cpu="4")], "no-other-node"),
+    ([*GROUP, WEB, replica("b", "n2", cpu="4", priority=-20)], ""),
+    ([*GROUP, pod("bare", "n1")], "bare-pod"),
+    ([*GROUP, safe(pod("bare", "n1"), "true")], ""),
+    ([*GROUP, safe(SCRATCH, "false")], "pod-annotation local-storage"),
+    ([*GROUP, safe(WEB, "on-completion")], "pod-annotation"),
+    ([*GROUP, annotated(SCRATCH, {f"{PREFIX}safe-to-evict-local-volumes": "cache"})], "local-storage"),
+    ([*GROUP, annotated(SCRATCH, {f"{PREFIX}safe-to-evict-local-volumes": "cache,logs"})], ""),
+    ([*GROUP, annotated(SCRATCH, {f"{PREFIX}daemonset-pod": "true"})], ""),
+    ([*GROUP, SCRATCH, deployment("--skip-nodes-with-local-storage=false")], ""),
+    ([*GROUP, replica("a", "n1", volumes=[{"name": "shm", "emptyDir": {"medium": "Memory"}}])], ""),
+    ([*GROUP, SYSTEM], "system-pod"),
+    ([*GROUP, SYSTEM, NEWER], ""),
+    ([*GROUP, SYSTEM, NEWER, deployment(tag="v1.32.0")], "system-pod"),
+    ([*GROUP, CUSTOM], "custom-controller"),
+    ([*GROUP, WEB, workload("ReplicaSet", "other", 0)], "missing-controller"),
+    (
+        [*GROUP, WEB, workload("ReplicaSet", "web-abc", 1), deployment("--min-replica-count=2")],
+        "minimum-replicas",
+    ),
+    ([*GROUP, WEB, pdb()], "pdb"),
+    ([*GROUP, safe(WEB, "true"), pdb()], "pdb"),
+    ([*karpenter(), safe(SCRATCH, "false"), CUSTOM], ""),
+    ([node("n1"), *karpenter()[1:]], "not-managed"),
+    ([*karpenter(), annotated(WEB, {DO_NOT_DISRUPT: "30m"})], "pod-annotation"),
+    ([*karpenter(), annotated(WEB, {DO_NOT_DISRUPT: "false"})], ""),
+    ([*karpenter(), WEB, pdb("a", 0), pdb("b", 0)], "several-pdbs"),
+    (
+        [
+            *karpenter(),
+            replica("a", "n1", labels={"app": "web"}, tolerations=[{"operator": "Exists"}]),
+            pdb(),
+        ],
+        "",
+    ),
+    (karpenter(consolidationPolicy="WhenEmpty"), ""),
+    ([*karpenter(consolidationPolicy="WhenEmpty"), WEB], "disabled"),
+    (karpenter(budgets=[{"nodes": "0", "reasons": ["Underutilized"]}]), ""),
+    ([*karpenter(budgets=[{"nodes": "0", "reasons": ["Underutilized"]}]), WEB], "node-pool-budget"),
+    ([*karpenter(["node.kubernetes.io/not-ready:NoSchedule"]), WEB], "node-pool-budget no-other-node"),
+]
+
+
+@pytest.mark.parametrize(("cluster", "expected"), CASES)
+def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
+    assert codes(ask("drain n1 -c cluster.json", cluster=cluster)[1]) == expected
+    cli.run("snapshot", "convert", "cluster.json", "--redact", "names", "-o", "redacted.json")
+    assert not any(word in Path("redacted.json").read_text() for word in ("acme", "cache"))
+    assert codes(ask("drain node0001 -c redacted.json")[1]) == expected
+
+
+@pytest.mark.parametrize(
+    ("time", "expected"),
+    [
+        ("", "node-pool-budget"),
+        ("2026-12-01T09:00:00Z", "node-pool-budget"),
+        ("2026-12-01T17:00:00Z", ""),
+        ("2026-12-05T10:00:00Z", ""),
+    ],
+)
+def test_budget_schedule_is_evaluated_at_the_snapshot_time(ask, time, expected):
+    items = karpenter(budgets=[{"nodes": "0", "schedule": "0 9 * * mon-fri", "duration": "8h"}])
+    snapshot = {"apiVersion": API_VERSION, "kind": KIND, "takenAt": time, "items": items}
+    assert codes(ask("drain n1 -c cluster.json", cluster=snapshot)[1]) == expected
+
+
+@pytest.mark.parametrize("output", ["table", "wide", "markdown", "html", "yaml"])
+def test_blockers_are_in_every_format_and_do_not_fail_the_drain(ask, output):
+    ask("drain n1 -c cluster.json", cluster=[*GROUP, SCRATCH])
+    result = cli.run("drain", "n1", "-c", "cluster.json", "-o", output)
+    assert (result.passed, "local storage" in result.stdout) == (True, True)
+
+
+def test_changes_apply_first(ask):
+    assert codes(ask("drain n1 -c cluster.json --cordon n2", cluster=[*GROUP, WEB])[1]) == "no-other-node"
+
+
+def test_cluster_without_an_autoscaler_has_no_entry(ask):
+    assert ask("drain n1 -c cluster.json", cluster=[*GROUP[:2], SCRATCH])[1]["scaleDown"] == []
+
+
+@pytest.mark.parametrize(
+    ("cluster", "removed"),
+    [
+        ([*GROUP[:2], SCRATCH], 1),
+        ([*GROUP, SCRATCH], 0),
+        ([*GROUP, SCRATCH | {"spec": SCRATCH["spec"] | {"nodeName": ""}}, replica("busy", "n2", cpu="1")], 0),
+        ([*GROUP, replica("busy", "n1", cpu="3")], 1),
+        ([*(member(f"n{i}") for i in range(5)), status(group(asg("main"), 5, minimum=3))], 2),
+        (karpenter(), 1),
+        (karpenter(budgets=[{"nodes": "0"}]), 0),
+    ],
+)
+def test_shrink_respects_the_autoscaler(ask, cluster, removed):
+    _, report = ask("plan --shrink --keep n2 -c cluster.json", cluster=cluster)
+    assert len(report["nodes"]) == removed
