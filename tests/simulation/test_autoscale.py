@@ -134,7 +134,9 @@ def test_survives_does_not_replace_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
     assert report["passed"]
-    _, report = ask("gate s.json", cluster=[*cluster(), m.node("reserved", "b", tainted=True)])
+    _, report = ask(
+        "gate s.json", cluster=[*cluster(nodeSelector={m.ZONE: "a"}), m.node("reserved", "b", tainted=True)]
+    )
     nodes, zones = report["scenarios"][0]["expectations"]
     assert (nodes["passed"], zones["passed"]) == (True, False)
     assert "No scale-up" in zones["findings"][0]["message"]
