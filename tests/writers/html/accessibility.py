@@ -1,5 +1,6 @@
 """Accessibility checks with axe-core."""
 
+import fcntl
 import subprocess
 from functools import cache
 from pathlib import Path
@@ -13,8 +14,12 @@ def _axe():
     """Return the source of axe-core, installing the version in package.json on first use."""
     folder = Path(__file__).parent
     flags = ("--prefer-offline", "--ignore-scripts", "--no-package-lock", "--no-audit", "--no-fund")
-    subprocess.run(["npm", "install", *flags, "--no-update-notifier"], cwd=folder, check=True, timeout=300)
-    return (folder / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8")
+    with open(__file__) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # another worker may be installing it
+        subprocess.run(
+            ["npm", "install", *flags, "--no-update-notifier"], cwd=folder, check=True, timeout=300
+        )
+        return (folder / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8")
 
 
 def faults_of_use(browser):
