@@ -102,6 +102,8 @@ def load_clusters(
     with_autoscaling = _autoscaling(scheduler)
     loaded, source = _load(cluster, namespace, observer, read)
     found = [with_autoscaling(Cluster.of(loaded, source, one, options)) for one in written]
+    if len(source) > len(cluster.cluster or ()) and (origin := loaded.snapshots[-1].origin):
+        found = [replace(one, live_context=origin.context or "") for one in found]
     if cluster.pod_templates is not None:
         from kschedctl.sources.custom_workloads import load_pod_templates
 

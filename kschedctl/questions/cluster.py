@@ -109,6 +109,7 @@ class Cluster(Struct, frozen=True, dict=True):
         mutator: Predicts webhooks and platform admission from the cluster as it was first loaded.
         change_caveats: The caveats of simulating `changes`.
         autoscaling: Whether and how node autoscalers act; see `with_autoscaling`.
+        live_context: The kubeconfig context, if the last source is a live cluster.
     """
 
     objects: Sequence[TopLevel]
@@ -129,6 +130,7 @@ class Cluster(Struct, frozen=True, dict=True):
     mutator: PodMutator | None = None
     change_caveats: tuple[Caveat, ...] = ()
     autoscaling: Autoscaling | None = None
+    live_context: str | None = None
 
     @classmethod
     def load(
@@ -315,7 +317,8 @@ class Cluster(Struct, frozen=True, dict=True):
         left_out = left_out_caveat(self.left_out, of_cluster=True)
         caveats += [] if left_out is None else [left_out]
         caveats += self.change_caveats
-        return cluster_summary(state, self.source, caveats, self.taken_at, self.changes)
+        summary = cluster_summary(state, self.source, caveats, self.taken_at, self.changes)
+        return replace(summary, live_context=self.live_context)
 
     @cached_property
     def gaps(self) -> Gaps:

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from shlex import quote
-from typing import Final
 
 from kschedctl.reports.model import ClusterSummary
-
-_LIVE: Final = re.compile(r"(?:context (?P<context>\S+) \()?https?://")
 
 
 def ask_again(command: str, cluster: ClusterSummary) -> str:
@@ -16,13 +12,9 @@ def ask_again(command: str, cluster: ClusterSummary) -> str:
 
     Adds no option for stdin or the default live cluster.
     """
-    options = [_option(source) for source in cluster.source]
+    files = cluster.source if cluster.live_context is None else cluster.source[:-1]
+    options = [f"-c {quote(file)}" for file in files if file != "-"]
+    if cluster.live_context:
+        options.append(f"--context {quote(cluster.live_context)}")
     options += ["--autoscale"] if cluster.scale_up and cluster.scale_up.counted else []
-    return " ".join(["kschedctl", command, *filter(None, options)])
-
-
-def _option(source: str) -> str:
-    live = _LIVE.match(source)
-    if live is not None:
-        return f"--context {quote(live['context'])}" if live["context"] else ""
-    return "" if source == "-" else f"-c {quote(source)}"
+    return " ".join(["kschedctl", command, *options])

@@ -126,6 +126,10 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     scale_up: Annotated[
         ScaleUpReport | None, doc("What the node autoscalers do. Null if they were not simulated.")
     ] = None
+    live_context: Annotated[
+        str | None,
+        doc("If the last source is a live cluster: its kubeconfig context, or empty if it has none."),
+    ] = None
 
 
 class SourcePlace(ReportObject, frozen=True, kw_only=True):

@@ -374,3 +374,13 @@ def test_free_range_covers_only_eligible_nodes(shown):
     cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
     assert "requests 4, 1 free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
     assert "requests 4, 1 to 3 free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
+
+
+def test_drain_of_many_workloads_is_summed_up(shown):
+    cluster = [m.node("a"), m.node("b", cpu=50)]
+    for index in range(8):
+        cluster += [*deployed(f"web{index}", 100 + index, "a", "a"), m.pdb(f"web{index}", minAvailable=1)]
+    output = shown("drain a", cluster)
+    assert "8 pods with the same main reason" in output
+    assert [output.count(text) for text in ("Cannot evict", "Insufficient cpu", "Add 1 node")] == [0, 1, 1]
+    assert shown("drain a -o wide", cluster).count("Cannot evict") == 8

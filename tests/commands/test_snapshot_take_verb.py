@@ -141,6 +141,7 @@ def test_without_a_cluster_the_live_one_is_asked(run, server):
     report = json.loads(done.out)
     assert report["cluster"]["nodes"] == 45
     assert report["cluster"]["source"] == [f"context admin ({server.url})"]
+    assert report["cluster"]["liveContext"] == "admin"
     assert {seen.method for seen in server.seen} == {"GET"}
 
 

@@ -14,7 +14,7 @@ from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.drain.scale_down import scale_down_facts
 from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import drain_key_figures
-from kschedctl.reports.medium import FULL, Medium
+from kschedctl.reports.medium import BRIEF, FULL, Medium
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, quota_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
@@ -60,7 +60,9 @@ def document(report: Drain, context: Context) -> ReportDocument:
 def _blocks(report: Drain) -> Iterator[Block]:
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
     waiting = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
-    yield FactList.of([*upgrade_facts(report.upgrade), *sentences.blockers(report)])
+    upgrade = list(upgrade_facts(report.upgrade))
+    yield Only(BRIEF, lambda: FactList.of([*upgrade, *sentences.blockers(report, brief=True)]))
+    yield Only(FULL, lambda: FactList.of([*upgrade, *sentences.blockers(report)]))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
     yield FactList.of(

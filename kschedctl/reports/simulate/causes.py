@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from typing import Final
 
+from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import Block, Concerned, Only, Reasons
 from kschedctl.reports.explain.reasons import eligible_first
 from kschedctl.reports.medium import DEFAULT, NOT_DEFAULT
@@ -54,10 +55,20 @@ def pending_reasons(pending: Sequence[PendingGroup]) -> Iterator[Block]:
 
 
 def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -> Reasons:
-    rows = []
-    for group in groups:
+    """Tabulate the reasons. A brief table of many groups shows one example for each main reason."""
+    similar: dict[object, list[tuple[PendingGroup, Concerned]]] = {}
+    for index, group in enumerate(groups):
         reasons = eligible_first(group.reasons) if brief else group.reasons
-        rows.append(Concerned(sentences.who(group), sentences.who(group, 0), reasons, told(group)))
+        merges = brief and reasons and reasons[0].cause.code and len(groups) > _MAX_GROUPS_WITH_FIXES
+        row = Concerned(sentences.who(group), sentences.who(group, 0), reasons, told(group))
+        similar.setdefault((reasons[0].cause.code, reasons[0].cause.key) if merges else index, []).append(
+            (group, row)
+        )
+    rows = []
+    for (first, row), *others in similar.values():
+        pods = plural(first.count + sum(group.count for group, _ in others), "pod")
+        who = f"{pods} with the same main reason as {first.workload}"
+        rows.append(Concerned(who, who, row.reasons) if others else row)
     return Reasons(title, rows)
 
 
@@ -73,9 +84,16 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
     groups = sorted(
         (group for group in pending if group.suggestions), key=lambda group: group.already_pending
     )
-    for group in groups[:_MAX_GROUPS_WITH_FIXES]:
-        for label, text in fits_if(group.suggestions):
-            yield label, f"{group.workload}: {text}" if label else text
+    same: dict[object, list[PendingGroup]] = {}
+    for index, group in enumerate(groups):
+        merges = len(pending) > _MAX_GROUPS_WITH_FIXES
+        key = tuple((fix.text, fix.risk, fix.remaining) for fix in group.suggestions)
+        same.setdefault(key if merges else index, []).append(group)
+    for first, *others in list(same.values())[:_MAX_GROUPS_WITH_FIXES]:
+        for label, text in fits_if(first.suggestions):
+            yield label, f"{first.workload}: {text}" if label else text
+        if others:
+            yield "", f"The same fix was verified for {listed([group.workload for group in others], 2)}"
     if sum(group.suggestions[0].changes[0].kind == "new-node" for group in groups) > 1:
         yield "", "Each node count is for that workload alone. For the total: kschedctl plan"
 
