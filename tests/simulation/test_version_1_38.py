@@ -1,0 +1,122 @@
+"""What 1.38 changes in commands and snapshots. Recorded decisions cover the scheduler itself."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kschedctl.framework.versions import DEFAULT, NEWEST
+from tests.consistency import cli
+from tests.simulation.files import caveats
+from tests.whatif.builders import controlled, node, pod, workload
+
+FIXTURE = Path(__file__).parents[2] / "fixtures/upgrade-1.38/cluster.yaml"
+NEW = "-c c.json --kubernetes-version 1.38"
+
+
+@pytest.fixture
+def resizing():
+    """Two nodes. On the first, db-0 can grow only by preempting a pod, which then fills the second."""
+    return list(yaml.safe_load_all(FIXTURE.read_text()))
+
+
+def test_a_release_candidate_is_not_the_default():
+    assert (str(DEFAULT), str(NEWEST)) == ("1.37", "1.38")
+
+
+@pytest.mark.parametrize(("version", "code"), [("1.37", 0), ("1.38", 1)])
+def test_the_victim_of_a_resize_competes_with_new_pods(ask, resizing, version, code):
+    command = f"simulate p.json -c c.json --kubernetes-version {version}"
+    found, report = ask(command, c=resizing, p=pod("report", cpu="2"))
+    assert found == code
+    assert "resize-preempts" not in caveats(report)
+
+
+def test_compare_shows_where_the_victim_moves(ask, resizing):
+    _, report = ask("compare -c c.json --to-version 1.38", c=resizing)
+    nodes = [one["metadata"]["name"] for one in resizing[:2]]
+    assert [(moved["pod"], moved["nodes"]) for moved in report["moved"]] == [("default/batch-x7k2p", nodes)]
+
+
+@pytest.mark.parametrize("name", ["db-0", ""])
+def test_preempt_evaluates_the_resize(ask, resizing, name):
+    _, report = ask(f"preempt {name} {NEW}", c=resizing)
+    assert (report["outcome"], report["resize"]) == ("Preempts", True)
+
+
+@pytest.mark.parametrize("flags", [(), ("--redact", "names")])
+@pytest.mark.parametrize(("evaluated", "preempts"), [(1, True), (2, False)])
+def test_snapshots_keep_which_resize_was_evaluated(ask, resizing, flags, evaluated, preempts):
+    condition = {"type": "SchedulerEvaluationCompleted", "status": "True", "observedGeneration": evaluated}
+    resizing[2]["status"]["conditions"].append(condition | {"reason": "DeferredPodResize"})
+    _, plain = ask(f"explain p.json {NEW}", c=resizing, p=pod("report", cpu="2"))
+    assert cli.run("snapshot", "convert", "c.json", "-o", "s.json", *flags).passed
+    _, saved = ask("explain p.json -c s.json --kubernetes-version 1.38")
+    assert ["resize-preempts" in caveats(report) for report in (plain, saved)] == [preempts] * 2
+
+
+@pytest.mark.parametrize(("strategy", "code"), [("RollingUpdate", 1), ("Recreate", 0)])
+def test_recreate_deletes_all_replicas_first(ask, strategy, code):
+    apart = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"old": "yes"}}}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}
+    labels, owner = {"app": "db", "old": "yes"}, controlled("StatefulSet", "db")
+    pods = [pod(f"db-{i}", "a", cpu="1", labels=labels, owner=owner) for i in range(2)]
+    new = workload("StatefulSet", "db", 2, updateStrategy={"type": strategy}, pod={"affinity": affinity})
+    cluster = [node("a"), workload("StatefulSet", "db", 2), *pods]
+    assert ask(f"simulate p.json {NEW}", c=cluster, p=new)[0] == code
+
+
+DEVICE_CLASS = {
+    "apiVersion": "resource.k8s.io/v1",
+    "kind": "DeviceClass",
+    "metadata": {"name": "gpu"},
+    "spec": {"extendedResourceRequest": {"capacity": "memory"}},
+}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "manifest", "flags"),
+    [
+        ([], pod("p"), "--feature-gates DRAPreemption=true"),
+        ([node("b", declaredFeatures=["PerPodPIDLimit"])], pod("p"), ""),
+        ([DEVICE_CLASS], pod("p"), ""),
+        ([], pod("p", hostCgroupNamespace=True), ""),
+        ([], workload("Deployment", "web", 1, scheduling={"schedulingPolicy": {"gang": {}}}), ""),
+    ],
+    ids=["gate", "node", "class", "pod", "deployment"],
+)
+def test_alpha_features_count_as_caveats(ask, cluster, manifest, flags):
+    _, plain = ask(f"simulate p.json {NEW} {flags}", c=[node("a"), *cluster], p=manifest)
+    assert cli.run("snapshot", "convert", "c.json", "-o", "s.json", "--redact", "names").passed
+    _, saved = ask(f"simulate p.json -c s.json --kubernetes-version 1.38 {flags}")
+    assert "feature-not-simulated" in set(caveats(plain)) & set(caveats(saved))
+
+
+SPREAD = {
+    "maxSkew": 1,
+    "topologyKey": "kubernetes.io/hostname",
+    "whenUnsatisfiable": "DoNotSchedule",
+    "labelSelector": {},
+}
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+@pytest.mark.parametrize(
+    ("kubelet", "spread", "flags", "counts"),
+    [
+        ("v1.38.0-gke.100", [SPREAD], "", [True]),
+        ("v1.38.0-gke.100", [], "", [False]),
+        ("v1.36.2+k3s1", [SPREAD], "", [False]),
+        ("v1.29.3", [], "", [True]),
+        ("v1.38.0", [SPREAD], "--kubernetes-version 1.37", []),
+        ("v1.37.1", [SPREAD], "", []),
+        ("kwok-v0.7.0", [SPREAD], "", []),
+    ],
+)
+def test_another_kubelet_version_counts_where_rules_differ(ask, command, kubelet, spread, flags, counts):
+    cluster = [node("a", nodeInfo={"kubeletVersion": kubelet})]
+    manifest = pod("p", topologySpreadConstraints=spread)
+    _, report = ask(f"{command} p.json -c c.json {flags}", c=cluster, p=manifest)
+    assert report["scheduler"]["version"] == "1.37"
+    found = [one for one in report["cluster"]["caveats"] if one["code"] == "version-assumed"]
+    assert [one["mayChangeAnswer"] for one in found] == counts
