@@ -179,7 +179,8 @@ def test_a_pod_that_a_workload_selects_and_nothing_controls_is_its_own():
         pytest.param(
             Expectations(survives_zones=1),
             (),
-            f"cannot simulate the loss of 1 zone: no node has the label {ZONE}",
+            f"cannot simulate the loss of 1 zone: no node has the label {ZONE}; "
+            "label the nodes, or test the loss of nodes instead",
             id="no node has a zone",
         ),
         pytest.param(
