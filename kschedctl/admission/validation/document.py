@@ -67,7 +67,7 @@ def _spec(spec: PodSpec, written: Mapping[str, Any]) -> Document:
 def _volume(volume: Volume, written: Mapping[str, Any]) -> Document:
     """Return a volume's document. Admission changes no volumes, but a missing source means emptyDir."""
     # The type keeps too little of these volumes to validate them without the document.
-    partial = volume.is_configuration or volume.projected is not None
+    partial = volume.is_configuration or volume.is_local_storage or volume.projected is not None
     whole = dict(written) or ({"name": volume.name} if partial else _typed(volume))
     sourceless = all(value is None for name, value in whole.items() if name != "name")
     return {**whole, "emptyDir": {}} if sourceless else whole

@@ -210,6 +210,13 @@ def test_only_transient_taints_are_dropped(deploy, key, fits):
     assert deploy(cluster, 1).fits is fits
 
 
+@pytest.mark.parametrize("source", [{"hostPath": {"path": "/var/log"}}, {"emptyDir": {}}])
+def test_daemon_set_with_local_storage_runs_on_new_nodes(deploy, source):
+    agent = workload("DaemonSet", "agent", cpu="2", pod={"volumes": [{"name": "logs", **source}]})
+    result = deploy([*MAIN, agent], 10)
+    assert (result.fits, result.count) == (True, 3)
+
+
 def test_label_on_one_member_is_not_copied(deploy):
     cluster = [member("n1", labels={"disk": "ssd"}), member("n2"), status(group(asg("main"), 2))]
     assert deploy(cluster, 5, nodeSelector={"disk": "ssd"}).count == 0
