@@ -11,14 +11,18 @@ from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.ask import PodQuestion
 from kschedctl.questions.explain import explain_question
+from kschedctl.questions.heads import adds_nodes, with_caveats_of_run
 from kschedctl.questions.preempt import preempt_question
 from kschedctl.reports.capacity.model import Capacity
+from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.writers.formats import Look
 from kschedctl.writers.github import github_pieces
 from kschedctl.writers.junit import junit_pieces
@@ -130,3 +134,22 @@ def amount_of(resource: str, text: str) -> str:
     if text == "1" and resource.startswith("attachments "):
         return f"1 attachment {resource.partition(' ')[2]}"
     return f"{text} of {resource}" if text.endswith(("byte", "bytes")) else f"{text} {resource}"
+
+
+def told(message: str) -> str:
+    """Return the text to print for a pending pod's message."""
+    other = other_scheduler(message)
+    return f"Not simulated: handled by another scheduler ({other})" if other else message
+
+
+def left_to_others(groups: Sequence[Left]) -> list[str]:
+    """Return the pods that other schedulers handle."""
+    return [pod for group in groups if other_scheduler(group.message) for pod in group.pods]
+
+
+def head_after(
+    cluster: Cluster, head: ReportHead, found: SimulationResult, changes: Sequence[Change] = ()
+) -> ReportHead:
+    """Add the caveats of a finished simulation to a report's header."""
+    effects = Effects(preempts=bool(found.evictions), new_nodes=adds_nodes(changes))
+    return with_caveats_of_run(head, cluster, found, effects)

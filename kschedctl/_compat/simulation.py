@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -128,6 +129,12 @@ def too_few(unit: FailureUnit, session: Session, at_once: int) -> str:
     zones = {node.metadata.first_label(ZONE_KEYS) for node in nodes} - {None}
     count = len(zones if unit is FailureUnit.ZONES else nodes)
     return "" if count >= max(at_once, 1) else f"too few {unit} to lose {at_once}: the cluster has {count}"
+
+
+fatal_node_losses = partial(fatal_losses, FailureUnit.NODES)
+fatal_zone_losses = partial(fatal_losses, FailureUnit.ZONES)
+too_few_nodes = partial(too_few, FailureUnit.NODES)
+too_few_zones = partial(too_few, FailureUnit.ZONES)
 
 
 def wants_daemon(world: World, pod: Pod, node: Node) -> bool:

@@ -15,7 +15,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.reports.simulate.inspection import Inspection, Inspector
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.simulation.pod_groups import waits_for_others
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
@@ -34,10 +34,39 @@ def inspector(
 ) -> Callable[[Session], Inspect]:
     """Return a factory for the callback that explains failures, and with `detail` also placements.
 
-    `suggest` is accepted for compatibility. Call `add_suggestions` once the simulation has ended.
+    `suggest` attaches fixes to the first few failures. Prefer `add_suggestions`, which knows the other pending pods.
     """
     inspect = explainer(head) if detail else Inspector(nodes=bool(cluster.gaps)).inspect
-    return lambda session: inspect
+    return lambda session: _suggesting(inspect, cluster, session) if suggest else inspect
+
+
+def _suggesting(inspect: Inspect, cluster: Cluster, session: Session) -> Inspect:
+    from kschedctl.advice.commands import home_of_existing
+    from kschedctl.advice.search import suggestions
+    from kschedctl.advice.situation import ownership_of
+    from kschedctl.reports.suggest.build import suggestion_reports
+
+    searches = _MAX_SEARCHES if session.cluster.nodes.count <= _FEW_NODES else _MAX_SEARCHES_IF_LARGE
+
+    def inspect_and_suggest(decision: Decision) -> object:
+        nonlocal searches
+        report, pod = inspect(decision), decision.pod
+        if (
+            decision.outcome is not Outcome.UNSCHEDULABLE
+            or decision.group
+            or not (searches and pod.pod.source)
+        ):
+            return report
+        searches -= 1
+        fixes = suggestions(
+            session, pod, decision, closed=newly_closed(cluster.session.cluster, session.cluster)
+        )
+        report = replace(
+            report, suggestions=suggestion_reports(fixes, home_of_existing(pod, ownership_of(session)))
+        )
+        return replace(report, searched="briefly") if isinstance(report, Explanation) else report
+
+    return inspect_and_suggest
 
 
 def add_suggestions(

@@ -8,6 +8,7 @@ from functools import cached_property, partial
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
+from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
@@ -178,11 +179,9 @@ def start(loaded: Session, options: SchedulingOptions, plan: Plan, *, pending: b
             hint="Remove --effects immediate or --single-pass.",
         )
     with paused_gc():
-        world = changed_world(loaded.objects, plan)
-        may_add_nodes = plan.replay is not None or loaded.autoscaling.enabled
-        if plan.counts and not may_add_nodes and (world.deployed or world.resized):
-            limit = most_to_make(world.nodes, loaded.scheduler.configuration)
-            world.max_equivalent = None if limit is None else max(limit, plan.at_least)
+        # Pods are not counted against the nodes' pod limits if an autoscaler may add nodes.
+        configuration = None if loaded.autoscaling.enabled else loaded.scheduler.configuration
+        world = changed_world(loaded.objects, plan, configuration)
         simulator = Simulator.start(world, loaded, options, pending=pending)
     if plan.replay is not None:
         simulator.make_loop = partial(ReplayLoop, plan.replay)
@@ -193,13 +192,21 @@ def start(loaded: Session, options: SchedulingOptions, plan: Plan, *, pending: b
     return simulator
 
 
-def changed_world(objects: Sequence[TopLevel], plan: Plan) -> World:
-    """Return the objects after a plan's manifests and changes, before any controller has reconciled them."""
+def changed_world(
+    objects: Sequence[TopLevel], plan: Plan, configuration: SchedulerConfiguration | None = None
+) -> World:
+    """Return the objects after a plan's manifests and changes, before any controller has reconciled them.
+
+    `plan.counts` applies only with a `configuration`.
+    """
     world = World(objects)
     # A replay is not idle until its end, so it cannot wait for hooks.
     install(world, plan.manifests, plan.rollout, phased=plan.replay is None)
     for change in plan.changes:
         change.apply(world)
+    if configuration and plan.counts and plan.replay is None and (world.deployed or world.resized):
+        limit = most_to_make(world.nodes, configuration)
+        world.max_equivalent = None if limit is None else max(limit, plan.at_least)
     return world
 
 

@@ -20,7 +20,7 @@ from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, qu
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.groups import group_blocks, group_fixes
 from kschedctl.reports.simulate.load import load_blocks
-from kschedctl.reports.simulate.other_schedulers import left_to_others
+from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.suggest.sentences import fits_if
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
@@ -125,7 +125,7 @@ def _pods(report: Drain) -> Table:
         *(Column(title, CellKind.NAME) for title in ("pod", "from", "to", "delayed by PDB")),
     ]
     pods: Sequence[DrainedPod] = sorted(report.evicted, key=lambda pod: pod.wave or 0)
-    theirs = frozenset(left_to_others(report.pending))
+    theirs = frozenset(other_scheduler_pods(report.pending))
     return Table(columns, LazyRows(pods, partial(_pod, theirs)), noun="pod", limits=_LIMITS)
 
 

@@ -14,7 +14,7 @@ from kschedctl.reports.rooms.eligible import eligible_for_any
 from kschedctl.reports.rooms.grid import room_figures
 from kschedctl.reports.simulate.lanes import run_figures
 from kschedctl.reports.simulate.model import EvictedVictim
-from kschedctl.reports.simulate.other_schedulers import left_to_others
+from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.sentences import then
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import upgrade_figures
@@ -112,7 +112,7 @@ def _tree(report: Drain) -> BranchTree:
     by: dict[str, list[EvictedVictim]] = {}
     for victim in report.evictions:
         by.setdefault(victim.by, []).append(victim)
-    theirs = frozenset(left_to_others(report.pending))
+    theirs = frozenset(other_scheduler_pods(report.pending))
     pods: dict[str, list[DrainedPod]] = {}
     for pod in report.evicted[:_MAX_TREE_PODS]:
         pods.setdefault(pod.node, []).append(pod)

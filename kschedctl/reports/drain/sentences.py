@@ -13,7 +13,7 @@ from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, He
 from kschedctl.reports.head import cluster_facts
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import listed
-from kschedctl.reports.simulate.other_schedulers import left_to_others
+from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.sentences import not_created, refused
 from kschedctl.reports.upgrade.document import upgrade_verdict
 
@@ -51,7 +51,7 @@ def _answer(report: Drain) -> str:
     if report.undecided:
         pods = plural(len(report.not_judged), "pod")
         return f"Cannot determine whether {nodes} can be drained: {pods} not evaluated"
-    waits, elsewhere = len(report.waits_for_removal), len(left_to_others(report.pending))
+    waits, elsewhere = len(report.waits_for_removal), len(other_scheduler_pods(report.pending))
     left = report.without_node - len(report.not_judged) - elsewhere
     if not (parts or report.not_created or report.returning or report.refused or report.not_judged):
         then = []
@@ -99,7 +99,7 @@ class Move(Struct, frozen=True):
 def moves(report: Drain) -> list[Move]:
     """Group evictions by wave and workload."""
     evicted = sorted(report.evicted, key=lambda pod: (pod.wave or 0, pod.workload))
-    found, theirs = [], frozenset(left_to_others(report.pending))
+    found, theirs = [], frozenset(other_scheduler_pods(report.pending))
     for (wave, workload), group in groupby(evicted, key=lambda pod: (pod.wave or 0, pod.workload)):
         pods = list(group)
         budgets = list(dict.fromkeys(budget for pod in pods for budget in pod.waited_for))

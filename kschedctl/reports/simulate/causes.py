@@ -14,7 +14,7 @@ from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.groups import group_fixes
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, Rollout, Simulation
-from kschedctl.reports.simulate.other_schedulers import told
+from kschedctl.reports.simulate.other_schedulers import pending_message
 from kschedctl.reports.suggest.sentences import fits_if
 from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
 
@@ -60,7 +60,7 @@ def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -
     for index, group in enumerate(groups):
         reasons = eligible_first(group.reasons) if brief else group.reasons
         merges = brief and reasons and reasons[0].cause.code and len(groups) > _MAX_GROUPS_WITH_FIXES
-        row = Concerned(sentences.who(group), sentences.who(group, 0), reasons, told(group))
+        row = Concerned(sentences.who(group), sentences.who(group, 0), reasons, pending_message(group))
         similar.setdefault((reasons[0].cause.code, reasons[0].cause.key) if merges else index, []).append(
             (group, row)
         )

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from kschedctl.reports.simulate.model import PendingGroup
 
 
-def told(group: PendingGroup) -> str:
+def pending_message(group: PendingGroup) -> str:
     """Return the message to print for a group of pending pods."""
     other = group.other_scheduler
     return f"Not simulated: handled by another scheduler ({other})" if other else group.message
 
 
-def left_to_others(groups: Sequence[PendingGroup]) -> list[str]:
+def other_scheduler_pods(groups: Sequence[PendingGroup]) -> list[str]:
     """Return the pods that other schedulers handle."""
     return [pod for group in groups if group.outcome == "NoProfile" for pod in group.pods]

@@ -13,7 +13,7 @@ from kschedctl.reports.medium import Medium
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.rooms.grid import room_figures
 from kschedctl.reports.sentences import listed
-from kschedctl.reports.simulate.other_schedulers import left_to_others
+from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.upgrade.model import UpgradeNode, UpgradeReport
 
@@ -33,7 +33,7 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
     if report.possible:
         evictions = plural(len(report.evicted), "eviction")
         return f"{nodes} can be upgraded: {evictions} in {plural(upgrade.total_steps, 'step')}"
-    elsewhere = len(left_to_others(report.pending))
+    elsewhere = len(other_scheduler_pods(report.pending))
     counts = {
         "without a controller": len(report.treated("refuse")),
         "blocked by a PodDisruptionBudget": len({pod for held in report.deadlocks for pod in held.pods}),

@@ -1,0 +1,94 @@
+"""Released functions that inspected the old pods of a rollout."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl._compat.runners import Runner
+from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.task import Task
+from kschedctl.workloads import Workload
+from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.daemon_set_update import replaces_on_delete
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
+from kschedctl.workloads.stateful_set_update import is_replaced
+
+
+class OldPod(Struct, frozen=True):
+    """A pod of the old revision. `id` is its record id, and `anew` its replacement if it was preempted."""
+
+    id: int
+    name: str
+    node: str
+    bound: bool = True
+    ready: bool = True
+    anew: Task | None = None
+
+
+def old_pods(runner: Runner, pods: Iterable[Pod]) -> list[OldPod]:
+    """Describe the loaded pods that are still running or pending."""
+    result = []
+    for pod in pods:
+        record = runner.session.find(pod.namespace, pod.name)
+        if record is not None and ((bound := runner.runs(record.id)) or not pod.spec.node_name):
+            ready = bound and (is_ready(pod) or not pod.spec.node_name)
+            result.append(OldPod(record.id, pod.name, pinned_node(pod), bound, ready))
+    return result
+
+
+def still_there(runner: Runner, pods: Iterable[OldPod]) -> list[OldPod]:
+    """Return the current state of the pods that still exist or were recreated."""
+    result = []
+    for pod in pods:
+        if task := pod.anew or runner.successor(pod.id):
+            result.append(OldPod(pod.id, pod.name, task.node or "", task.placed, task.placed, task))
+        elif runner.runs(pod.id):
+            result.append(pod if pod.bound else replace(pod, bound=True, ready=True))
+        elif not pod.bound:
+            result.append(pod)
+    return result
+
+
+def take_away(runner: Runner, pods: Iterable[OldPod]) -> None:
+    """Delete old pods without replacements."""
+    for pod in pods:
+        if pod.anew is None:
+            runner.take_off(pod.id)
+        else:
+            runner.withdraw(pod.anew)
+
+
+def stuck_text(tasks: Iterable[Task]) -> str:
+    """Name the first pod without a node and its reason, or return an empty string."""
+    return next((f"{task.name}: {task.why}" for task in tasks if not task.placed), "")
+
+
+def takes_away_pending(workload: Workload, pod: Pod) -> bool:
+    """Return whether a rollout deletes an old pending pod instead of waiting for it."""
+    if isinstance(workload, StatefulSet):
+        return not creates_in_order(workload) and is_replaced(workload, ordinal_of(pod.name))
+    return not (isinstance(workload, DaemonSet) and replaces_on_delete(workload))
+
+
+def in_turn(
+    workload: StatefulSet, new: Sequence[Task], old: Sequence[OldPod]
+) -> list[tuple[OldPod, Task | None]]:
+    """Return the surplus replicas, then the updated ones with their new pods, each from the highest ordinal."""
+    tasks = {task.pod.name: task for task in new}
+    pods = sorted(old, key=lambda pod: -ordinal_of(pod.name))
+    surplus = [(pod, None) for pod in pods if ordinal_of(pod.name) not in ordinals_of(workload)]
+    return [*surplus, *((pod, tasks[pod.name]) for pod in pods if pod.name in tasks)]
+
+
+def replaced(workload: Workload, new: Sequence[Task], old: Sequence[OldPod]) -> list[OldPod]:
+    """Return the old pods that would not be recreated from the old template during a rollout."""
+    if isinstance(workload, StatefulSet):
+        return [pod for pod, _ in in_turn(workload, new, old)]
+    if isinstance(workload, Deployment):
+        return list(old) if workload.spec.strategy and workload.spec.strategy.type == "Recreate" else []
+    return [] if isinstance(workload, DaemonSet) and replaces_on_delete(workload) else list(old)
