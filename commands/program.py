@@ -107,9 +107,6 @@ def _settle_the_process() -> None:
     """Tune the interpreter for a short-lived process."""
     # NumPy starts a thread per core for linear algebra, which kschedctl does not use.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Most objects live until exit, so collection finds little garbage. Scheduling 100,000
-    # pods creates over five million objects, and scanning them takes most of a second.
-    gc.set_threshold(20_000_000)
     atexit.register(_skip_freeing_memory)
     # Unwind on termination signals, so that partly written files are removed.
     for number in (signal.SIGTERM, getattr(signal, "SIGHUP", signal.SIGTERM)):
@@ -123,7 +120,7 @@ def _skip_freeing_memory() -> None:
     A frozen reference cycle keeps the modules' contents alive. Other modules, such as plugins with open files,
     are finalized as usual.
     """
-    packages = ("kschedctl.", "numpy.", "rich.", "typer.", "yaml.")
+    packages = ("kschedctl.", "msgspec.", "numpy.", "rich.", "typer.", "yaml.")
     modules = [module for name, module in list(sys.modules.items()) if name.startswith(packages) and module]
     kept: list[object] = [vars(module).copy() for module in modules]
     kept.append(kept)

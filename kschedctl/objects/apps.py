@@ -1,7 +1,5 @@
 """Workloads: the objects whose controllers create pods."""
 
-from __future__ import annotations
-
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.int_or_percent import IntOrPercent
 from kschedctl.objects.meta import (

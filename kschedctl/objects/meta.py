@@ -1,6 +1,7 @@
-"""Object metadata, selectors, and the base classes of all typed objects."""
+"""Object metadata, selectors, and the base classes of all typed objects.
 
-from __future__ import annotations
+The modules of the most common kinds do not postpone their annotations, which msgspec would compile at each start.
+"""
 
 from collections.abc import Sequence
 from typing import Annotated, Literal

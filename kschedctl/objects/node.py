@@ -1,7 +1,5 @@
 """Nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import field

@@ -1,7 +1,5 @@
 """Storage kinds: PersistentVolumeClaim, PersistentVolume, StorageClass and the CSI objects."""
 
-from __future__ import annotations
-
 from msgspec import field
 
 from kschedctl.objects.meta import (

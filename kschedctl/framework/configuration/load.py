@@ -14,7 +14,6 @@ from kschedctl.framework.configuration.args import (
     PluginArgs,
 )
 from kschedctl.framework.configuration.args_validation import validate_fit_args
-from kschedctl.framework.configuration.decode import decode_configuration
 from kschedctl.framework.configuration.defaults import args_with_defaults, with_defaults
 from kschedctl.framework.configuration.expansion import check_counts, expand, placement_weights, score_weights
 from kschedctl.framework.configuration.merge import merge_plugins
@@ -56,11 +55,12 @@ def load_configuration(
     Raises:
         ConfigurationError: kube-scheduler would fail to start, with this message.
     """
-    config, typed = (
-        (KubeSchedulerConfiguration(), ())
-        if data is None
-        else decode_configuration(data, version, registry.args_types)
-    )
+    if data is not None:
+        from kschedctl.framework.configuration.decode import decode_configuration
+
+        config, typed = decode_configuration(data, version, registry.args_types)
+    else:
+        config, typed = KubeSchedulerConfiguration(), ()
     config = with_defaults(config)
     # A configuration without profiles gets one, which has no arguments yet.
     profiles = [
