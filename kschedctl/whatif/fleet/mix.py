@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_of
 from kschedctl.autoscaling.instance_types.model import ARCH
+from kschedctl.cluster.resources import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.well_known import HOSTNAME
@@ -128,7 +129,9 @@ class _MixSearch:
         foreign = np.array(
             [node.metadata.labels.get(ARCH, known[0]) not in known for node in self._sample.nodes]
         )
-        return np.asarray(((room / room.max(axis=0, initial=1))[:, :-1].mean(axis=1) + foreign) / 2)
+        # One core weighs as much as 8Gi of memory, and any device as much as 16 cores.
+        size = room[:, CPU] / 1000 + room[:, MEMORY] / 2**33 + 16 * room[:, EPHEMERAL_STORAGE + 1 : -1].clip(0, 8).sum(axis=1)
+        return np.asarray((size / size.max(initial=1) + foreign) / 2)
 
     def run(self, inspect: Inspect | None) -> Fleet:
         bounds = [bound for bound in (least_by_patterns(self._problem), least_cost(self._problem)) if bound]
