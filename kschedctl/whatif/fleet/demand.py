@@ -2,48 +2,43 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator, Sequence
 
 import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
-import dataclasses
-from functools import cached_property
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_of
-from kschedctl.framework.status import Code
-from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.node import Node
-from kschedctl.scheduling.evaluation import evaluate
-from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.world import World
-from kschedctl.simulation.task import PodOrigin
-from kschedctl.simulation.session import placed_anew
-from kschedctl.whatif.simulate import changed_world
-from kschedctl.workloads.controllers import is_recreated, is_static
-from kschedctl.workloads.daemon_set import daemon_spec, expand_daemon_set, is_eligible, pinned_node
 from kschedctl.admission.invalid import Invalid
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin_spec import Reads
+from kschedctl.framework.status import Code
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduling.evaluation import evaluate
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.session import Session, placed_anew
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.task import PodOrigin, Task
+from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.fleet.catalogue import Shape
 from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Mask, Problem
-from kschedctl.whatif.simulate import Plan, start
+from kschedctl.whatif.simulate import Plan, changed_world
 from kschedctl.workloads import WORKLOADS
-from kschedctl.workloads.controllers import is_daemon
+from kschedctl.workloads.controllers import is_recreated, is_static
+from kschedctl.workloads.daemon_set import daemon_spec, expand_daemon_set, is_eligible, pinned_node
 from kschedctl.workloads.helm_hooks import is_hook
 
 _BY_TOPOLOGY = ("PodTopologySpread", "VolumeBinding", "VolumeZone")
 """Plugins whose unresolvable rejections do not end when other pods move."""
+
 
 class ShapeColumn(Struct, frozen=True):
     """A node type in one zone.
@@ -78,17 +73,26 @@ class SampleCluster:
     """
 
     def __init__(
-        self, loaded: Session, options: SchedulingOptions, plan: Plan, shapes: Sequence[Shape], last: Sequence[Change]
+        self,
+        loaded: Session,
+        options: SchedulingOptions,
+        plan: Plan,
+        shapes: Sequence[Shape],
+        last: Sequence[Change],
     ) -> None:
         self.columns, self._shapes, self.victims_count = columns_of(shapes), shapes, True
-        manifests = [obj for obj in plan.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOADS)))]
+        manifests = [
+            obj for obj in plan.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOADS)))
+        ]
         world = changed_world(loaded.objects, Plan(manifests, plan.rollout, plan.changes))
         rolling = (world.ownership.workload(key) for key, applied in world.deployed.items() if applied.rolls)
         self._leaving = {pod_key(pod) for owner in rolling if owner for pod in world.pods_of(owner)}
         # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
         labels, bare, names = ClusterLabels(world.nodes), World(()), []
         for index, column in enumerate(self.columns):
-            change = dataclasses.replace(shapes[column.shape].bought(column.zone, 1), name=f"plan-sample-{index}")
+            change = dataclasses.replace(
+                shapes[column.shape].bought(column.zone, 1), name=f"plan-sample-{index}"
+            )
             names.append(f"{change.name}-new-1")
             if change.like:
                 change.apply(world)
@@ -110,16 +114,22 @@ class SampleCluster:
         self._masks: dict[int, tuple[Mask, Mask]] = {}
         self._daemons = list(self._daemon_pods(world, set(names), bare.nodes))
 
-    def _daemon_pods(self, world: World, new: set[str], bare: Sequence[Node]) -> Iterator[tuple[PodRecord, list[int]]]:
+    def _daemon_pods(
+        self, world: World, new: set[str], bare: Sequence[Node]
+    ) -> Iterator[tuple[PodRecord, list[int]]]:
         """Yield the DaemonSet pods of the new nodes, each with the rows that run one like it."""
         row_of = self._cluster.nodes.row_of
         for task in world.tasks:
-            if (name := pinned_node(task.pod)) in new and (record := self._enter(task.pod, existing=world.requested.get(task.key, False))):
+            if (name := pinned_node(task.pod)) in new and (
+                record := self._enter(task.pod, existing=world.requested.get(task.key, False))
+            ):
                 yield record, [row_of[name]]
         for daemon_set in world.all(DaemonSet):
             spec = daemon_spec(daemon_set)
             nodes = [node for node in bare if is_eligible(spec, node)]
-            if nodes and (record := self._enter(expand_daemon_set(daemon_set, nodes[:1]).pods[0], existing=False)):
+            if nodes and (
+                record := self._enter(expand_daemon_set(daemon_set, nodes[:1]).pods[0], existing=False)
+            ):
                 yield record, [row_of[node.name] for node in nodes]
 
     def problem(self, tasks: Sequence[Task], *, with_home: bool) -> tuple[Problem, list[list[Task]]]:
@@ -129,7 +139,9 @@ class SampleCluster:
         """
         cluster, classes = self._cluster, self._classes(tasks)
         records = [record for record, _ in classes]
-        masks = np.array([self._usable(r) for r in records], bool).reshape(len(records), 2, cluster.nodes.count)
+        masks = np.array([self._usable(r) for r in records], bool).reshape(
+            len(records), 2, cluster.nodes.count
+        )
         count = np.array([len(members) for _, members in classes], np.int64)
         request, free = requests_of(cluster, records), free_room(cluster)
         for own, passes in zip(request, masks[:, 1], strict=True):
@@ -163,7 +175,9 @@ class SampleCluster:
     def _with_existing_nodes(self, problem: Problem, records: Sequence[PodRecord], allowed: Mask) -> Problem:
         """Add the capacity that is free, or that rollouts and preemption could free, on the nodes that pods may use."""
         cluster = self._cluster
-        preemptors = (r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never")
+        preemptors = (
+            r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never"
+        )
         top = max((record.priority for record in preemptors), default=-(2**31))
         free = free_room(cluster)
         movable, victims = np.zeros_like(free), dict[int, PodRecord]()

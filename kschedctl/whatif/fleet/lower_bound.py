@@ -70,13 +70,18 @@ class Problem(Struct, frozen=True):
         for each resource of the classes that are confined to the same columns.
         """
         most, at_home = np.minimum(self.most, self.count[:, None]), np.minimum(self.at_home, self.count)
-        supply, demand = [self.most, self.room.T], [self.count - at_home, self.count @ self.request - self.free]
+        supply, demand = (
+            [self.most, self.room.T],
+            [self.count - at_home, self.count @ self.request - self.free],
+        )
         fits = most > 0
         for columns in {row.tobytes(): row for row in (*fits, fits.any(axis=0))}.values():
             confined = ~fits[:, ~columns].any(axis=1)
             request = self.request[confined]
             placed = at_home[confined] @ request
-            demand.append(self.count[confined] @ request - (placed if self.evictable else np.minimum(placed, self.free)))
+            demand.append(
+                self.count[confined] @ request - (placed if self.evictable else np.minimum(placed, self.free))
+            )
             usable = np.minimum(self.room, most[confined].T @ request)
             # Once a resource that every pod needs is used up, the rest of the others is stranded.
             for scarce in np.flatnonzero(request.all(axis=0)):

@@ -130,7 +130,11 @@ class _MixSearch:
             [node.metadata.labels.get(ARCH, known[0]) not in known for node in self._sample.nodes]
         )
         # One core weighs as much as 8Gi of memory, and any device as much as 16 cores.
-        size = room[:, CPU] / 1000 + room[:, MEMORY] / 2**33 + 16 * room[:, EPHEMERAL_STORAGE + 1 : -1].clip(0, 8).sum(axis=1)
+        size = (
+            room[:, CPU] / 1000
+            + room[:, MEMORY] / 2**33
+            + 16 * room[:, EPHEMERAL_STORAGE + 1 : -1].clip(0, 8).sum(axis=1)
+        )
         return np.asarray((size / size.max(initial=1) + foreign) / 2)
 
     def run(self, inspect: Inspect | None) -> Fleet:
@@ -177,8 +181,7 @@ class _MixSearch:
             if not self._solved:
                 self._grow(self._best, attempts=None)
             for start in filter(self._is_close, reversed(starts)):
-                for mix in proposals.moved_between_zones(self._problem, start, self._zones):
-                    self._try_next([mix])
+                self._try_other_zones(start)
         if self._solved:
             self._improve(bound)
         while self._remove_nodes():
@@ -256,6 +259,14 @@ class _MixSearch:
             if self._variable_cost < cost * (1 - _MIN_GAIN):
                 last_gain = len(self._trials)
 
+    def _try_other_zones(self, mix: Ints) -> None:
+        for moved in proposals.moved_between_zones(self._problem, mix, self._zones):
+            self._try_next([moved])
+
+    @property
+    def _near_misses(self) -> list[Ints]:
+        return [mix for mix in self._failed if sum(self._deficit(mix)) <= _NEAR_MISS]
+
     def _remove_nodes(self) -> bool:
         """Try without one node of each column, most expensive first, and return whether any could go."""
         columns = sorted(np.flatnonzero(self._best), key=lambda column: -self._price[column])
@@ -272,9 +283,7 @@ class _MixSearch:
         offer = np.vstack([offer * (self._zones == zone) for zone in range(len(self._zone_names))])
         failed = np.array(self._failed) @ offer.T
         max_cost = float(self._price @ self._best) - share * self._variable_cost
-        near_misses = [
-            m for m in self._failed if sum(self._deficit(m)) <= _NEAR_MISS and self._price @ m < max_cost
-        ]
+        near_misses = [mix for mix in self._near_misses if self._price @ mix < max_cost]
         for mix in proposals.cheaper_mixes(
             load, self._required, [self._best, *near_misses[-1:]], self._zones, max_cost
         ):
@@ -289,6 +298,9 @@ class _MixSearch:
         problem, _ = self._sample.problem(tasks, with_home=False)
         return replace(problem.only(problem.most.sum(axis=1) > 0), price=self._price)
 
+    def _rank(self, mix: Ints) -> tuple[float, int]:
+        return round(float(self._price @ mix), 12), int(mix.sum())
+
     def _is_close(self, mix: Ints) -> bool:
         return len(self._trial(mix).worst) < len(self._trial(mix).pods) / 4
 
@@ -299,7 +311,7 @@ class _MixSearch:
         """Simulate the first new mix that the relaxation allows, and return whether it is the best so far."""
         for mix in filter(self._is_untried, mixes):
             if not self._solved or (
-                covers(self._required @ mix) and self._price @ mix <= self._price @ self._best
+                covers(self._required @ mix) and self._rank(mix) < self._rank(self._best)
             ):
                 best = self._best
                 if sum(self._deficit(mix)) <= _NEAR_MISS and self._solved:
@@ -324,11 +336,7 @@ class _MixSearch:
             self._trials[mix.tobytes()], result = self._simulate(mix)
             if self._deficit(mix) != _MET:
                 self._failed.append(mix)
-            if (self._deficit(mix), self._price @ mix, mix.sum()) < (
-                self._deficit(self._best),
-                self._price @ self._best,
-                self._best.sum(),
-            ):
+            if (self._deficit(mix), self._rank(mix)) < (self._deficit(self._best), self._rank(self._best)):
                 self._best, self._result = mix, result
         return self._trials[mix.tobytes()]
 

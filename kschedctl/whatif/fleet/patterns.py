@@ -7,13 +7,21 @@ value per price gives a valid bound (Farley).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Problem, add_column, add_row, highspy, new_solver, scaled
+from kschedctl.whatif.fleet.lower_bound import (
+    Floats,
+    Ints,
+    Problem,
+    add_column,
+    add_row,
+    highspy,
+    new_solver,
+    scaled,
+)
 
 _MAX_ROUNDS: Final = 80
 _MAX_COLUMNS: Final = 16
@@ -21,7 +29,6 @@ _MAX_CLASSES: Final = 100
 """Each round solves a knapsack problem per column, which is too slow beyond these sizes."""
 _CLOSE: Final = 1e-4
 _ROUNDING: Final = 1e-6
-
 
 
 class Patterns(Struct, frozen=True):
@@ -161,7 +168,9 @@ class _Knapsack:
             add_row(solver, -solver.inf, amount)
         for kind in self._kinds.tolist():
             asked = np.flatnonzero(request[kind])
-            add_column(solver, 0.0, asked.tolist(), request[kind, asked].tolist(), float(most[kind]), whole=True)
+            add_column(
+                solver, 0.0, asked.tolist(), request[kind, asked].tolist(), float(most[kind]), whole=True
+            )
 
     def best(self, worth: Floats) -> tuple[float, float, Ints]:
         """Return the best value found, an upper bound on that value, and the pattern."""
@@ -173,5 +182,3 @@ class _Knapsack:
         self._solver.run()
         pods[self._kinds] = np.rint(np.array(self._solver.getSolution().col_value)).astype(np.int64)
         return float(worth @ pods), -float(self._solver.getInfo().mip_dual_bound), pods
-
-
