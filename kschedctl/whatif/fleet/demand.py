@@ -173,7 +173,7 @@ class SampleCluster:
         return sorted(self._cluster.nodes.names[row] for row in rows)
 
     def _with_existing_nodes(self, problem: Problem, records: Sequence[PodRecord], allowed: Mask) -> Problem:
-        """Add the capacity that is free, or that rollouts and preemption could free, on the nodes that pods may use."""
+        """Add the capacity that is free, or that rollouts and preemption could free, on usable nodes."""
         cluster = self._cluster
         preemptors = (
             r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never"
