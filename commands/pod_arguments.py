@@ -275,7 +275,11 @@ def tell(
     if candidates.pending and candidates.question[1:]:
         # Building the overview raises any error before output starts.
         overview = overview_of(candidates.question)
-        above = [overview_document(overview, headline(overview), candidates.question[0].cluster_summary)]
+        first, text = candidates.question[0], headline(overview)
+        summary = first.cluster_summary
+        if first.cluster.autoscales and (scale_up := first.scale_up()):
+            summary, text = scale_up.summarize(summary), f"{text} (with autoscaling)"
+        above = [overview_document(overview, text, summary)]
     recorded = _Recorded(answers)
     emit_pieces(write(recorded, look_of(report), above), report)
     return with_caveats(exit_code(recorded.outcomes, yes), recorded.clusters, report)

@@ -148,10 +148,10 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         from kschedctl.reports.suggest.drains import pdb_fixes
 
         report = replace(report, suggestions=pdb_fixes(plan, flags))
+    if not all(group.satisfied for group in report.groups):
+        report = replace(report, groups=with_suggestions(report.groups, plan.tasks, plan.session, cluster))
     if plan.pending and plan.session.has_autoscaler:
         from kschedctl.questions.scale_up import with_autoscaler_advice
 
         report = with_autoscaler_advice(report, plan, cluster.session, lambda loaded: run(loaded)[0])
-    if all(group.satisfied for group in report.groups):
-        return report
-    return replace(report, groups=with_suggestions(report.groups, plan.tasks, plan.session, cluster))
+    return report

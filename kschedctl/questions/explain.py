@@ -40,6 +40,7 @@ from kschedctl.questions.nodes import NodesAskedAbout, stories_of
 from kschedctl.questions.policies import deciding_policies
 from kschedctl.reports.caveats.cluster import sampling_caveat, unsampled_note
 from kschedctl.reports.caveats.made_up import made_up_caveats
+from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.explain.build import ReportHead, bound_explanation, explanation_of, refusal_of
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
@@ -179,6 +180,8 @@ def _explain(
             summary = with_caveats(summary, sampling_caveat(found, _percentage(cluster.scheduler, profile)))
         caveats = [*cluster.kinds_caveats(found), *made_up_caveats(found)]
         summary = with_caveats(summary, *caveats)
+        if found.outcome is Outcome.UNSCHEDULABLE:
+            summary = with_caveats(summary, missing_node_pools_caveat(cluster.session))
         head = ReportHead(cluster.scheduler_summary(profile), summary)
         report = explanation_of(
             found, head, question.pod_summary(priority=found.pod.priority, running_on=node)

@@ -32,6 +32,7 @@ from kschedctl.reports.caveats.missing_kinds import (
     why_refusal_not_judged,
 )
 from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats
+from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.caveats.resizes import without_resize_caveat
 from kschedctl.reports.explain.build import ReportHead
@@ -145,6 +146,7 @@ def with_caveats_of_run(
             *bypassed_budget_caveats(run.world),
             *quota_delay_caveats(run),
             *autoscaler_caveats(run.world, run.plan.changes, cluster.gaps),
+            missing_node_pools_caveat(run.session) if run.pending else None,
             _rollout_caveat(cluster, run),
             unphased_hooks_caveat(run.plan, cluster.objects),
         ),

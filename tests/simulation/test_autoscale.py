@@ -6,9 +6,11 @@ from pathlib import Path
 
 import jsonpatch
 import pytest
+from msgspec.structs import replace
 
-from kschedctl import Cluster, Scale
+from kschedctl import Cluster, Scale, simulate
 from kschedctl.simulation.controllers import node_autoscalers
+from kschedctl.sources.snapshot import Header
 from kschedctl.whatif.capacity import growth
 from tests.consistency import cli
 from tests.consistency import manifests as m
@@ -208,3 +210,56 @@ def test_transaction_of_a_pickled_cluster_adds_nodes_and_undoes_them(in_tmp_path
         transaction.apply(Scale(f"{m.NAMESPACE}/deployment/web", 8))
         assert len({answer.node for answer in transaction.settle()} - {None}) == 2
     assert loaded.session.cluster.nodes.count == 1
+
+
+def test_cluster_that_loses_every_node_grows_again(ask, cluster):
+    code, report = ask("simulate -c cluster.json --remove-node na --autoscale", cluster=cluster())
+    assert (code, summary(report)) == (0, ("fits-with-new-nodes", 1))
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate -f"])
+def test_karpenter_nodes_without_node_pools_are_pointed_out(ask, command):
+    node = m.node("n1")
+    karpenter([node], spare=1)
+    _, report = ask(f"{command} web.json -c cluster.json", cluster=[node], web=web(1, 8000))
+    assert "scale-up-unknown" in [caveat["code"] for caveat in report["cluster"]["caveats"]]
+
+
+@pytest.mark.parametrize(("minute", "is_overdue"), [("01", False), ("40", True)])
+def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, cluster, minute, is_overdue):
+    pod = m.pod("old", m.pod_spec(1000))
+    pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    Path("cluster.json").write_text(json.dumps(m.as_list([*cluster(), pod])))
+    snapshot = replace(
+        Cluster.load("cluster.json"), headers=(Header(taken_at=f"2026-01-01T00:{minute}:00Z"),)
+    )
+    caveats = simulate(snapshot.with_autoscaling()).cluster.caveats
+    assert any("shop/old" in c.message and c.may_change_answer for c in caveats) == is_overdue
+
+
+def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
+    term = {"matchExpressions": [{"key": "approved", "operator": "Exists"}]}
+    args = {
+        "addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    }
+    config = {
+        "apiVersion": "kubescheduler.config.k8s.io/v1",
+        "kind": "KubeSchedulerConfiguration",
+        "profiles": [{"pluginConfig": [{"name": "NodeAffinity", "args": args}]}],
+    }
+    code, report = ask(
+        f"{SIMULATE} --autoscale --scheduler-config config.json",
+        cluster=cluster(spare=500),
+        web=web(1),
+        config=config,
+    )
+    assert (code, summary(report)[1]) == (1, 1)
+
+
+def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
+    axes = [{"loseNodes": "na"}, {"loseDomains": m.ZONE}]
+    sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)
+    _, report = ask(
+        "sweep s.json --jobs 1", s=sweep, cluster=cluster(zones="ab"), web=web(1, nodeSelector={m.ZONE: "a"})
+    )
+    assert [trial["passed"] for trial in report["trials"]] == [False, True]

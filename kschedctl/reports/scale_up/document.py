@@ -17,7 +17,7 @@ def with_autoscaler(
     from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 
     verdict = document.verdict
-    figure = KeyFigure("new nodes" if report.counted else "new nodes with --autoscale", f"{report.count:,}")
+    figure = KeyFigure("New nodes" if report.counted else "New nodes with --autoscale", f"{report.count:,}")
     return replace(
         document,
         verdict=replace(

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.results import NewNode, NoNodeCode, NoNodeReason, ScaleUp
+from kschedctl.cluster.start_times import NO_START, start_of
 from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.phrases import names_text
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
@@ -25,6 +27,7 @@ ScaleUpPass = Callable[[World, Sequence[Task]], ScaleUp]
 MAX_NEW_NODES: Final = 5000
 """The most nodes that one simulation adds. Kubernetes supports no larger cluster."""
 _MAX_FUTILE_PASSES: Final = 3
+_MAX_PROVISION_MINUTES: Final = 15
 _RELEVANCE: Final = (
     NoNodeCode.LIMIT,
     NoNodeCode.UNKNOWN,
@@ -105,6 +108,7 @@ class NodeAutoscalers(Controller):
                     self._abandon(new, new.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes")
                 self._last_nodes = launch_nodes(world, result.nodes[:allowed])
                 total.nodes += self._last_nodes
+                total.assume(_overdue_pods(world, self._last_nodes))
                 return True
         return False
 
@@ -131,3 +135,23 @@ def _override_limits(world: World) -> None:
         pool = world.find(NodePool, name)
         if pool is not None and (merged := {**pool.spec.limits, **limits}) != pool.spec.limits:
             world.put(replace(pool, spec=replace(pool.spec, limits=merged)))
+
+
+def _overdue_pods(world: World, nodes: Sequence[NewNode]) -> Iterator[str]:
+    """Point out pods that get a node here, although the real autoscaler has had time to add one and did not."""
+    assert world.session is not None
+    if (now := world.session.cluster.looked_at) is None:
+        return
+    original, cutoff = world.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
+    names = [
+        pod.full_name
+        for new in nodes
+        if world.find(NodePool, new.pool) == original.find(NodePool, new.pool)
+        for pod in filter(None, map(original.pod, new.pods))
+        if not pod.spec.node_name and NO_START != start_of(pod.metadata.creation_timestamp) < cutoff
+    ]
+    if names:
+        yield (
+            f"no node has arrived for {names_text(names)} in over {_MAX_PROVISION_MINUTES} minutes; "
+            "check the autoscaler's events and logs for failed launches"
+        )

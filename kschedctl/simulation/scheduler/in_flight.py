@@ -11,6 +11,7 @@ import numpy as np
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.cluster.group_members import group_of
 from kschedctl.cluster.start_times import NO_START, start_of
+from kschedctl.framework.fit_error import NO_NODES
 from kschedctl.run.clock import EPOCH
 from kschedctl.run.groups import GANGS
 from kschedctl.run.run import Run, RunOptions
@@ -43,6 +44,7 @@ class InFlightLoop(SchedulerLoop):
         self._until: float | None = None
         self._breaking: Collection[int] = ()
         self._failed_alone: set[Task] = set()
+        self._saw_no_nodes: dict[str, None] = {}
         options = RunOptions(
             controllers=self,
             shortest_end=SHORTEST_END,
@@ -68,6 +70,12 @@ class InFlightLoop(SchedulerLoop):
         """Advance time until no pod is terminating or can be scheduled."""
         run = self._run
         run.run(until=self._until)
+        if self._saw_no_nodes and self._world.scale_up.nodes:
+            # No plugin rejected these pods, so a new node does not requeue them. They wait out a backoff.
+            names, self._saw_no_nodes = self._saw_no_nodes, {}
+            for name in names:
+                run.queue.activate(name)
+            run.run(until=self._until)
         self.passes, self.seconds, self.hints_taken = run.passes, run.clock.seconds, run.hints_taken
 
     def explain(self, task: Task) -> None:
@@ -153,6 +161,8 @@ class InFlightLoop(SchedulerLoop):
                 Outcome.UNSCHEDULABLE if event.plugins else Outcome.ERROR,
                 event.message,
             )
+            if event.message == NO_NODES:
+                task.outcome, self._saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
             alone = event.plugins and GANGS not in event.plugins
             (self._failed_alone.add if alone else self._failed_alone.discard)(task)
 

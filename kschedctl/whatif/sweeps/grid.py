@@ -222,7 +222,11 @@ def in_order(axes: Sequence[Axis], settings: Sequence[Setting]) -> list[Setting]
 
     Failures come last, so that they also affect added nodes. A failure that another one covers is dropped.
     """
-    pairs = sorted(zip(axes, settings, strict=True), key=lambda pair: pair[0].kind.is_loss)
+    # A domain wins over its only node, because it also keeps autoscalers from replacing that node.
+    pairs = sorted(
+        zip(axes, settings, strict=True),
+        key=lambda pair: (pair[0].kind.is_loss, pair[0].kind is AxisKind.LOSE_NODES),
+    )
     ordered: list[Setting] = []
     for at, (_, one) in enumerate(pairs):
         larger = (other.lost for place, (_, other) in enumerate(pairs) if place != at)
