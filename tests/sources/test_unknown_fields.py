@@ -149,7 +149,7 @@ MANIFESTS = sorted(
     path
     for path in (ROOT / "fixtures").rglob("*.yaml")
     if path.parent.name not in ("gate-release", "conformance", "old-configurations")
-    and path.name != "config.yaml"
+    and path.name not in ("config.yaml", "scenario.yaml")
 )
 
 

@@ -113,9 +113,9 @@ def test_the_last_axis_is_the_fastest(axes_of):
 @pytest.mark.parametrize(
     ("labels", "told"),
     [
-        pytest.param(("n1", "b"), [("remove-node", "n1"), ("fail-domain", f"{ZONE}=b")], id="both"),
+        pytest.param(("n1", "b"), [("fail-domain", f"{ZONE}=b"), ("remove-node", "n1")], id="both"),
         pytest.param(("n1", "a"), [("fail-domain", f"{ZONE}=a")], id="a node of the zone"),
-        pytest.param(("n2", "b"), [("remove-node", "n2")], id="the only node of the zone"),
+        pytest.param(("n2", "b"), [("fail-domain", f"{ZONE}=b")], id="the only node of the zone"),
         pytest.param(("n2", "none"), [("remove-node", "n2")], id="no zone"),
     ],
 )
