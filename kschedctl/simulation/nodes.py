@@ -90,7 +90,7 @@ def fail_domain(world: World, key: str, value: str, nodes: Sequence[Node], mode:
     is_zone = key.endswith(("/zone", "/zone-id"))
     zones = {node.metadata.first_label((ZONE, BETA_ZONE)) for node in nodes} if is_zone else set()
     world.fail_domains([(key, value), *((ZONE, zone) for zone in zones if zone)])
-    remove_nodes(world, nodes, mode)
+    remove_nodes(world, [node for node in nodes if world.find(Node, node.name) is not None], mode)
 
 
 def put_node(world: World, node: Node) -> None:

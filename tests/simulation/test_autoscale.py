@@ -263,3 +263,12 @@ def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
         "sweep s.json --jobs 1", s=sweep, cluster=cluster(zones="ab"), web=web(1, nodeSelector={m.ZONE: "a"})
     )
     assert [trial["passed"] for trial in report["trials"]] == [False, True]
+
+
+def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, cluster):
+    axes = [{"loseDomains": "kubernetes.io/hostname"}, {"loseDomains": m.ZONE}]
+    sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)
+    _, report = ask(
+        "sweep s.json --jobs 1", s=sweep, cluster=cluster(zones="ab"), web=web(1, nodeSelector={m.ZONE: "a"})
+    )
+    assert [trial["passed"] for trial in report["trials"]] == [False, True, False, True]

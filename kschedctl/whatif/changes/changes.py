@@ -34,7 +34,13 @@ from kschedctl.sources.lines import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.unknown_fields import unknown_field_text
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
-from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_nodes, find_nodes_to_drain, find_object
+from kschedctl.whatif.changes.targets import (
+    DEFAULT_NAMESPACE,
+    find_nodes,
+    find_nodes_to_drain,
+    find_object,
+    select_nodes,
+)
 from kschedctl.workloads import WORKLOADS
 from kschedctl.workloads.controllers import is_daemon, is_static
 from kschedctl.workloads.replicated import with_changed_template
@@ -120,7 +126,9 @@ class FailDomain(Change):
 
     def apply(self, world: World) -> None:
         """See `Change.apply`."""
-        fail_domain(world, self.key, self.value, find_nodes(world, f"{self.key}={self.value}"), self.mode)
+        known = {node.name: node for node in (*world.loaded.all(Node), *world.all(Node))}  # some may be gone
+        nodes = select_nodes([known[name] for name in sorted(known)], f"{self.key}={self.value}")
+        fail_domain(world, self.key, self.value, nodes, self.mode)
 
 
 @dataclass(frozen=True, slots=True)

@@ -220,20 +220,18 @@ def combinations(axes: Sequence[Axis]) -> Iterator[tuple[Setting, ...]]:
 def in_order(axes: Sequence[Axis], settings: Sequence[Setting]) -> list[Setting]:
     """Return the settings in the order in which to apply them.
 
-    Failures come last, so that they also affect added nodes. A failure that another one covers is dropped.
+    Failures come last, so that they also affect added nodes. A node that has already failed is skipped.
+    A domain never is, because its failure also keeps autoscalers out.
     """
-    # A domain wins over its only node, because it also keeps autoscalers from replacing that node.
     pairs = sorted(
         zip(axes, settings, strict=True),
         key=lambda pair: (pair[0].kind.is_loss, pair[0].kind is AxisKind.LOSE_NODES),
     )
     ordered: list[Setting] = []
-    for at, (_, one) in enumerate(pairs):
-        larger = (other.lost for place, (_, other) in enumerate(pairs) if place != at)
-        smaller = any(one.lost < lost for lost in larger)
-        again = any(one.lost == earlier.lost for earlier in ordered)
-        if not one.lost or not (smaller or again):
-            ordered.append(one)
+    for axis, setting in pairs:
+        is_covered = setting.lost and any(setting.lost <= earlier.lost for earlier in ordered)
+        if not (is_covered and (axis.kind is AxisKind.LOSE_NODES or setting in ordered)):
+            ordered.append(setting)
     return ordered
 
 
