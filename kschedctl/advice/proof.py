@@ -88,7 +88,7 @@ class Prover:
         self.pod = pod
         self.trials = 0
         self._known: dict[object, Proof | None] = {}
-        options = replace(session.scheduler.options, every_failure=False, reuse=False)
+        options = replace(session.scheduler.options, every_failure=False)
         self._scheduler = self._like(options)
         self._without_preemption = self._like(replace(options, preemption=False))
         self._simulator = Simulator.attach(self.view(preempting=False))

@@ -14,8 +14,6 @@ from kschedctl.cluster.group_tree import (
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.versions import GroupCycle
-from kschedctl.gangs import group_cycle, member_cycle
-from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.decision import GroupCondition, GroupDecision
 from kschedctl.gangs.group import Group, group_of_members
 from kschedctl.objects.groups import PodGroup
@@ -103,6 +101,9 @@ class RunGroups:
         first = pods[0].record
         framework = self._scheduler.framework(first.pod.spec.scheduler_name)
         assert framework is not None
+        from kschedctl.gangs import group_cycle, member_cycle  # most runs have no groups
+        from kschedctl.gangs.context import GroupContext
+
         context = GroupContext(self._scheduler, framework, self._cluster, self._conditions)
         key = group_of(first)
         assert key is not None

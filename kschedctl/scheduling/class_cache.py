@@ -12,7 +12,7 @@ Only the second group reads pod labels, so StatefulSet replicas share an entry d
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
@@ -36,6 +36,8 @@ from kschedctl.scheduling.leaders import KnownLeaders, Leaders
 from kschedctl.scheduling.node_results import NodeResults
 from kschedctl.scheduling.node_search import confined_rows
 from kschedctl.scheduling.row_answers import RowAnswers, has_error, passing
+from kschedctl.scheduling.score_groups import ScoreGroups, group_scores
+from kschedctl.scheduling.shared_results import SharedResults
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
@@ -109,9 +111,9 @@ class ClassEvaluation(Struct):
     order: Ints
     rows: RowAnswers
     by_taints: NodeResults
-    scores: _Scores
+    scores: ScoreGroups
     pod_filters: list[AnyPlugin]
-    shared: _SharedResults
+    shared: SharedResults
     odd: bool = False
     _leaders: KnownLeaders | None = None
     _scored_by_pods: bool = True
@@ -134,6 +136,28 @@ class ClassEvaluation(Struct):
         return self.by_taints.total + self.scores.fixed.total + self.scores.by_node_count.total
 
     @property
+    def fixed(self) -> Mask | bool:
+        """Bool (N,) or True for all: the nodes that pass the node-only filters."""
+        return self.scores.fixed.passes & self.by_taints.passes
+
+    @property
+    def pod_scores(self) -> list[tuple[AnyPlugin, int]]:
+        """The `Reads.PODS` score plugins and their weights."""
+        return self.scores.by_pods
+
+    @property
+    def counts_nodes(self) -> bool:
+        """Whether a cached result depends on the set of present nodes."""
+        return bool(self.scores.node_counters)
+
+    @property
+    def leaders(self) -> KnownLeaders:
+        """The highest-scoring nodes by the cached scores."""
+        if self._leaders is None:
+            self._leaders = self.shared.leaders(self.rows, self.fixed_total, self.node_scores)
+        return self._leaders
+
+    @property
     def node_scores(self) -> list[tuple[AnyPlugin, int, Ints]]:
         """The node-only plugins that normalize, with their weights and raw scores, int64 (N,)."""
         return self.by_taints.raw_scores + self.scores.fixed.raw_scores + self.scores.by_node_count.raw_scores
@@ -151,10 +175,10 @@ class ClassEvaluation(Struct):
             self.phase = replace(self.phase, states=self.phase.states | self.by_taints.states)
             self._passes = self._leaders = None
         if self.present is not cluster.present:
-            if scores.node_counters and not framework.is_known:
+            if self.counts_nodes and not framework.is_known:
                 return False
             self.present, self.order = cluster.present, confined_rows(self.phase, cluster)
-            if scores.node_counters:
+            if self.counts_nodes:
                 scores.by_node_count = NodeResults.of_scores(
                     scores.node_counters, framework, scores.pod, cluster
                 )
@@ -183,13 +207,13 @@ class ClassEvaluation(Struct):
         index, with_affinity = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
         asked = self._asked.get(index)
         if asked is None or asked.with_affinity != with_affinity:
-            asked = self._asked[index] = _Asked(self.pod_filters, self.scores.by_pods, with_affinity)
+            asked = self._asked[index] = _Asked(self.pod_filters, self.pod_scores, with_affinity)
         return asked
 
     def _passing(self, cluster: ClusterState) -> _Passing:
         """Return the nodes that pass the cached filters, as the same object until they change."""
         if self._passes is None or self._at != (self.rows.turns, cluster.present):
-            mask = self.rows.own & (self.scores.fixed.passes & self.by_taints.passes)
+            mask = self.rows.own & self.fixed
             if not cluster.present.all:
                 mask &= cluster.present.mask
             self._passes, self._at = _Passing.of(mask, self.order), (self.rows.turns, cluster.present)
@@ -232,9 +256,7 @@ class ClassEvaluation(Struct):
         count = cluster.present.count
         if self._scored_by_pods or len(self.order) < count or cluster.next_start >= count:
             return None
-        if self._leaders is None:
-            self._leaders = self.shared.leaders(self.rows, self.fixed_total, self.node_scores)
-        leaders = self._leaders.among(passes.mask, self.order, cluster.next_start, passes.key)
+        leaders = self.leaders.among(passes.mask, self.order, cluster.next_start, passes.key)
         if leaders is None:
             return None
         scored = any(not result.skip for _, _, result in asked.pre_scores(pod, cluster, leaders.feasible))
@@ -261,7 +283,7 @@ class ClassCache:
 
     def __init__(self) -> None:
         self._kept: BoundedCache[tuple[str, int], ClassEvaluation | None] = BoundedCache(_MOST)
-        self._shared = _SharedResults()
+        self._shared = SharedResults()
 
     def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
@@ -295,7 +317,7 @@ class ClassCache:
         ]
         if any(p.spec.reads is Reads.ANYTHING or not framework.is_prepared(p) for p in filters):
             return None
-        scores = _sorted_scores(framework, phase, pod, cluster)
+        scores = group_scores(framework, phase, pod, cluster)
         if scores is None:
             return None
         for plugin in filters:
@@ -325,108 +347,3 @@ class ClassCache:
             shared=self._shared,
             odd=scores.fixed.failed or scores.by_node_count.failed or by_taints.failed,
         )
-
-
-class _SharedResults:
-    """Results that are equal for pods of different templates."""
-
-    def __init__(self) -> None:
-        self._rows: BoundedCache[Hashable, RowAnswers] = BoundedCache(_MOST)
-        self._leaders: BoundedCache[Hashable, KnownLeaders] = BoundedCache(_MOST)
-        self._taints: BoundedCache[Hashable, tuple[NodeTable, NodeResults]] = BoundedCache(_MOST)
-
-    def taints(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> NodeResults:
-        """Return the results of the taint plugins for a pod's tolerations."""
-        known = self._taints.get(key := (framework, pod.pod.spec.tolerations))
-        if known is None or known[0] is not cluster.nodes:
-            known = cluster.nodes, NodeResults.of_taints(framework, pod, cluster)
-            self._taints.put(key, known, known[1].nbytes)
-        return known[1]
-
-    def rows(
-        self,
-        cluster: ClusterState,
-        filters: Sequence[tuple[AnyPlugin, Any]],
-        scorers: Sequence[tuple[AnyPlugin, int, Any]],
-    ) -> RowAnswers:
-        """Return the row results for these plugin states, shared between classes if the states are hashable."""
-        key = (tuple(filters), tuple(scorers))
-        try:
-            known = self._rows.get(key)
-        except TypeError:  # unhashable state
-            return RowAnswers.of(cluster, filters, scorers)
-        if known is not None and known.fits(cluster):
-            known.advance(cluster)
-            return known
-        made = RowAnswers.of(cluster, filters, scorers)
-        self._rows.put(key, made, made.nbytes)
-        return made
-
-    def leaders(
-        self, rows: RowAnswers, total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
-    ) -> KnownLeaders:
-        """Return the leaders for these scores."""
-        fixed = np.zeros_like(rows.total) + total
-        key = (
-            rows,
-            fixed.tobytes(),
-            *((plugin, weight, raw.tobytes()) for plugin, weight, raw in raw_scores),
-        )
-        known = self._leaders.get(key)
-        if known is None:
-            known = KnownLeaders(rows, fixed, raw_scores)
-            self._leaders.put(key, known, known.nbytes)
-        return known
-
-
-class _Scores(Struct):
-    """A profile's Score plugins other than those for taints, grouped by what their scores depend on.
-
-    Attributes:
-        pod: A pod that they apply to.
-        fixed: Results that depend only on each Node object.
-        node_counters: Plugins whose scores also depend on the set of present nodes.
-        by_node_count: Their results.
-        by_row: Plugins that read a node's own pods, with their weights and states.
-        by_pods: Plugins that read pods across the cluster, with their weights.
-    """
-
-    pod: PodRecord
-    fixed: NodeResults = field(default_factory=NodeResults)
-    node_counters: list[AnyPlugin] = field(default_factory=list)
-    by_node_count: NodeResults = field(default_factory=NodeResults)
-    by_row: list[tuple[AnyPlugin, int, Any]] = field(default_factory=list)
-    by_pods: list[tuple[AnyPlugin, int]] = field(default_factory=list)
-
-
-def _sorted_scores(
-    framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState
-) -> _Scores | None:
-    """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
-    scores, rows = _Scores(pod), Rows(cluster)
-    prepared, scorers = framework.at(ExtensionPoint.PRE_SCORE), framework.at(ExtensionPoint.SCORE)
-    if any(p.pre_score(pod, cluster, rows.index).status is not None for p in prepared if p not in scorers):
-        return None
-    for plugin in scorers:
-        weight, reads = framework.profile.weight(plugin.name), plugin.spec.reads
-        if plugin not in prepared and (reads is Reads.PODS or plugin.score_state_missing is not None):
-            return None
-        if reads is Reads.PODS:
-            scores.by_pods.append((plugin, weight))
-        if reads is Reads.PODS or plugin.spec.reads_only_taints:
-            continue
-        result = plugin.pre_score(pod, cluster, rows.index)
-        if plugin in prepared and result.skip and result.status is None:
-            continue
-        if result.status is not None or result.reads_devices:
-            return None
-        scores.node_counters += [plugin] * result.counts_nodes
-        if reads in (Reads.USAGE, Reads.ROW):
-            scores.by_row.append((plugin, weight, result.state))
-        elif reads is Reads.NODES or plugin.name in phase.skipped:
-            (scores.by_node_count if result.counts_nodes else scores.fixed).add_score(
-                plugin, weight, result.state, rows
-            )
-        else:
-            return None
-    return scores

@@ -23,7 +23,7 @@ from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling import class_cache, known_failures
+from kschedctl.scheduling import class_cache, known_failures, shared_results
 from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.effects import evict_and_retry, place
@@ -232,6 +232,7 @@ def test_room_for_little(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """What had to make room for others is found out anew."""
     for module in (class_cache, known_failures, counts):
         monkeypatch.setattr(module, "_MOST", 5000)
+    monkeypatch.setattr(shared_results, "_MAX_BYTES", 5000)
     play(seed, ALL_NODES)
 
 

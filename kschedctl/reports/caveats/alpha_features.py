@@ -36,8 +36,9 @@ def alpha_object_caveats(objects: Iterable[TopLevel]) -> list[Caveat]:
 def alpha_pod_caveats(pods: Iterable[Pod | None]) -> list[Caveat]:
     """Return a caveat for each such feature that pods from manifests use."""
     specs = (pod.spec for pod in pods if pod is not None)
-    documents = {id(spec.written): spec.written for spec in specs if isinstance(spec, WrittenPodSpec)}
-    uses = (use for document in documents.values() for use in _used_by_pod(Field("", document)["spec"]))
+    written = (spec.written.get("spec") for spec in specs if isinstance(spec, WrittenPodSpec))
+    distinct = {id(spec): spec for spec in written}.values()  # equal parts of documents are shared
+    uses = (use for spec in distinct for use in _used_by_pod(Field("", {"spec": spec})["spec"]))
     return _caveats(uses)
 
 

@@ -21,7 +21,7 @@ from .templates import ZONE
 
 ROWS = {
     "explain": "explain pod.json -c cluster.yaml",
-    "release": "simulate -f release.yaml -c cluster.json",
+    "release": "simulate -f release.yaml -c cluster.json --rollout rolling",
     "drain": f"drain {ZONE}={LOST_ZONE} -c cluster.json",
     "survives": "gate survives.json -c cluster.json",
     "drainable": "gate drainable.json -c cluster.json",
