@@ -76,10 +76,10 @@ class SliceIndex:
 
     def _file(self, entry: SliceEntry) -> None:
         spec = entry.spec.spec
-        if not self.features.partitionable_devices and self._is_partitioned(spec):
-            return
-        self._order[entry] = len(self._order)
         self._by_pool[entry.pool].append(entry)
+        if not self.features.partitionable_devices and self._is_partitioned(spec):
+            return  # It still counts toward a complete pool.
+        self._order[entry] = len(self._order)
         if self._is_passed_over(entry):
             return
         if spec.shared_counters and self._rules.counters_reach_every_node:
@@ -161,7 +161,7 @@ class SliceIndex:
                 for entry in everywhere
                 if entry.generation == generation and not self._is_passed_over(entry)
             ]
-            elsewhere = [entry for entry in same if entry not in kept]
+            elsewhere = [entry for entry in same if entry not in kept and entry in self._order]
             found = len(same)
         incomplete, invalid = "", ""
         if found != wanted:

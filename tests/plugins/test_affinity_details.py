@@ -7,6 +7,7 @@ import pytest
 from builders import HOST, ZONE, Data, decide, node, pod, session
 
 from kschedctl.framework.status import Background, BackgroundOf
+from kschedctl.framework.versions import parse_version
 from kschedctl.scheduling.decision import Decision
 
 
@@ -28,7 +29,7 @@ NODES = [node(f"n{i}", zone) for i, zone in enumerate(("a", "a", "b", "b", ""), 
 
 def decided(*running: Data, app: str = "api", others: Sequence[Data] = (), **affinity: Any) -> Decision:
     """Zones a (n1, n2) and b (n3, n4), n5 without a zone."""
-    asked = session(NODES, list(running), list(others), every_failure=True)
+    asked = session(NODES, list(running), list(others), every_failure=True, version=parse_version("1.36.5"))
     return decide(asked, pod("new", labels={"app": app}, affinity=affinity))
 
 

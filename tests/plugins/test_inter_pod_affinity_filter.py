@@ -3,6 +3,7 @@
 import pytest
 from builders import HOST, UU, ZONE, U, decide, feasible, node, pod, rejections, session, victims
 
+from kschedctl.framework.versions import parse_version
 from kschedctl.scheduling.decision import Outcome
 
 NAME = "InterPodAffinity"
@@ -195,7 +196,13 @@ OTHER = app("o", "api", "n1", namespace="other")
     ],
 )
 def test_namespaces_of_own_terms(scope, counts):
-    asked = session(nodes(), OTHER, namespace("other", env="prod"), namespace("default", env="dev"))
+    asked = session(
+        nodes(),
+        OTHER,
+        namespace("other", env="prod"),
+        namespace("default", env="dev"),
+        version=parse_version("1.36.5"),
+    )
     candidate = app("p", "x", affinity=apart(term(HOST, "api", **scope)))
     assert rejections(decide(asked, candidate)) == ({"n1": ANTI} if counts else {})
 

@@ -5,6 +5,8 @@ from builders import HOST, ZONE, column, decide, node, pod, profile, session
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kschedctl.framework.versions import parse_version
+
 NAME = "InterPodAffinity"
 REQUIRED, PREFERRED = (
     "requiredDuringSchedulingIgnoredDuringExecution",
@@ -50,7 +52,13 @@ INCOMING = preferring(near=[(80, term(ZONE, "cache"))], apart=[(100, term(HOST, 
 
 def scores(affinity, *, cordoned=(), args=None, others=()):
     """Raw and normalised, by node name; None where the plugin skipped."""
-    asked = session(nodes(cordoned), EXISTING, others, config=profile(NAME, args) if args else None)
+    asked = session(
+        nodes(cordoned),
+        EXISTING,
+        others,
+        config=profile(NAME, args) if args else None,
+        version=parse_version("1.36.5"),
+    )
     candidate = app("p", "web", affinity=affinity) if affinity else app("p", "web")
     decision = decide(asked, candidate)
     raw, normalized = column(decision, NAME, "raw"), column(decision, NAME)

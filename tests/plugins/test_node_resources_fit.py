@@ -48,7 +48,9 @@ def without(version, gate):
     return off
 
 
-@pytest.mark.parametrize("version", SUPPORTED, ids=str)
+@pytest.mark.parametrize(
+    "version", [v for v in SUPPORTED if not v.gates["PodLevelResources"].locked], ids=str
+)
 def test_without_their_gate_pod_level_resources_count_nowhere(version):
     resources = {"requests": {"cpu": "3"}, "limits": {"cpu": "3"}}
     decided = [

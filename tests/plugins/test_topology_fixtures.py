@@ -38,7 +38,7 @@ FIXTURES = Path(__file__).parents[2] / "fixtures"
     ],
 )
 def test_fixture(pod: str, nodes: set[str], note: str | None) -> None:
-    scheduler = scheduler_of(version="1.36")
+    scheduler = scheduler_of(version="1.36.5")
     cluster = Cluster.load(str(FIXTURES / Path(pod).parent / "cluster.yaml"), scheduler=scheduler)
     (answer,) = explain(cluster, str(FIXTURES / f"{pod}.yaml"))
 
