@@ -58,8 +58,8 @@ def suggestions(
         return []
     if not session.cluster.nodes.count or _asks_extenders(session, decision):
         return []
-    anew = placed_anew(pod)
-    situation, prover = Situation(session, anew, decision), Prover(session, anew)
+    unbound = placed_anew(pod)
+    situation, prover = Situation(session, unbound, decision), Prover(session, unbound)
     workload = WorkloadProver(prover, situation.ownership, progress or Progress(), limits.work)
     candidates = Remedies(situation, costs, frozenset(closed), disruptive=limits.disruptive)
     return Search(prover, limits, costs, workload=workload).run(candidates.anywhere())
@@ -93,9 +93,9 @@ def suggestions_for_node(
     """Return fixes that make one node feasible. Another node may still score higher."""
     if _asks_extenders(session, decision):
         return []
-    anew = placed_anew(pod)
-    candidates = Remedies(Situation(session, anew, decision), costs)
-    search = Search(Prover(session, anew), BRIEF, costs, session.cluster.nodes.names[row])
+    unbound = placed_anew(pod)
+    candidates = Remedies(Situation(session, unbound, decision), costs)
+    search = Search(Prover(session, unbound), BRIEF, costs, session.cluster.nodes.names[row])
     return search.run(candidates.on(row))
 
 
@@ -103,10 +103,10 @@ def preferences_for_node(
     session: Session, pod: Pod | PodRecord, row: int, rivals: Sequence[int]
 ) -> list[Suggestion]:
     """Return changes that make a feasible node win: a preferred affinity, or cordoning its rivals."""
-    anew = placed_anew(pod)
-    prover, node = Prover(session, anew), session.cluster.nodes.objects[row]
+    unbound = placed_anew(pod)
+    prover, node = Prover(session, unbound), session.cluster.nodes.objects[row]
     found = []
-    for changes in winning(document_of(anew), node, [session.cluster.nodes.objects[r] for r in rivals]):
+    for changes in winning(document_of(unbound), node, [session.cluster.nodes.objects[r] for r in rivals]):
         proof = prover.prove(changes)
         if proof is not None and proof.node == node.name:
             found.append(Suggestion(prover.fitted(changes), cost_of(changes), proof, risk_of(changes)))

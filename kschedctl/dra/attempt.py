@@ -21,7 +21,7 @@ from kschedctl.dra.capacity import (
 )
 from kschedctl.dra.compatibility import TakenGroups
 from kschedctl.dra.constraints import UNKNOWN, Constraint, Value, constraints, without_build
-from kschedctl.dra.counters import AvailableCounters, TakenCounters
+from kschedctl.dra.counters import AvailableCounters, TakenCounters, counter_users
 from kschedctl.dra.devices import DeviceEntry, DeviceId, SliceEntry, without_domain
 from kschedctl.dra.errors import AllocationError
 from kschedctl.dra.features import Features
@@ -31,7 +31,7 @@ from kschedctl.dra.requests import Ask, ClaimAsk
 from kschedctl.dra.rules import SharedUse
 from kschedctl.dra.selection import Selection
 from kschedctl.dra.taints import untolerated
-from kschedctl.dra.trace import IN_USE, Place, Reason, SearchTrace
+from kschedctl.dra.trace import IN_USE, Contention, Place, Reason, SearchTrace
 from kschedctl.dra.usage import PoolUsage
 from kschedctl.errors import UnsupportedError
 
@@ -173,8 +173,9 @@ class Attempt:
             problem = shortage(position.device, capacity, *used, fractional=fractional)
         else:
             problem = beyond_total(position.device, capacity)
-        if problem:
-            self.note(ask, position, problem)
+        if problem and self._trace is not None:
+            fits_alone = not shortage(position.device, capacity, attempted, fractional=fractional)
+            self.note(ask, position, Contention(problem, (position.place[1],)) if fits_alone else problem)
         return not problem
 
     def place(self, ask: Ask, position: DevicePosition, *, must: bool) -> bool:
@@ -248,8 +249,9 @@ class Attempt:
             problem = self._taken.take(book, position.device, left)
             if problem and self._features.compatibility_groups:
                 self._groups.give_back()
-        if problem:
-            self.note(ask, position, problem)
+        if problem and self._trace is not None:
+            users = counter_users(position.device, position.view, left, position.usage, self._rules)
+            self.note(ask, position, Contention(problem, users))
         return not problem
 
     def _refuse(self, ask: Ask, position: DevicePosition, *, counted: bool, constrained: bool) -> None:

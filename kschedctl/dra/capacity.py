@@ -49,7 +49,8 @@ def shortage(
     for offer in device.capacity:
         total = sum(use.get(offer.name, 0) for use in used) + consumed[offer.name]
         if total > offer.value.nano:
-            return f"needs {nano_text(total - offer.value.nano)} more {offer.name} (capacity {offer.value})"
+            free = nano_text(max(0, offer.value.nano - total + consumed[offer.name]))
+            return f"requests {nano_text(consumed[offer.name])} {offer.name}, {free} of {offer.value} free"
     return ""
 
 
@@ -60,7 +61,7 @@ def beyond_total(device: DeviceEntry, requested: Mapping[str, int]) -> str:
         if name not in totals:
             return f"no capacity {name}"
         if amount > totals[name].nano:
-            return f"needs {nano_text(amount - totals[name].nano)} more {name} (capacity {totals[name]})"
+            return f"requests {nano_text(amount)} {name}, only {totals[name]} in total"
     return ""
 
 

@@ -7,7 +7,7 @@ from collections.abc import Hashable
 from kschedctl.dra.capacity import nano_text
 from kschedctl.dra.compatibility import GroupsInUse, in_use
 from kschedctl.dra.devices import DeviceEntry
-from kschedctl.dra.pools import CounterBook
+from kschedctl.dra.pools import CounterBook, PoolView
 from kschedctl.dra.rules import AllocatorRules
 from kschedctl.dra.usage import PoolUsage
 
@@ -26,6 +26,24 @@ def available(book: CounterBook, usage: PoolUsage, rules: AllocatorRules) -> Cou
                 if counter in left.get(set_name, {}):
                     left[set_name][counter] -= amount
     return left
+
+
+def counter_users(
+    device: DeviceEntry, view: PoolView, left: Counters, usage: PoolUsage, rules: AllocatorRules
+) -> tuple[int, ...]:
+    """Return the indexes of a pool's allocated devices that consume a counter of which `device` needs more."""
+    short = {
+        key for key, amount in _amounts(device).items() if amount > left.get(key[0], {}).get(key[1], amount)
+    }
+    return tuple(
+        index
+        for index, (_, other) in enumerate(view.devices)
+        if _holds_counters(other.name, usage, rules) and not short.isdisjoint(_amounts(other))
+    )
+
+
+def _amounts(device: DeviceEntry) -> dict[tuple[str, str], int]:
+    return {(name, counter): amount for name, values in device.counters for counter, amount in values}
 
 
 def _holds_counters(device: str, usage: PoolUsage, rules: AllocatorRules) -> bool:
@@ -69,8 +87,11 @@ class TakenCounters:
                 missing = totals.get(set_name, {}).get(counter, 0) - amount
                 if missing > 0:
                     self._add(book, device, -1)
-                    short = f"{counter}: {nano_text(missing)} short"
-                    return f"other devices use too much of the shared {set_name} ({short})"
+                    needed = _amounts(device).get((set_name, counter), 0)
+                    if not needed:
+                        return f"shared counter {set_name}/{counter} is overcommitted"
+                    free = nano_text(max(0, needed - missing))
+                    return f"needs {nano_text(needed)} of shared counter {set_name}/{counter}, {free} free"
         return ""
 
     def give_back(self, book: CounterBook, device: DeviceEntry) -> None:

@@ -28,6 +28,8 @@ class ClaimSentence(Struct, frozen=True):
     subject: str
     """The grouping key across nodes. It counts devices instead of naming them."""
     text: str
+    blocking: tuple[DeviceId, ...] = ()
+    """The allocated devices whose release could satisfy the request."""
 
 
 class FoundDevices(Struct, frozen=True):
@@ -55,20 +57,29 @@ def explain(claims: PodClaims, node: Node, answer: NodeMisfit, held: Holders) ->
     sentences = tuple(
         ClaimSentence(
             request_text(trace, _counted, _in_use),
-            request_text(trace, _names, _holding(held)) + _other_holders(trace, held),
+            request_text(trace, _names, _holding(held)),
+            _blocking(trace),
         )
         for trace in (answer.cycle.explain(node) if answer.cycle is not None else ())
     )
     return sentences or (_nothing_met(claims, answer),)
 
 
-def _other_holders(trace: RequestTrace, held: Holders) -> str:
-    """Name the users of devices that were rejected for another reason. They may hold shared capacity or counters."""
-    devices = [
-        d for refusal in trace.refusals if refusal.reason != IN_USE for d in refusal.devices if d in held
-    ]
-    noun, verb = ("Devices", "are") if devices[1:] else ("Device", "is")
-    return f". {noun} {_names(devices)} {verb} {_holding(held)(devices)}" if devices else ""
+def _blocking(trace: RequestTrace) -> tuple[DeviceId, ...]:
+    """List the allocated devices that block a request, unless the node has too few devices even without them."""
+    potential = {*trace.taken, *(device for device, _ in trace.blocked_by)}
+    if not trace.ask.all_devices and not len(trace.taken) < trace.ask.count <= len(potential):
+        return ()
+    return tuple(dict.fromkeys(user for _, user in trace.blocked_by))
+
+
+def claims_by_device(claims: Iterable[ResourceClaim]) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
+    """Index allocated ResourceClaims by their devices."""
+    index: dict[DeviceId, list[ResourceClaim]] = {}
+    for claim in claims:
+        for device in dict.fromkeys(_devices(claim.status.allocation)):
+            index.setdefault(device, []).append(claim)
+    return index
 
 
 def found_on(claims: PodClaims, node: Node, fit: NodeFit) -> Iterator[FoundDevices]:
@@ -101,7 +112,14 @@ def request_text(
         parts += [f"but not together: {_refusal(r, named, in_use)}" for r in trace.conflicts[:1]]
     if len(parts) == 1 and not refusals:
         parts.append("no candidate devices")
-    return ". ".join(["; ".join(parts), *(f"Cannot use {_refusal(r, named, in_use)}" for r in refusals)])
+    sentences = ["; ".join(parts)]
+    for refusal in refusals:
+        users = {
+            user: None for device, user in trace.blocked_by if user != device and device in refusal.devices
+        }
+        used_by = f" (used by {named(list(users))})" if users else ""
+        sentences.append(f"Cannot use {_refusal(refusal, named, in_use)}{used_by}")
+    return ". ".join(sentences)
 
 
 def _refusal(
@@ -114,7 +132,7 @@ def _refusal(
 
 
 def _wanted(ask: Ask) -> str:
-    number = "all devices" if ask.all_devices else _count(ask.count)
+    number = "all matching devices" if ask.all_devices else _count(ask.count)
     return f"{number} of class {ask.class_name}"
 
 

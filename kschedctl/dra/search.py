@@ -24,7 +24,7 @@ from kschedctl.dra.problem import CelProblem
 from kschedctl.dra.requests import MAX_DEVICES, Ask, AskedSelector, ClaimAsk
 from kschedctl.dra.selection import Selection
 from kschedctl.dra.symmetry import likeness, order_is_indifferent
-from kschedctl.dra.trace import SearchTrace
+from kschedctl.dra.trace import SearchTrace, SelectorMismatch
 from kschedctl.dra.usage import PoolUsage
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.node import Node
@@ -175,7 +175,11 @@ class DeviceSearch:
     def _next_of_some(self, request: int, ask: Ask, placed: int, start: int) -> bool:
         failed: set[Hashable] = set()
         for position in self._positions[start:]:
-            if not self._usable(ask, position) or not self._attempt.free(ask, position):
+            if not self._usable(ask, position):
+                continue
+            if self._trace is not None:
+                self._note_mismatch(ask, position)
+            if not self._attempt.free(ask, position):
                 continue
             like = self._likeness(position)
             if like in failed:
@@ -220,9 +224,16 @@ class DeviceSearch:
             if verdict.problem is not None:
                 raise AllocationError(self._selector_error(selector, verdict.problem, position))
             if self._trace is not None:
-                self._attempt.note(ask, position, partial(_not_selected, selector))
+                self._note_mismatch(ask, position)
             return False
         return not position.slice.per_device or self._serves(ask, position)
+
+    def _note_mismatch(self, ask: Ask, position: DevicePosition) -> None:
+        """Record a selector mismatch. It outranks "in use", because releasing such a device would not help."""
+        verdict = self._cycle.selection.verdict(ask, position.device.facts)
+        if verdict.selector >= 0 and verdict.problem is None:
+            describe = partial(_not_selected, ask.selectors[verdict.selector])
+            self._attempt.note(ask, position, SelectorMismatch(describe))
 
     def _selector_error(self, selector: AskedSelector, problem: CelProblem, position: DevicePosition) -> str:
         source, text = selector.source, problem.text

@@ -30,6 +30,17 @@ class SelectorMismatch(Struct, frozen=True):
         return self.describe(view, device)
 
 
+class Contention(Struct, frozen=True):
+    """The `Reason` for a shortage that the allocated devices at indexes `users` of the same pool cause."""
+
+    text: str
+    users: tuple[int, ...]
+
+    def __call__(self, view: PoolView, device: DeviceEntry) -> str:
+        """Describe the shortage."""
+        return self.text
+
+
 class RefusedDevices(Struct, frozen=True):
     """Devices that were rejected for one reason."""
 
@@ -46,7 +57,9 @@ class RequestTrace(Struct, frozen=True):
     refused: tuple[tuple[DeviceId, str], ...]
     """First reason per device."""
     irrelevant: frozenset[DeviceId] = frozenset()
-    """The devices that a selector does not match, if a matching device was rejected too."""
+    """The devices that a selector does not match, if another device matches."""
+    blocked_by: tuple[tuple[DeviceId, DeviceId], ...] = ()
+    """Pairs of a rejected device and an allocated device, possibly the same one, that makes it unavailable."""
 
     @property
     def refusals(self) -> tuple[RefusedDevices, ...]:
@@ -92,12 +105,25 @@ class SearchTrace(Struct):
                 (device_at(pools, place), _text(pools, place, reason))
                 for place, reason in met.refused.items()
             )
-            # Pool problems (callables) and IN_USE are found before the selectors run, so they prove no match.
-            matched = any(isinstance(why, str) and why != IN_USE for why in met.refused.values())
+            # The other reasons are selector mismatches and pool problems, which prove no match.
+            matched = bool(taken) or any(isinstance(why, str | Contention) for why in met.refused.values())
             unselected = (
                 p for p, why in met.refused.items() if matched and isinstance(why, SelectorMismatch)
             )
-            yield RequestTrace(ask, taken, refused, frozenset(device_at(pools, p) for p in unselected))
+            blocked_by = tuple(
+                (device_at(pools, place), device_at(pools, (place[0], user)))
+                for place, why in met.refused.items()
+                for user in _users(place, why)
+            )
+            yield RequestTrace(
+                ask, taken, refused, frozenset(device_at(pools, p) for p in unselected), blocked_by
+            )
+
+
+def _users(place: Place, reason: Reason) -> tuple[int, ...]:
+    if isinstance(reason, Contention):
+        return reason.users
+    return (place[1],) if reason == IN_USE else ()
 
 
 def device_at(pools: Sequence[PoolView], place: Place) -> DeviceId:

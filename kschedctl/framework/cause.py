@@ -65,6 +65,21 @@ class Cause(Struct, frozen=True):
         return cls(code, key, "PersistentVolumeClaim", namespace, name)
 
 
+class HeldDevice(Struct, frozen=True):
+    """A device (`pool/name`), a ResourceClaim that it is allocated to, and the pods that use that claim."""
+
+    device: str
+    namespace: str
+    claim: str
+    pods: tuple[str, ...]
+
+    @property
+    def cause(self) -> Cause:
+        """A cause that names the only pod that holds the device, or else the ResourceClaim."""
+        kind, name = ("Pod", self.pods[0]) if len(self.pods) == 1 else ("ResourceClaim", self.claim)
+        return Cause(CauseCode.DEVICES, "", kind, self.namespace, name)
+
+
 def repeats_cordon(cause: Cause, node_causes: Iterable[Cause]) -> bool:
     """Check whether a cause is the cordon taint on a node that is already reported as cordoned."""
     return (cause.code, cause.key) == (CauseCode.UNTOLERATED_TAINT, CORDON_TAINT) and any(

@@ -333,10 +333,10 @@ class Framework:
 
     def _add_rivals(self, phase: PreFilterPhase, rows: HypotheticalRows, rivals: Rivals) -> None:
         """Add the rivals to the last `len(rivals)` rows."""
-        nobody = np.full(len(rows) - len(rivals), -1, np.int64)
+        no_pods = np.full(len(rows) - len(rivals), -1, np.int64)
         for pods in rivals.pods:
-            self.change(phase, rows, np.append(nobody, pods), 1)
-        rows.pod_count[len(nobody) :] += rivals.in_flight
+            self.change(phase, rows, np.append(no_pods, pods), 1)
+        rows.pod_count[len(no_pods) :] += rivals.in_flight
 
 
 def _class_of(plugin: type[AnyPlugin]) -> type[AnyPlugin]:

@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from kschedctl.framework.cause import Cause
+from kschedctl.framework.cause import Cause, HeldDevice
 from kschedctl.objects.fault import Fault
 
 
@@ -69,6 +69,8 @@ class Detail(Struct, frozen=True):
     """For quantities: the node's allocatable amount."""
     cause: Cause = Cause()
     """The same reason as data."""
+    held: tuple[HeldDevice, ...] = ()
+    """The allocated devices that block the pod."""
 
 
 Cell: TypeAlias = str | int | float | bool | None

@@ -11,12 +11,15 @@ from msgspec import Struct, field
 
 from kschedctl.cluster.rows import Rows
 from kschedctl.dra.assume import Deallocation
-from kschedctl.dra.explain import Holders, holders
+from kschedctl.dra.devices import DeviceId
+from kschedctl.dra.explain import Holders, claims_by_device, holders
 from kschedctl.dra.ledger import ClaimLedger
 from kschedctl.dra.node_allocatable import NodeAllocatable
 from kschedctl.dra.node_operations import declares_optional_operations
 from kschedctl.dra.pod_claims import NodeAnswer, NodeMisfit, PodClaims, allocation_cycle, filter_node
+from kschedctl.framework.cause import HeldDevice
 from kschedctl.objects.node import Node
+from kschedctl.objects.resource import ResourceClaim
 from kschedctl.plugins.device_reach import ReachIndex
 from kschedctl.plugins.node_offers import OfferIndex, offer_of
 
@@ -58,6 +61,23 @@ class DeviceClaimState(Struct, dict=True):
         if self._holders is None:
             self._holders = holders(self.ledger.claims.values())
         return self._holders
+
+    @cached_property
+    def _claims_by_device(self) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
+        return claims_by_device(self.ledger.claims.values())
+
+    def held(self, devices: Sequence[DeviceId]) -> tuple[HeldDevice, ...]:
+        """Look up the ResourceClaims and pods that hold these devices."""
+        return tuple(
+            HeldDevice(
+                f"{device.pool}/{device.device}",
+                claim.namespace,
+                claim.name,
+                tuple(user.name for user in claim.status.reserved_for if user.resource == "pods"),
+            )
+            for device in devices
+            for claim in self._claims_by_device.get(device, ())
+        )
 
     def answer(self, node: Node) -> NodeAnswer:
         """Evaluate the claims on one node."""

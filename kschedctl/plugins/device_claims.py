@@ -330,10 +330,16 @@ class DeviceClaims:
                 )
         if isinstance(answer, NodeFit):
             return ()
-        return tuple(
-            Detail(self.name, answer.problem.text, found.subject, found.text, cause=Cause(CauseCode.DEVICES))
-            for found in explain(state.claims, node, answer, state.holders)
-        )
+        details = []
+        for sentence in explain(state.claims, node, answer, state.holders):
+            held = state.held(sentence.blocking)
+            cause = held[0].cause if held else Cause(CauseCode.DEVICES)
+            details.append(
+                Detail(
+                    self.name, answer.problem.text, sentence.subject, sentence.text, cause=cause, held=held
+                )
+            )
+        return tuple(details)
 
     def _taken_text(self, state: DeviceClaimState, answer: NodeAnswer, node: Node) -> str:
         """Describe the node resources that a pod's devices consume."""

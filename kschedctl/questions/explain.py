@@ -44,7 +44,7 @@ from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.explain.build import ReportHead, bound_explanation, explanation_of, refusal_of
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
-from kschedctl.reports.explain.queue_state import queue_state
+from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.rollout import predecessors_report
 from kschedctl.reports.rooms.build import rooms_now
 from kschedctl.reports.suggest.model import SuggestionReport
@@ -206,7 +206,10 @@ def _explain(
         if nodes is not None:
             report = msgspec.structs.replace(report, stories=stories_of(question, found, nodes, costs))
         if node is None and isinstance(question.pod, PodRecord):
-            report = msgspec.structs.replace(report, queue=queue_state(found))
+            queue = queue_state(found)
+            if report.scheduled and cluster.scheduler_caveats([question.pod]):
+                queue = under_other_configuration(queue)
+            report = msgspec.structs.replace(report, queue=queue)
         if node is None and (written := question.compared_with_written(found)) is not None:
             report = msgspec.structs.replace(report, written=written)
     if node is None and report.outcome == "Unschedulable":

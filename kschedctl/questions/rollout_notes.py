@@ -89,11 +89,17 @@ def _of_surge(cluster: Cluster, options: SchedulingOptions, plan: Plan, found: S
         return []
     again = run_plan(cluster.session, options, replace(plan, manifests=manifests))
     left = {update.workload for update in again.stuck}
-    changed = [key_of(new) for new, old in zip(manifests, plan.manifests, strict=True) if new is not old]
+    downtime = {
+        key_of(new): "its only replica stops first, which causes an outage"
+        if replicas_of(new) == 1
+        else "one replica is down at a time"
+        for new, old in zip(manifests, plan.manifests, strict=True)
+        if new is not old and isinstance(new, Deployment)
+    }
     return [
         f"{key} is blocked by its own old pods. Set maxSurge: 0 and maxUnavailable: 1 to complete the rollout "
-        "(trade-off: one replica is down at a time, which is an outage if it is the only one)"
-        for key in changed
+        f"(trade-off: {consequence})"
+        for key, consequence in downtime.items()
         if key not in left
     ]
 

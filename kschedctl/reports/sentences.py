@@ -67,6 +67,13 @@ def subject(pod: PodSummary) -> str:
     if found is None:
         equal = f" and {plural(len(pod.equal_pods), 'equivalent pod')}" if pod.equal_pods else ""
         return pod.full_name + equal
+    if found.from_cluster and found.kind in (
+        "Deployment",
+        "ReplicaSet",
+        "ReplicationController",
+        "StatefulSet",
+    ):
+        return f"An additional replica of {found.kind} {found.namespace}/{found.name}"
     name = f"A pod of {found.kind} {found.namespace}/{found.name}"
     if found.pods is None:
         return name

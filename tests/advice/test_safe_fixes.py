@@ -334,7 +334,7 @@ def test_every_cause_has_a_next_step():
 def test_gpu_node_is_not_the_first_choice(shown):
     cluster = [with_gpu(m.node("a")), pod("busy", "a", more={GPU: "1"})]
     output = shown("explain", cluster, pod("p", more={GPU: "1"}))
-    assert f"to free {GPU} Fix: Add 1 node to pool general (trade-off" in output
+    assert f"to free {GPU} Fix: If that is not an option, add 1 node to pool general (trade-off" in output
 
 
 def test_no_node_is_added_in_an_evacuated_zone(fixes):

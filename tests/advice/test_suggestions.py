@@ -63,7 +63,8 @@ def _texts(objects, candidate):
         pytest.param(
             [node("n1", taints=["node.cloudprovider.kubernetes.io/uninitialized:NoSchedule"])],
             pod("new"),
-            "Have the cloud controller manager initialize n1",
+            "Check that the cloud controller manager is running, "
+            "and read its logs to see why it has not initialized n1",
             id="a taint that stands for a fault",
         ),
         pytest.param(

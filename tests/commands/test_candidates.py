@@ -109,7 +109,7 @@ def test_a_cron_job_has_no_number_of_its_own(asked, verb):
 )
 def test_a_workload_of_the_cluster_gets_one_more_pod(asked, verb, reference):
     told = text_of(asked(verb, [], [workload(replicas=5)], reference, "-n", "shop"))
-    assert "✓ A pod of Deployment shop/api (5 replicas) " in told
+    assert "✓ An additional replica of Deployment shop/api " in told
     assert "To see how many fit: kschedctl capacity deployment/api -n shop -c cluster.yaml" in told
 
 

@@ -28,10 +28,21 @@ _EXPLAINED = {
     ],
     "12-spread-missing-topology-label": ["Label n1 with its example.com/rack"],
     "14-spread-mindomains-too-few-zones": ["Lower minDomains to 2 for the spread"],
-    "16-preempt-pdb-reprieved-victim": ["picks worker1, evicting default/high (priority 1000)"],
+    "16-preempt-pdb-reprieved-victim": [
+        "fits on worker1 only by preempting default/high",
+        "Pod high has no controller and is not recreated",
+        "To avoid the eviction, do this before the pod is created",
+        "picks worker1, evicting default/high (priority 1000)",
+    ],
     "18-preempt-policy-never-overprovision": ["preemptionPolicy: Never", "Add 1 node like n1"],
-    "20-preempt-latest-start-is-daemonset": ["Possible on n1, evicting default/probe-ds-x (priority 0)"],
-    "22-request-larger-than-node-unresolvable": ["the largest node has 16 allocatable"],
+    "20-preempt-latest-start-is-daemonset": [
+        "DaemonSet pod probe-ds-x stays pending",
+        "Possible on n1, evicting default/probe-ds-x (priority 0)",
+    ],
+    "22-request-larger-than-node-unresolvable": [
+        "individually, 1 only by preemption",
+        "the largest node has 16 allocatable",
+    ],
     "24-added-affinity-vs-daemonset": ["The scheduler profile's addedAffinity requires"],
     "26-prefer-noschedule-is-score-only": ["small can be scheduled on n2", "large can be scheduled on n1"],
     "28-node-affinity-gt-with-float": ["Change node affinity to build Gt 150"],
@@ -63,13 +74,17 @@ _EXPLAINED = {
     ],
     "56-scheduling-gates": ["remove scheduling gate queue.example.com/admission"],
     "03-terminating-holds-room": ["Wait for default/front-old-x to terminate on n1"],
-    "09-uninitialized-taint": ["Have the cloud controller manager initialize"],
+    "09-uninitialized-taint": ["Check that the cloud controller manager is running"],
     "13-namespace-node-selector": [
         "has the annotation openshift.io/node-selector",
         "no node has these labels",
     ],
     "17-released-or-wrong-local-pv": ["and label role=slave", "pv1 Released", "pv3 too small"],
-    "19-dra-shared-counters": ["p-share can be scheduled on n1"],
+    "19-dra-shared-counters": [
+        "Blocked by: pod default/user holds n1/half-a (ResourceClaim default/held)",
+        "Next step: Check whether pod default/user",
+        "p-share can be scheduled on n1",
+    ],
 }
 """Folder -> what a person has to read in the explanation of its pods."""
 
@@ -113,7 +128,10 @@ _OTHERS = {
             "This one ends with 2, 2, 1 (skew 1, maxSkew 1). Set matchLabelKeys: [pod-template-hash]",
         ],
     ),
-    "25-pods-that-name-their-node": (("simulate", "release.yaml"), ["OutOfmemory"]),
+    "25-pods-that-name-their-node": (
+        ("simulate", "release.yaml"),
+        ["OutOfmemory", "Next step: Deployment/pinned: Remove spec.nodeName"],
+    ),
     "27-drain-empty-domain-still-counts": (
         ("drain", "n4"),
         [

@@ -164,12 +164,12 @@ def test_explanation_names_taint_and_counter_and_omits_unselected_devices() -> N
         "ResourceClaim d/C, request r: needs 1 device of class any",
         "p1/held: in use by claim d/used",
         "p1/tainted: untolerated taint k:NoSchedule",
-        "p1/hungry: other devices use too much of the shared set (mem: 2Gi short)",
+        "p1/hungry: needs 3Gi of shared counter set/mem, 1Gi free",
     ]
     assert found.subject.split(". Cannot use ")[1:] == [
         "1 device: in use by another claim",
         "1 device: untolerated taint k:NoSchedule",
-        "1 device: other devices use too much of the shared set (mem: 2Gi short)",
+        "1 device: needs 3Gi of shared counter set/mem, 1Gi free",
     ]
 
 

@@ -359,7 +359,7 @@ def test_equal_nodes_are_searched_once_for_people_and_told_their_own_devices(
         "ResourceClaim d/c, request r: needs 1 device of class any. Cannot use "
         f"b-{on}/x: pool drv/b-{on}: 1 of 2 slices of generation 1. Cannot use "
         f"{on}/a: selector #0 of claim d/c is false for serial={on}-a ({selector}). Cannot use "
-        f"{on}/b: in use by claim d/x-{on}"
+        f"{on}/b: selector #0 of claim d/c is false for serial={on}-b ({selector})"
         for on in ("n1", "n2")
     ]
     assert searched == ["n1"]
@@ -599,3 +599,18 @@ def test_devices_that_do_not_get_ready_in_time_are_given_up(
     for asked in (questions, questions.with_objects(objects, SchedulingOptions())):
         decision = decide(asked, pod("p", "c"))
         assert (decision.outcome is Outcome.SCHEDULED) is fits
+
+
+@pytest.mark.parametrize(
+    ("count", "serial", "holders", "shows_selector"),
+    [(1, "n1-a", ["x-a"], False), (2, "n1-a", [], False), (1, "none", [], True)],
+    ids=["matching device", "too few devices anyway", "no matching device"],
+)
+def test_holder_is_blamed_only_if_its_devices_would_help(
+    count: int, serial: str, holders: list[str], shows_selector: bool
+) -> None:
+    held = [allocated(f"x-{device}", ("n1", device), on="n1") for device in "ab"]
+    request = exactly("r", count, f'device.attributes["drv"].serial == "{serial}"')
+    (detail,) = decide(session(gpus("n1", "a", "b"), *held, claim("c", request)), pod("p", "c")).details_of(0)
+    assert [device.claim for device in detail.held] == holders
+    assert ("selector" in detail.text) is shows_selector

@@ -58,7 +58,7 @@ def missing(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Ite
         text = f"Create PVC {made.name} and a StorageClass for it"
         edits, note = (
             (*change.edits, Addition((made,))),
-            "only if the cluster lacks them; the volume starts empty",
+            "the volume starts empty, so first check that the cluster lacks them",
         )
         yield replace(change, text=text, edits=edits, note=note, risk=Risk.TRADE_OFF)
     names = [key.name for key in catalog.claims if key.namespace == use.key.namespace]

@@ -178,7 +178,12 @@ def _relaxed(at: int, group: str, i: int, entry: NodeSelectorRequirement, node: 
         text = f"Change node affinity to {entry.key} {entry.operator} {bound}"
         operation = put([str(bound)], *where)
         if _FRACTION.fullmatch(entry.values[0]) and abs(float(entry.values[0]) - bound) < 1:
-            return Measure("typo", text, (PodPatch((operation,)),), note="the same bound as an integer")
+            return Measure(
+                "typo",
+                text,
+                (PodPatch((operation,)),),
+                note="the rule starts to match nodes, as Gt and Lt only accept integers",
+            )
     elif entry.operator == "In":
         text, operation = f"Allow {entry.key}={value} in the node affinity", add(value, *where, "-")
     elif entry.operator == "NotIn" and value in entry.values and len(entry.values) > 1:

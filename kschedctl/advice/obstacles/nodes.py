@@ -23,7 +23,8 @@ from kschedctl.plugins.node_affinity import required_node_mask
 _MOST_NODES: Final = 3
 _MOST_TAINTS: Final = 8
 _FAULTS: Final = {
-    "node.cloudprovider.kubernetes.io/uninitialized": "Have the cloud controller manager initialize",
+    "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "
+    "and read its logs to see why it has not initialized",
     NOT_READY_TAINT: "Repair NotReady node",
     UNREACHABLE_TAINT: "Restore unreachable node",
     "node.kubernetes.io/memory-pressure": "Free memory on",

@@ -29,7 +29,12 @@ def requests(situation: Situation, rows: Ints) -> Iterator[Measures]:
         changes = [lowered(situation, name, limit) for name, limit in limits.items()]
         found = tuple(change for change in changes if change is not None)
         if found and len(found) == len(changes):
-            yield found
+            yield tuple(
+                replace(change, note=f"{change.note}; leaves 10% of the node for system pods")
+                if limit < situation.free(name)[row]
+                else change
+                for change, (name, limit) in zip(found, limits.items(), strict=True)
+            )
 
 
 def _usable(situation: Situation, name: str) -> Ints:

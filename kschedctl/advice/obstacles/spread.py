@@ -67,7 +67,7 @@ def _relaxed(
     domains = int(hard.present.sum())
     if constraint.min_domains and constraint.min_domains > max(domains, 1):
         text = f"Lower minDomains to {max(domains, 1)} for {over}"
-        note = f"only if you cannot provide nodes in {constraint.min_domains} domains"
+        note = f"replicas may run in fewer than {constraint.min_domains} domains"
         patch = PodPatch((add(max(domains, 1), *place, "minDomains"),))
         yield Measure("spread-relax", text, (patch,), note=note)
     for field, value in (
@@ -130,4 +130,5 @@ def _labels(situation: Situation, refusing: list[HardCounts], rows: Ints) -> Ite
             others = ", and the other unlabeled nodes with theirs" if len(lacking) > 1 else ""
             text = f"Label {node.name} with its {constraint.key}{others}"
             note = f"verified with {value}" if len(values) else f"verified with {node.name} only"
+            note = f"spreading will rely on these labels; {note}"
             yield replace(labelled(node, row, {constraint.key: value}), text=text, command="", note=note)

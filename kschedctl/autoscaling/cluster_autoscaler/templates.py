@@ -77,7 +77,7 @@ def group_templates(
 
 
 def _preference(node: Node) -> tuple[int, int, int, int, int, str]:
-    """Upstream copies an arbitrary member. Prefer a small one that nobody has tainted or labeled by hand."""
+    """Upstream copies an arbitrary member. Prefer a small one without manually added taints or labels."""
     allocatable, spec = allocatable_of(node), node.spec
     size = allocatable.get("cpu", 0), round(allocatable.get("memory", 0) / 2**30)
     return spec.unschedulable, len(spec.taints), *size, len(node.metadata.labels), node.name

@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity, NodeCapacity
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import (
     Block,
     Context,

@@ -16,7 +16,7 @@ from kschedctl.whatif.manifests import Release
 from kschedctl.workloads.workload import WorkloadKey, known_as
 
 KINDS_NOT_EVALUATED: Final = "kinds-not-evaluated"
-_FIELDS_IGNORED: Final = "custom-fields-ignored"
+FIELDS_IGNORED: Final = "custom-fields-ignored"
 
 
 def custom_field_caveats(release: Release, objects: Sequence[TopLevel]) -> Iterator[Caveat]:
@@ -24,7 +24,7 @@ def custom_field_caveats(release: Release, objects: Sequence[TopLevel]) -> Itera
     templates = release.held_templates
     for owner, fields in _fields(templates, UNMODELED).items():
         message = f"{owner} has fields that affect its pods but are not simulated: {names_text(fields)}"
-        yield Caveat(code=_FIELDS_IGNORED, message=message, may_change_answer=True)
+        yield Caveat(code=FIELDS_IGNORED, message=message, may_change_answer=True)
     updates = _fields(templates, UNMODELED_UPDATE)
     store, names = Store(objects if updates else ()), {template.full_name for template in templates}
     for owner, fields in updates.items():
@@ -54,14 +54,6 @@ def _kept_pods_caveats(applied: set[WorkloadKey], objects: Sequence[TopLevel]) -
             "its operator may replace them or, if the manifest is unchanged, create none"
         )
         yield Caveat(code="custom-rollout", message=message, may_change_answer=True)
-
-
-def qualified(verdict: str, caveats: Iterable[Caveat]) -> str:
-    """Extend a headline if the manifests may create pods that the result leaves out."""
-    codes = {caveat.code for caveat in caveats}
-    if KINDS_NOT_EVALUATED in codes:
-        return f"{verdict} (some custom resources not counted)"
-    return f"{verdict} (some custom resource fields ignored)" if _FIELDS_IGNORED in codes else verdict
 
 
 def _fields(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey, list[str]]:

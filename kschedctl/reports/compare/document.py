@@ -10,7 +10,7 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.compare.build import ABSENT, pairs
 from kschedctl.reports.compare.figures import figures
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import amount_text
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode
 from kschedctl.reports.document import Block, Context, FactList, Headline, Only, Reasons, ReportDocument
 from kschedctl.reports.figures import Figure

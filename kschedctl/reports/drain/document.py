@@ -7,6 +7,8 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.reports.document import Block, Context, FactList, Headline, Only, ReportDocument
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.figures import figures
@@ -16,10 +18,11 @@ from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import drain_key_figures
 from kschedctl.reports.medium import BRIEF, FULL, Medium
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, quota_fixes
+from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, quota_fixes, rejection_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.groups import group_blocks, group_fixes
 from kschedctl.reports.simulate.load import load_blocks
+from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.suggest.sentences import fits_if
@@ -70,9 +73,12 @@ def _blocks(report: Drain) -> Iterator[Block]:
             *upgrade_outlook(report.upgrade),
             *(row for fix in report.suggestions for row in fits_if([fix])),
             *quota_fixes(report.not_created),
+            *rejection_fixes(report.refused),
             *group_fixes(report.groups),
             *(("next step", text) for text in sentences.next_steps(report)),
-            *pending_fixes([group for group in report.pending if not waiting.issuperset(group.pods)]),
+            *pending_fixes(
+                [_with_timing(group) for group in report.pending if not waiting.issuperset(group.pods)]
+            ),
         ]
     )
     yield FactList.of(sentences.notes(report))
@@ -88,6 +94,17 @@ def _blocks(report: Drain) -> Iterator[Block]:
     if report.timeline is not None:
         yield from timeline_blocks(report.timeline, report.seconds)
     yield from load_blocks(report)
+
+
+def _with_timing(group: PendingGroup) -> PendingGroup:
+    """Say that a spread constraint has to change first, as pods that are already pending keep the old one."""
+    fixes = [
+        replace(fix, text=f"{fix.text} before draining")
+        if any(change.kind in ("spread-relax", "spread-drop") for change in fix.changes)
+        else fix
+        for fix in group.suggestions
+    ]
+    return replace(group, suggestions=fixes)
 
 
 def _waves(report: Drain) -> Table:

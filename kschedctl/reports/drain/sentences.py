@@ -132,10 +132,13 @@ def blockers(report: Drain, *, brief: bool = False) -> Iterator[tuple[str, str]]
     if waiting := report.waits_for_removal:
         keys = " and ".join(dict.fromkeys(key for entry in waiting for key in entry.topology_keys))
         nodes, are = ("node", "is") if len(report.nodes) == 1 else ("nodes", "are")
+        until, warning = f" until the drained {nodes} {are} deleted", ""
+        if report.deadlocks or unmanaged:
+            until, warning = "", " Do not delete a node that still runs blocked pods."
         text = (
-            f"{listed([entry.pod for entry in waiting], 2)} cannot be rescheduled until the drained {nodes} {are} "
-            f"deleted. Topology spread over {keys} still counts the cordoned {nodes}, where the fewest replicas "
-            "run, so any other node would exceed maxSkew."
+            f"{listed([entry.pod for entry in waiting], 2)} cannot be rescheduled{until}. "
+            f"Topology spread over {keys} still counts the cordoned {nodes}, where the fewest replicas "
+            f"run, so any other node would exceed maxSkew.{warning}"
         )
         yield "waiting", text
     if report.returning:

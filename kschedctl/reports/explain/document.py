@@ -14,8 +14,8 @@ from kschedctl.framework.registry import Registry
 from kschedctl.objects.units import amount_text
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.again import ask_again
-from kschedctl.reports.caveats.custom_resources import qualified
 from kschedctl.reports.caveats.groups import JUDGED_ALONE
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.caveats.made_up import practical_outcome
 from kschedctl.reports.document import (
     Block,
@@ -56,7 +56,7 @@ _DOMAINS: Final = MappingProxyType({Medium.WIDE: 40})
 
 def documents(reports: Iterable[Explanation], context: Context) -> Iterator[ReportDocument]:
     """Yield one document per report, a total if there are several, and then the pods that have not started."""
-    count = pods = scheduled = 0
+    count = pods = scheduled = preempting = 0
     groups: list[GroupReport] = []
     alone: set[str] = set()
     not_started: list[Explanation] = []
@@ -69,14 +69,16 @@ def documents(reports: Iterable[Explanation], context: Context) -> Iterator[Repo
         count += 1
         pods += report.pod.count
         scheduled += report.pod.count if report.scheduled else 0
+        preempting += report.pod.count if report.needs_preemption else 0
         cluster, source = report.cluster, report.pod.source
         if source is not None and source.file and source.file != ", ".join(cluster.source):
             files[source.file] = None
     if count > 1:
         command = ask_again(" -f ".join(["simulate", *map(quote, files)]), cluster)
         note = f"Each pod{' or pod group' if groups else ''} was evaluated alone. To schedule them together:"
+        more = f", {preempting} only by preemption" if preempting else ""
         yield ReportDocument(
-            Headline(Tone.PLAIN, tally(scheduled, pods)), lead=[note, command], about_all=True
+            Headline(Tone.PLAIN, tally(scheduled, pods) + more), lead=[note, command], about_all=True
         )
     if not_started:
         yield not_started_document(not_started, context)

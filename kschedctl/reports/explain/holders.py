@@ -11,7 +11,9 @@ from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import amount_phrase, amount_text
-from kschedctl.reports.explain.model import Explanation, FailureDetail, Holder, NodeReport
+from kschedctl.reports.explain.closest import nearest_nodes
+from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
+from kschedctl.reports.explain.reasons import EXCLUDING, refused_alike
 from kschedctl.reports.explain.requests import parts_text
 from kschedctl.reports.sentences import duration, listed
 from kschedctl.scheduling.decision import Decision
@@ -146,3 +148,38 @@ def _amounts(held: Sequence[Holder]) -> str:
     for holder in held:
         total[holder.resource] = total.get(holder.resource, 0) + holder.amount
     return " and ".join(amount_phrase(name, amount) for name, amount in total.items())
+
+
+def device_holders_of(decision: Decision, rejected: Sequence[NodeReport]) -> list[DeviceHolder]:
+    """List the ResourceClaims that block the pod, on the closest eligible node that has any."""
+    contended: set[str] = set()
+    for failures, names in refused_alike(rejected):
+        causes = [detail.cause for failure in failures for detail in failure.details]
+        if any(c.code == CauseCode.DEVICES and c.name for c in causes) and all(
+            c.code not in EXCLUDING for c in causes
+        ):
+            contended.update(names)
+    holders: dict[str, DeviceHolder] = {}
+    for node in nearest_nodes([node for node in rejected if node.name in contended], 1):
+        details = decision.details_of(decision.cluster.nodes.row_of[node.name])
+        for held in dict.fromkeys(held for detail in details for held in detail.held):
+            claim, pods = f"{held.namespace}/{held.claim}", [f"{held.namespace}/{pod}" for pod in held.pods]
+            holders.setdefault(claim, DeviceHolder(claim=claim, pods=pods, devices=[])).devices.append(
+                held.device
+            )
+    return list(holders.values())
+
+
+def device_holder_notes(holders: Sequence[DeviceHolder]) -> Iterator[tuple[str, str]]:
+    """Yield a labeled line for each of the first ResourceClaims that block the pod."""
+    for i, holder in enumerate(holders[:_SHOWN]):
+        devices, claim = listed(holder.devices), f"ResourceClaim {holder.claim}"
+        noun, verb = ("pods", "hold") if holder.pods[1:] else ("pod", "holds")
+        text = (
+            f"{noun} {listed(holder.pods)} {verb} {devices} ({claim})"
+            if holder.pods
+            else f"{claim} holds {devices}"
+        )
+        yield "" if i else "blocked by", text
+    if rest := holders[_SHOWN:]:
+        yield "", plural(len(rest), "more ResourceClaim")

@@ -159,6 +159,14 @@ class Holder(ReportObject, frozen=True, kw_only=True):
     why: Annotated[str, doc("Why its request differs from the sum of its containers. Empty if it does not.")]
 
 
+class DeviceHolder(ReportObject, frozen=True, kw_only=True):
+    """An allocated ResourceClaim that uses devices, device capacity or shared counters that the pod needs."""
+
+    claim: Annotated[str, doc("namespace/name of the ResourceClaim.")]
+    pods: Annotated[list[str], doc("namespace/name of the pods that it is reserved for.")]
+    devices: Annotated[list[str], doc("pool/name of the devices concerned.")]
+
+
 RoomVerdict = Literal["LargerThanAnyNode", "NotTogether", "Fragmented", "Full", "FreeElsewhere"]
 
 
@@ -206,6 +214,7 @@ class Victim(ReportObject, frozen=True, kw_only=True):
     priority: Annotated[int, doc("Priority.")]
     breaks_budget: Annotated[bool, doc("Whether its eviction violates a PodDisruptionBudget.")]
     unmanaged: Annotated[bool, doc("Whether it has no controller to recreate it.")] = False
+    controller_kind: Annotated[str, doc("The kind of its controller. Empty if it has none.")] = ""
 
 
 class SparedPod(ReportObject, frozen=True, kw_only=True):
@@ -390,6 +399,15 @@ class Explanation(ReportObject, frozen=True, kw_only=True):
     predecessors: Annotated[
         Predecessors | None, doc("Set if the pod fits once old pods of its own workload are gone.")
     ] = None
+    device_holders: Annotated[
+        list[DeviceHolder],
+        doc("ResourceClaims that block the pod, on the closest eligible node that has any."),
+    ] = []
+
+    @property
+    def needs_preemption(self) -> bool:
+        """Whether the pod fits only by preempting other pods."""
+        return self.preemption is not None and self.preemption.nominated is not None
 
     @property
     def scheduled(self) -> bool:

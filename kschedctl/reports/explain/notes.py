@@ -6,16 +6,18 @@ from typing import Final
 
 from kschedctl.reports.document import EVENT, RECORDED
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.holders import in_the_way
+from kschedctl.reports.explain.holders import device_holder_notes, in_the_way
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.rollout import rollout_notes
 from kschedctl.reports.explain.room import room_texts
 from kschedctl.reports.sentences import listed, pod_notes
-from kschedctl.reports.suggest.sentences import fits_if
+from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
 from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
 
 _MAX_CONTEXT: Final = 2
 _SUGGESTIONS: Final = 3
+_STILL_EVICTING: Final = ("move", "evict", "scale-down", "autoscale")
+"""Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
 
 
 def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str]]:
@@ -39,9 +41,12 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
     if report.preemption is not None and (complete or _preemption_matters(report.preemption)):
         rows.append(("preemption", sentences.preemption(report.preemption)))
         rows += [("", text) for text in sentences.preemption_remarks(report.preemption)]
+        rows += [
+            ("" if i else "effect", text)
+            for i, text in enumerate(sentences.preemption_effects(report.preemption))
+        ]
     rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
-    rows += [("next step", text) for text in _next_steps(report)]
-    rows += fits_if(report.suggestions[:_SUGGESTIONS])
+    rows += _actions(report)
     if report.queue is not None and (complete or report.outcome != "Unschedulable"):
         rows.append(("queue", report.queue.text))
     rows += pod_notes(report.pod, report.cluster, complete=complete, in_group=report.group is not None)
@@ -49,14 +54,29 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
     return rows
 
 
+def _actions(report: Explanation) -> list[tuple[str, str]]:
+    """Return the next step and the fixes as alternatives, the preferred one first."""
+    if report.needs_preemption:
+        sparing = [
+            fix
+            for fix in report.suggestions
+            if not fix.preempts and all(change.kind not in _STILL_EVICTING for change in fix.changes)
+        ]
+        when = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
+        if rows := [("", text) for _, text in fits_if(sparing[:_SUGGESTIONS])]:
+            return [("fix", f"To avoid the eviction, do this before {when}:"), *rows]
+    fixes, steps = report.suggestions[:_SUGGESTIONS], [("next step", text) for text in _next_steps(report)]
+    return [*steps, *introduced(fits_if(fixes), FALLBACK if steps else "")]
+
+
 def _next_steps(report: Explanation) -> list[str]:
     """Say what to do, unless a hint, the rollout or preemption already does."""
-    if report.advice or report.predecessors or (report.preemption and report.preemption.nominated):
+    if report.advice or report.predecessors or report.needs_preemption:
         return []
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
         return [ADVICE_BY_OUTCOME[report.outcome]]
     rejected = report.outcome == "Unschedulable" and not report.feasible
-    return list(next_steps(report.reasons, report.suggestions)) if rejected else []
+    return list(next_steps(report.reasons, report.suggestions, report.device_holders)) if rejected else []
 
 
 def event_notes(report: Explanation, *, complete: bool = True) -> list[tuple[str, str]]:
@@ -103,6 +123,7 @@ def _obstacles(report: Explanation, *, complete: bool) -> list[tuple[str, str]]:
         if report.closest is not None and (complete or _closest_adds_detail(report, report.closest.node)):
             rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
         rows += in_the_way(report)
+    rows += device_holder_notes(report.device_holders)
     return rows + [("" if i else "capacity", text) for i, text in enumerate(room_texts(report.room))]
 
 

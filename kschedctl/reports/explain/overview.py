@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.reports.again import ask_again
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.medium import SHORT
 from kschedctl.reports.model import ClusterSummary
@@ -103,9 +103,7 @@ def overview_document(overview: Overview, headline: str, cluster: ClusterSummary
 
 def explained(overview: Overview) -> str:
     """Return the headline for `explain`."""
-    if overview.count("Unschedulable", "Preempts") == overview.pods:
-        return _placed(overview)
-    return ", ".join((_placed(overview), *_left(overview, "Unschedulable", "Preempts")))
+    return _placed(overview) if overview.count("Unschedulable") == overview.pods else preempted(overview)
 
 
 def preempted(overview: Overview) -> str:

@@ -64,6 +64,7 @@ def _victims(candidate: Candidate, decision: Decision) -> list[Victim]:
             priority=record.priority,
             breaks_budget=record.id in candidate.breaking,
             unmanaged=record.pod.metadata.controller is None,
+            controller_kind=owner.kind if (owner := record.pod.metadata.controller) else "",
         )
         for record in records
     ]

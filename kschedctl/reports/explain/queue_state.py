@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated, Final, Literal
 
+from msgspec.structs import replace
+
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.objects.meta import Condition
@@ -59,6 +61,13 @@ def queue_state(decision: Decision) -> QueueState | None:
             wakes=[],
         )
     return _after_failure(decision, written)
+
+
+def under_other_configuration(state: QueueState | None) -> QueueState | None:
+    """Drop the promise of a successful retry, for a cluster whose scheduler is not configured as assumed."""
+    if state is None or state.queue != "Unschedulable":
+        return state
+    return replace(state, text="Rejected by the cluster's scheduler; a retry may fail the same way")
 
 
 def _after_failure(decision: Decision, written: Condition) -> QueueState | None:

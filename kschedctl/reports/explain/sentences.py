@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.objects.phrases import plural
@@ -14,6 +15,7 @@ from kschedctl.reports.explain.model import (
     FaultReport,
     NodeReport,
     PreemptionReport,
+    Victim,
 )
 from kschedctl.reports.explain.reasons import natural_key, obstacles, refused_alike
 from kschedctl.reports.node_names import nodes_phrase
@@ -37,8 +39,20 @@ def verdict(report: Explanation) -> str:
             return f"{name} {'are' if many else 'is'} unschedulable: the cluster has no nodes"
         case _ if in_group is not None:
             return f"{name} {in_group}"
+        case _ if report.preemption is not None and report.needs_preemption:
+            return f"{name} {'each fit' if many else 'fits'} {_by_preempting(report.preemption)}{but(report)}"
         case _:
             return f"{name} {'are' if many else 'is'} unschedulable: 0/{nodes} nodes are available"
+
+
+def _victims(result: PreemptionReport) -> list[Victim]:
+    return next((c.victims for c in result.candidates if c.node == result.nominated), [])
+
+
+def _by_preempting(result: PreemptionReport) -> str:
+    names = [f"{victim.namespace}/{victim.name}" for victim in _victims(result)] or ["lower-priority pods"]
+    tied = f" (tied with {plural(len(result.chosen) - 1, 'other node')})" if result.chosen[1:] else ""
+    return f"on {result.nominated}{tied} only by preempting {plural(len(names), 'pod') if names[1:] else names[0]}"
 
 
 def _in_group(report: Explanation) -> str | None:
@@ -125,16 +139,31 @@ def preemption(found: PreemptionReport) -> str:
 
 
 def preemption_remarks(found: PreemptionReport) -> list[str]:
-    """Say that a nominated pod needs no action, and whether PDBs decided the choice."""
+    """Name the lower-priority pods that PDBs protect from preemption."""
     if found.nominated is None:
         return []
-    spared = [
+    return [
         f"{pod.pod} on {pod.node} has a lower priority ({pod.priority}), but PDB {pod.pdb} protects it"
         for pod in found.spared
     ]
-    lost = [v.name for c in found.candidates if c.node == found.nominated for v in c.victims if v.unmanaged]
-    loss = f"; no controller recreates {listed(lost)}" if lost else ""
-    return [*spared, f"This happens automatically, and the pod is then scheduled{loss}"]
+
+
+def preemption_effects(result: PreemptionReport) -> Iterator[str]:
+    """Say what happens to the victims on the nominated node."""
+    victims = _victims(result)
+    if names := [v.name for v in victims if v.unmanaged]:
+        pods, has, is_ = ("Pods", "have", "are") if names[1:] else ("Pod", "has", "is")
+        yield f"{pods} {listed(names)} {has} no controller and {is_} not recreated"
+    if names := [v.name for v in victims if v.controller_kind == "DaemonSet"]:
+        pods, stay = (
+            ("replacements for DaemonSet pods", "stay")
+            if names[1:]
+            else ("replacement for DaemonSet pod", "stays")
+        )
+        yield f"The {pods} {listed(names)} {stay} pending until capacity is freed on {result.nominated}"
+    if names := [v.name for v in victims if v.controller_kind not in ("", "DaemonSet")]:
+        pods, has = ("Pods", "have controllers") if names[1:] else ("Pod", "has a controller")
+        yield f"{pods} {listed(names)} {has}; kschedctl preempt shows whether a replacement pod fits"
 
 
 def _whom(found: PreemptionReport) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import (
     CAVEAT,
     Block,

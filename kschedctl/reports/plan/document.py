@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import Block, Concerned, Context, FactList, Headline, Reasons, ReportDocument
 from kschedctl.reports.figures import Figure
 from kschedctl.reports.head import cluster_facts, head
@@ -19,6 +19,7 @@ from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan
 from kschedctl.reports.rooms.grid import room_figures
 from kschedctl.reports.scale_up.document import with_autoscaler
+from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate.causes import pending_reasons, quota_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.load import load_blocks
@@ -120,10 +121,11 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     if unfit:
         yield FactList.of(
             [
+                *_types_tried(report),
                 (
                     "next step",
                     f"Add a node type that suits these pods to {report.catalogue}, or change the pods",
-                )
+                ),
             ]
         )
     if report.failed:
@@ -138,6 +140,13 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     yield from load_blocks(
         replace(report, rooms=[room for room in report.rooms if room.name not in unusable])
     )
+
+
+def _types_tried(report: NodePlan) -> Iterator[tuple[str, str]]:
+    """List the catalog's node types with their zones, to compare with the pods' reasons."""
+    offers = [(n.shape, n.zone) for n in report.nodes] + [(n.shape, n.zone) for n in report.not_bought]
+    if names := [f"{name} in zone {zone}" if zone else name for name, zone in offers]:
+        yield "node types", f"The catalog only offers {listed(names, 6)}"
 
 
 def _only_already_pending(report: NodePlan) -> bool:

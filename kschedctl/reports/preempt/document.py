@@ -9,7 +9,7 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.preemption.choice import CRITERIA
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.caveats.made_up import practical_outcome
 from kschedctl.reports.document import (
     Block,

@@ -13,9 +13,9 @@ from kschedctl.reports.medium import DEFAULT, NOT_DEFAULT
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.groups import group_fixes
-from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, Rollout, Simulation
+from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Rollout, Simulation
 from kschedctl.reports.simulate.other_schedulers import pending_message
-from kschedctl.reports.suggest.sentences import fits_if
+from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
 from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
 
 _MAX_GROUPS_WITH_FIXES: Final = 5
@@ -79,7 +79,9 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
         by_outcome = ADVICE_BY_OUTCOME.get(group.outcome)
         for step in [by_outcome] if by_outcome else next_steps(group.reasons, group.suggestions):
             steps.setdefault(step, {})[group.workload] = None
+    advised: set[str] = set()
     for step, workloads in list(steps.items())[:_MAX_GROUPS_WITH_FIXES]:
+        advised.update(workloads)
         yield "next step", f"{listed(list(workloads))}: {step}"
     groups = sorted(
         (group for group in pending if group.suggestions), key=lambda group: group.already_pending
@@ -90,7 +92,10 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
         key = tuple((fix.text, fix.risk, fix.remaining) for fix in group.suggestions)
         same.setdefault(key if merges else index, []).append(group)
     for first, *others in list(same.values())[:_MAX_GROUPS_WITH_FIXES]:
-        for label, text in fits_if(first.suggestions):
+        clause = FALLBACK if len(steps) == 1 else "If its next step is not an option"
+        for label, text in introduced(
+            fits_if(first.suggestions), clause if first.workload in advised else ""
+        ):
             yield label, f"{first.workload}: {text}" if label else text
         if others:
             yield "", f"The same fix was verified for {listed([group.workload for group in others], 2)}"
@@ -104,9 +109,16 @@ def quota_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:
         yield "next step", QUOTA_ADVICE
 
 
+def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]:
+    """Yield the next step if a kubelet rejects pods that bypass the scheduler."""
+    if workloads := list(dict.fromkeys(group.workload for group in groups)):
+        yield "next step", f"{listed(workloads)}: Remove spec.nodeName to let the scheduler choose a node"
+
+
 def fixes(report: Simulation, workloads: Collection[str] | None = None) -> Iterator[tuple[str, str]]:
     """Yield a simulation's fixes and notes. A gate passes the `workloads` that its findings are about."""
     yield from quota_fixes([g for g in report.not_created if workloads is None or g.workload in workloads])
+    yield from rejection_fixes([g for g in report.refused if workloads is None or g.workload in workloads])
     yield from (("note", note) for note in report.notes)
     yield from group_fixes(report.groups)
     yield from pending_fixes([group for group in report.pending if _includes_any(group, workloads, report)])

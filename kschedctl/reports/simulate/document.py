@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import (
     Block,
     Context,

@@ -139,10 +139,7 @@ def _refused(group: RefusedGroup) -> str:
         case kind:
             then = f"The {kind} keeps creating pods that fail the same way"
     pods = f"{group.workload}: {listed(names, 6, group.counted)}"
-    return (
-        f"{pods}, by the kubelet on {group.node}: {why}. {then}. "
-        "Remove spec.nodeName to let the scheduler choose a node."
-    )
+    return f"{pods}, by the kubelet on {group.node}: {why}. {then}."
 
 
 def not_created(groups: Sequence[NotCreatedGroup]) -> list[tuple[str, str]]:

@@ -71,7 +71,7 @@ class _Teller:
         match event.event:
             case "Queued" if event.pod in self._gone:
                 self._gone.discard(event.pod)
-                yield _Item(("anew", ""), [event.pod])
+                yield _Item(("recreated", ""), [event.pod])
             case "Queued" if event.pod in self._known:
                 yield _Item(("woken", event.by), [event.pod])
             case "Gated":
@@ -119,7 +119,7 @@ def _sentence(item: _Item) -> str:
     match what:
         case "woken":
             return f"{who} {are} requeued: {woken_by(detail)}"
-        case "anew":
+        case "recreated":
             return f"{who} {are} recreated"
         case "gated":
             return f"{who} {are} gated by {detail}"

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.reports.document import Block, FactList, Section, TextLines
 from kschedctl.reports.suggest.model import SuggestionReport
 
 _MOST_NODES = 3
+FALLBACK = "If that is not an option"
+"""Introduces a last-resort fix that follows a next step."""
 
 
 def fits_if(
@@ -21,6 +23,12 @@ def fits_if(
         effect = f" ({fix.risk}: {fix.consequence}{owner})" if fix.risk else ""
         text = f"or {fix.text[:1].lower()}{fix.text[1:]}" if index else fix.text
         yield "" if index else label, f"{text}{node}{effect}"
+
+
+def introduced(rows: Iterable[tuple[str, str]], clause: str) -> Iterator[tuple[str, str]]:
+    """Start the labeled row of `fits_if` with a clause, if one is given."""
+    for label, text in rows:
+        yield label, f"{clause}, {text[:1].lower()}{text[1:]}" if label and clause else text
 
 
 def in_full(found: Sequence[SuggestionReport]) -> Iterator[Block]:

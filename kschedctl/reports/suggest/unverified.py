@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from kschedctl.framework.cause import CauseCode
-from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.framework.cause import Cause, CauseCode
+from kschedctl.reports.explain.model import DeviceHolder, ReasonGroup
 from kschedctl.reports.explain.reasons import EXCLUDING
 from kschedctl.reports.node_names import nodes_phrase
+from kschedctl.reports.sentences import listed
 from kschedctl.reports.suggest.model import SuggestionReport
 
 ADVICE_BY_OUTCOME: Final[Mapping[str, str]] = {
@@ -60,7 +61,11 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
 }
 
 
-def next_steps(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionReport] = ()) -> Iterator[str]:
+def next_steps(
+    reasons: Sequence[ReasonGroup],
+    fixes: Sequence[SuggestionReport] = (),
+    holders: Sequence[DeviceHolder] = (),
+) -> Iterator[str]:
     """Yield what to do about the closest nodes' main reason, unless a verified fix addresses the cause."""
     if not all(map(_is_last_resort, fixes)):
         return
@@ -72,6 +77,9 @@ def next_steps(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionReport]
         return
     reason = min(by_node.values(), key=lambda own: list(map(_depth, own)))[0]
     code, nodes = reason.cause.code, [node for node, own in by_node.items() if own[0] is reason]
+    if code == CauseCode.DEVICES and (holders or reason.cause.name):
+        yield _release_advice(reason.cause, holders)
+        return
     advice = _ADVICE_BY_CAUSE.get(code, _UNKNOWN)
     if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
         advice = _LARGER_NODE
@@ -80,6 +88,18 @@ def next_steps(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionReport]
     elif code in _SHORTAGES and not fixes and all(r.cause.code != CauseCode.POD_AFFINITY for r in reasons):
         advice += ", or add capacity that this pod can use"
     yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
+
+
+def _release_advice(cause: Cause, holders: Sequence[DeviceHolder]) -> str:
+    """Name the users of the devices. Without `holders`, only the one in `cause` is known."""
+    name = f"{cause.namespace}/{cause.name}"
+    pods = list(dict.fromkeys(pod for holder in holders for pod in holder.pods))
+    if pods or (not holders and cause.kind == "Pod"):
+        noun, their = ("pods", "their") if pods[1:] else ("pod", "its")
+        return (
+            f"Check whether {noun} {listed(pods or [name], 3)} can finish or move to release {their} devices"
+        )
+    return f"Check whether ResourceClaim {listed([holder.claim for holder in holders] or [name], 3)} can be released"
 
 
 def _depth(reason: ReasonGroup) -> int:

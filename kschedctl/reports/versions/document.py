@@ -10,7 +10,7 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.caveats.custom_resources import qualified
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.sentences import fault

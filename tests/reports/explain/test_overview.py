@@ -41,17 +41,17 @@ GATED = (1, "Gated", "gated")
         ),
         (
             [PLACED, HELPED, NOWHERE],
-            "40 of 49 pending pods are schedulable, 9 unschedulable",
+            "40 of 49 pending pods are schedulable, 2 more with preemption, 7 unschedulable",
             "40 of 49 pending pods are schedulable, 2 more with preemption, 7 unschedulable",
         ),
         (
             [HELPED, GATED],
-            "0 of 3 pending pods are schedulable, 2 unschedulable, 1 not evaluated",
+            "0 of 3 pending pods are schedulable, 2 more with preemption, 1 not evaluated",
             "0 of 3 pending pods are schedulable, 2 more with preemption, 1 not evaluated",
         ),
         (
             [NOWHERE, HELPED],
-            "0 of 9 pending pods are schedulable",
+            "0 of 9 pending pods are schedulable, 2 more with preemption, 7 unschedulable",
             "0 of 9 pending pods are schedulable, 2 more with preemption, 7 unschedulable",
         ),
         (

@@ -1,0 +1,27 @@
+"""The caveats that a headline has to mention, because it would mislead without them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from kschedctl.reports.caveats.custom_resources import FIELDS_IGNORED, KINDS_NOT_EVALUATED
+from kschedctl.reports.model import Caveat
+
+_QUALIFIERS: Final = {
+    "drain-blocked-by-pdb": "but a PDB would block the drain",
+    "scheduler-differs": "uncertain: the cluster's scheduler is configured differently",
+    KINDS_NOT_EVALUATED: "some custom resources not counted",
+    FIELDS_IGNORED: "some custom resource fields ignored",
+}
+
+
+def qualified(verdict: str, caveats: Iterable[Caveat]) -> str:
+    """Extend a headline with the caveats that limit it."""
+    codes = {caveat.code for caveat in caveats}
+    if KINDS_NOT_EVALUATED in codes:
+        codes.discard(FIELDS_IGNORED)
+    texts = "; ".join(text for code, text in _QUALIFIERS.items() if code in codes)
+    if not texts:
+        return verdict
+    return f"{verdict[:-1]}; {texts})" if verdict.endswith(")") else f"{verdict} ({texts})"
