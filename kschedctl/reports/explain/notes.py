@@ -12,7 +12,7 @@ from kschedctl.reports.explain.rollout import rollout_notes
 from kschedctl.reports.explain.room import room_texts
 from kschedctl.reports.sentences import listed, pod_notes
 from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
-from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
+from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, is_alternative, next_steps
 
 _MAX_CONTEXT: Final = 2
 _SUGGESTIONS: Final = 3
@@ -66,7 +66,10 @@ def _actions(report: Explanation) -> list[tuple[str, str]]:
         if rows := [("", text) for _, text in fits_if(sparing[:_SUGGESTIONS])]:
             return [("fix", f"To avoid the eviction, do this before {when}:"), *rows]
     fixes, steps = report.suggestions[:_SUGGESTIONS], [("next step", text) for text in _next_steps(report)]
-    return [*steps, *introduced(fits_if(fixes), FALLBACK if steps else "")]
+    return [
+        *steps,
+        *introduced(fits_if(fixes), FALLBACK if steps and is_alternative(report.reasons, fixes) else ""),
+    ]
 
 
 def _next_steps(report: Explanation) -> list[str]:

@@ -16,7 +16,7 @@ from kschedctl.reports.simulate.groups import group_fixes
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Rollout, Simulation
 from kschedctl.reports.simulate.other_schedulers import pending_message
 from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
-from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, next_steps
+from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, is_alternative, next_steps
 
 _MAX_GROUPS_WITH_FIXES: Final = 5
 QUOTA_ADVICE: Final = "Raise the ResourceQuota, or adjust the pods' requests and limits to satisfy it"
@@ -92,10 +92,9 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
         key = tuple((fix.text, fix.risk, fix.remaining) for fix in group.suggestions)
         same.setdefault(key if merges else index, []).append(group)
     for first, *others in list(same.values())[:_MAX_GROUPS_WITH_FIXES]:
+        is_fallback = first.workload in advised and is_alternative(first.reasons, first.suggestions)
         clause = FALLBACK if len(steps) == 1 else "If its next step is not an option"
-        for label, text in introduced(
-            fits_if(first.suggestions), clause if first.workload in advised else ""
-        ):
+        for label, text in introduced(fits_if(first.suggestions), clause if is_fallback else ""):
             yield label, f"{first.workload}: {text}" if label else text
         if others:
             yield "", f"The same fix was verified for {listed([group.workload for group in others], 2)}"

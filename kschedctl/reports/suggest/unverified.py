@@ -69,14 +69,10 @@ def next_steps(
     """Yield what to do about the closest nodes' main reason, unless a verified fix addresses the cause."""
     if not all(map(_is_last_resort, fixes)):
         return
-    by_node: dict[str, list[ReasonGroup]] = {}
-    for reason in sorted(reasons, key=_depth, reverse=True):
-        for node in reason.nodes:
-            by_node.setdefault(node, []).append(reason)
-    if not by_node:
+    if (main := _main_reason(reasons)) is None:
         return
-    reason = min(by_node.values(), key=lambda own: list(map(_depth, own)))[0]
-    code, nodes = reason.cause.code, [node for node, own in by_node.items() if own[0] is reason]
+    reason, nodes = main
+    code = reason.cause.code
     if code == CauseCode.DEVICES and (holders or reason.cause.name):
         yield _release_advice(reason.cause, holders)
         return
@@ -88,6 +84,26 @@ def next_steps(
     elif code in _SHORTAGES and not fixes and all(r.cause.code != CauseCode.POD_AFFINITY for r in reasons):
         advice += ", or add capacity that this pod can use"
     yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
+
+
+def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionReport]) -> bool:
+    """Check whether the first fix differs from the next step. For a constraint, a new node carries that step out."""
+    if not fixes or (main := _main_reason(reasons)) is None:
+        return False
+    adds_node = any(change.kind == "new-node" for change in fixes[0].changes)
+    return not adds_node or main[0].cause.code in (*_SHORTAGES, CauseCode.DEVICES)
+
+
+def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
+    """Return the closest nodes' hardest reason, and the nodes on which it is the hardest."""
+    by_node: dict[str, list[ReasonGroup]] = {}
+    for reason in sorted(reasons, key=_depth, reverse=True):
+        for node in reason.nodes:
+            by_node.setdefault(node, []).append(reason)
+    if not by_node:
+        return None
+    reason = min(by_node.values(), key=lambda own: list(map(_depth, own)))[0]
+    return reason, [node for node, own in by_node.items() if own[0] is reason]
 
 
 def _release_advice(cause: Cause, holders: Sequence[DeviceHolder]) -> str:
