@@ -112,10 +112,8 @@ def plan(
     head = head_of(cluster, release)
     options = replace(cluster.options, every_failure=False, score_single=False)
     fleet = cheapest_fleet(cluster.session, options, wish, explainer(head, every_failure=True), observer)
-    if cluster.autoscales:
-        fleet = replace(fleet, bound=None)  # it does not know the autoscaler's nodes
-        if question.headroom and fleet.found.world.scale_up.nodes:
-            fleet.found.world.scale_up.assume(["--headroom is not kept on the nodes that an autoscaler adds"])
+    if cluster.autoscales and question.headroom and fleet.found.world.scale_up.nodes:
+        fleet.found.world.scale_up.assume(["--headroom is not kept on the nodes that an autoscaler adds"])
     if file.partial and not fleet.possible:
         raise InputError(
             "no plan found, but the list of instance types is incomplete",

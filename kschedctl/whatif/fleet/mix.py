@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_of
 from kschedctl.autoscaling.instance_types.model import ARCH
+from kschedctl.autoscaling.results import NoNodeCode
 from kschedctl.cluster.resources import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
@@ -56,6 +57,7 @@ class _Trial(Struct, frozen=True):
 
     Attributes:
         pods: The pods that count, other than DaemonSet pods.
+        load: Those of `pods` that neither existing nodes nor those of autoscalers take.
         unscheduled: The pods without a node, summed over all failures if `failed` is set.
         worst: The pods without a node after the worst failure, or all of `unscheduled`.
         failed: The first nodes or zones whose failure leaves pods unscheduled.
@@ -63,6 +65,7 @@ class _Trial(Struct, frozen=True):
     """
 
     pods: list[Task]
+    load: list[Task]
     unscheduled: Sequence[Task] = ()
     worst: Sequence[Task] = ()
     failed: tuple[str, ...] = ()
@@ -113,13 +116,20 @@ class _MixSearch:
         pods = [task for task in first.pods if task.origin is not PodOrigin.PREEMPTED]
         problem, classes = self._sample.problem(pods, with_home=True)
         fits = problem.most.any(axis=1) | (problem.at_home > 0)
-        self._unplaceable = {task.name for index in np.flatnonzero(~fits) for task in classes[index]}
+        self._unplaceable = {
+            task.name
+            for index in np.flatnonzero(~fits)
+            for task in classes[index]
+            if not task.placed and all(reason.code is not NoNodeCode.LIMIT for reason in task.no_node)
+        }
         # A hook frees its resources when it ends, so it does not raise the lower bound.
         hooks = {key_of(obj) for obj in wish.plan.manifests if runs_to_completion(obj)}
         self._problem = problem.only(
             fits & np.array([tasks[0].workload not in hooks for tasks in classes], bool)
         )
-        self._required = self._problem.coverage()
+        # The relaxation does not know the nodes of autoscalers, so with them it rules nothing out.
+        self._autoscales = loaded.autoscaling.enabled
+        self._required = np.zeros((0, len(zones))) if self._autoscales else self._problem.coverage()
         self._flat_price = float(problem.price[0]) if len(set(problem.price)) == 1 else 0.0
         self._price = problem.price + self._flat_price * _TIE_BREAK * self._sizes(problem.room)
 
@@ -139,14 +149,14 @@ class _MixSearch:
 
     def run(self, inspect: Inspect | None) -> Fleet:
         bounds = [bound for bound in (least_by_patterns(self._problem), least_cost(self._problem)) if bound]
-        bound, finished = max((bound.cost for bound in bounds), default=None), True
+        bound, finished = max((bound.cost for bound in bounds if not self._autoscales), default=None), True
         try:
             self._search(bounds[0].nodes if bounds else self._best, bound or 0.0)
         except _OutOfTrialsError:
             finished = False
         trial, result, cost = self._trial(self._best), self._result, float(self._problem.price @ self._best)
         unplaceable = any(task.name in self._unplaceable for task in trial.unscheduled)
-        if not finished and bounds and not unplaceable and not self._solved:
+        if not finished and (bounds or self._autoscales) and not unplaceable and not self._solved:
             raise UsageError(
                 f"the search stopped after {plural(len(self._trials), 'trial')} without a plan, but one may exist",
                 hint="Run plan with a higher --trials limit.",
@@ -172,7 +182,9 @@ class _MixSearch:
     def _search(self, solution: Ints, bound: float) -> None:
         if self._solved:
             return
-        relaxed = self._spread(solution)
+        if self._autoscales:
+            self._grow(self._best)
+        relaxed = self._best if self._solved else self._spread(solution)
         if self._deficit(relaxed) != _MET:
             self._try_single_types(relaxed)
             starts = self._failed[1:3]
@@ -189,7 +201,7 @@ class _MixSearch:
 
     def _try_single_types(self, mix: Ints) -> None:
         """Size fleets of one type for the load of a trial, counting pods again each time that they fail."""
-        load = self._load(mix)
+        load = list(self._trial(mix).load)
         for _ in range(_SINGLE_TYPES):
             mixes = map(self._spread, proposals.single_type_mixes(proposals.fragmented(self._demand(load))))
             untried = next(filter(self._is_untried, mixes), None)
@@ -278,7 +290,7 @@ class _MixSearch:
 
     def _cheaper(self, share: float) -> Iterator[Ints]:
         """Yield cheaper mixes, skipping those that offer no more in any zone than one that failed."""
-        load = self._demand(self._load(self._best))
+        load = self._demand(self._trial(self._best).load)
         offer = np.vstack([load.room.T[load.request.any(axis=0)], load.most])
         offer = np.vstack([offer * (self._zones == zone) for zone in range(len(self._zone_names))])
         failed = np.array(self._failed) @ offer.T
@@ -289,10 +301,6 @@ class _MixSearch:
         ):
             if not (offer @ mix <= failed).all(axis=1).any():
                 yield mix
-
-    def _load(self, mix: Ints) -> list[Task]:
-        """Return the pods that the existing nodes do not take in a trial."""
-        return [task for task in self._trial(mix).pods if task.node not in self._loaded.cluster.nodes.row_of]
 
     def _demand(self, tasks: Sequence[Task]) -> Problem:
         problem, _ = self._sample.problem(tasks, with_home=False)
@@ -351,16 +359,20 @@ class _MixSearch:
         )
         tasks = [t for t in filter(wish.scope, result.tasks) if not (plan.ignore_pending and t.was_pending)]
         pods = [task for task in tasks if not is_daemon(task.pod)]
+        others = {*self._loaded.cluster.nodes.names, *(new.node.name for new in result.world.scale_up.nodes)}
+        load = [task for task in pods if task.node not in others]
         if unscheduled := [task for task in tasks if not task.placed]:
-            return _Trial(pods, unscheduled, unscheduled), result
+            return _Trial(pods, load, unscheduled, unscheduled), result
         if result.stuck and wish.scope is None:
             return _Trial(
-                pods, blocker=f"the rollout of {result.stuck[0].workload} is stuck: {result.stuck[0].stuck}"
+                pods,
+                load,
+                blocker=f"the rollout of {result.stuck[0].workload} is stuck: {result.stuck[0].stuck}",
             ), result
         if fatal := list(
             Survival(wish.survive_nodes, wish.survive_zones, wish.fail_mode).failures(result.simulator)
         ):
             worst = max(fatal, key=lambda loss: len(loss.pending))
             stranded = [task for loss in fatal for task in loss.pending]
-            return _Trial(pods, stranded, worst.pending, fatal[0].failed, fatal[0].untested), result
-        return _Trial(pods), result
+            return _Trial(pods, load, stranded, worst.pending, fatal[0].failed, fatal[0].untested), result
+        return _Trial(pods, load), result

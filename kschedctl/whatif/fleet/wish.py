@@ -51,7 +51,7 @@ class Fleet(Struct, frozen=True):
         columns: The node types in each of their zones.
         mix: The number of nodes in each column.
         cost: Their total price.
-        bound: A lower bound on the cost, or None if even the relaxation cannot place every pod.
+        bound: A lower bound on the cost, or None if autoscalers act or the relaxation cannot place every pod.
         found: The simulation with these nodes.
         lacking: The pods left unscheduled, either at the end or after a failure.
         homeless: The pods in `lacking` that fit no node type and no existing node.

@@ -1,0 +1,53 @@
+"""With `--autoscale`, a plan buys only what the autoscaler cannot add."""
+
+import json
+
+import pytest
+
+from tests.consistency import cli
+from tests.consistency import manifests as m
+from tests.consistency.autoscalers import AUTOSCALERS
+
+
+@pytest.fixture(params=AUTOSCALERS)
+def plan(request, in_tmp_path, tmp_path):
+    """Plan with nodes of 4 cpu. The cluster has one, and its autoscaler may add `spare` more."""
+
+    def run(release, spare, **offer):
+        nodes, template = [m.node("n1")], m.node("new")
+        template["metadata"]["labels"]["pool"] = "bought"
+        shape = {"name": "std", "node": template, "pricePerHour": 1, **offer}
+        cluster = [*nodes, *AUTOSCALERS[request.param](nodes, spare)]
+        for name, content in {
+            "cluster": {"apiVersion": "v1", "kind": "List", "items": cluster},
+            "release": {"apiVersion": "v1", "kind": "List", "items": release},
+            "types": {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": [shape]},
+        }.items():
+            (tmp_path / f"{name}.json").write_text(json.dumps(content))
+        command = "plan release.json -c cluster.json --catalogue types.json --autoscale -o json"
+        report = cli.run(*command.split()).report
+        return report["possible"], report["cost"]
+
+    return run
+
+
+@pytest.mark.parametrize(("spare", "cost"), [(0, 7), (2, 5), (6, 1), (7, 0)])
+def test_plan_covers_only_what_exceeds_the_pool_limit(plan, spare, cost):
+    assert plan([m.deployment("web", 16, m.pod_spec(2000))], spare) == (True, cost)
+
+
+def test_catalogue_and_autoscaler_are_enough_only_together(plan):
+    assert plan([m.deployment("web", 16, m.pod_spec(2000))], 4, limit=3) == (True, 3)
+
+
+def test_plan_covers_only_pods_that_no_pool_can_run(plan):
+    pinned = m.deployment("db", 1, m.pod_spec(4000, nodeSelector={"pool": "bought"}))
+
+    assert plan([pinned, m.deployment("web", 16, m.pod_spec(2000))], 20) == (True, 1)
+
+
+def test_plan_leaves_the_pool_to_pods_that_fit_nowhere_else(plan):
+    running = m.pod("full", m.pod_spec(4000, nodeName="n1"))
+    pinned = m.deployment("db", 2, m.pod_spec(3000, nodeSelector={"pool": "general"}))
+
+    assert plan([running, m.deployment("api", 2, m.pod_spec(4000)), pinned], 2) == (True, 2)
