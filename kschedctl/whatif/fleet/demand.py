@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.invalid import Invalid
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_of
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin_spec import Reads
@@ -29,6 +29,7 @@ from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.fleet.catalogue import Shape
+from kschedctl.whatif.fleet.forecast import Forecast, Preferences, QueuedPods
 from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Mask, Problem
 from kschedctl.whatif.simulate import Plan, changed_world
 from kschedctl.workloads import WORKLOADS
@@ -172,8 +173,39 @@ class SampleCluster:
         rows = self._existing[~np.any(masks, axis=0)[self._existing]] if masks else []
         return sorted(self._cluster.nodes.names[row] for row in rows)
 
-    def _with_existing_nodes(self, problem: Problem, records: Sequence[PodRecord], allowed: Mask) -> Problem:
-        """Add the capacity that is free, or that rollouts and preemption could free, on usable nodes."""
+    def forecast(self, tasks: Sequence[Task]) -> Forecast:
+        """Return a model of how some pods are scheduled."""
+        cluster, records = self._cluster, [record for record, _ in self._classes(tasks)]
+        problem, _ = self.problem(tasks, with_home=False)
+        free, movable, victims = self._reclaimable(records)
+        free[self._rows] = problem.room
+        allowed = np.array([self._usable(record)[0] for record in records])
+        allowed[:, self._rows] = problem.most > 0
+        rows = np.concatenate([self._rows, self._existing[allowed[:, self._existing].any(axis=0)]])
+        lowest = min((victim.priority for victim in victims), default=2**31)
+        batches = [
+            QueuedPods(
+                count=int(problem.count[index]),
+                request=problem.request[index],
+                allowed=allowed[index, rows],
+                max_per_node=1 if _alone(record) else int(problem.count[index]),
+                preempts=record.priority > lowest and record.pod.spec.preemption_policy != "Never",
+                preferences=Preferences.of(self._session, record),
+            )
+            for index, record in sorted(enumerate(records), key=lambda entry: -entry[1].priority)
+        ]
+        zones = [zone_of(cluster.nodes.objects[row].metadata.labels) for row in rows]
+        return Forecast(
+            batches=batches,
+            existing=np.arange(len(self._rows), len(rows)),
+            zone=np.unique(["", *zones], return_inverse=True)[1][1:],
+            allocatable=cluster.nodes.allocatable[rows].astype(np.float64),
+            free=np.maximum(free[rows], 0),
+            preemptible=movable[rows],
+        )
+
+    def _reclaimable(self, records: Sequence[PodRecord]) -> tuple[Floats, Floats, list[PodRecord]]:
+        """Return each node's free and preemptible capacity, and one possible victim of each template."""
         cluster = self._cluster
         preemptors = (
             r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never"
@@ -191,11 +223,16 @@ class SampleCluster:
                 elif is_recreated(record.pod):
                     movable[row] += requests_of(cluster, [record])[0]
                     victims[record.pod_class.template] = record
+        return free, movable, list(victims.values())
+
+    def _with_existing_nodes(self, problem: Problem, records: Sequence[PodRecord], allowed: Mask) -> Problem:
+        """Add the capacity that is free, or that rollouts and preemption could free, on usable nodes."""
+        free, movable, victims = self._reclaimable(records)
         most = pods_per_node(records, problem.request, free + movable) * allowed
         most[:, self._rows], free[self._rows] = 0, 0
         free, usable = np.maximum(free, 0), most.any(axis=0)
         if evictable := bool(movable[usable].any()):
-            for victim in victims.values():
+            for victim in victims:
                 usable |= self._usable(placed_anew(victim))[0]
             total = free[usable].sum(axis=0)
         else:

@@ -1,6 +1,7 @@
 """Search for the cheapest mix of new nodes on which kube-scheduler schedules every pod.
 
-Start from the relaxation's solution, add nodes until the simulation succeeds, then remove and replace nodes.
+Start from the relaxation's solution, add nodes until the simulation succeeds, then simulate the cheaper mixes
+that a forecast favors. If the forecast does not apply or proves wrong, remove and replace nodes step by step.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.whatif.disruption.survival import Survival
 from kschedctl.whatif.fleet import proposals
 from kschedctl.whatif.fleet.demand import SampleCluster
+from kschedctl.whatif.fleet.evolution import Evolution
 from kschedctl.whatif.fleet.lower_bound import Floats, Ints, Problem, covers, least_cost
 from kschedctl.whatif.fleet.patterns import least_by_patterns
 from kschedctl.whatif.fleet.wish import Fleet, KeepFree, Wish
@@ -47,6 +49,9 @@ _NEAR_MISS: Final = 2
 _SINGLE_TYPES: Final = 5
 _SAVINGS: Final = (0.15, 0.06, 0.02, 0.001)
 """The shares of the cost that a step tries to save."""
+_TRIALS_PER_FORECAST: Final = 2
+_MAX_MISSES: Final = 3
+"""How many mixes in a row may fail against the forecast before the search stops relying on it."""
 _MIN_GAIN: Final = 0.02
 _PATIENCE: Final = 12
 """The search ends after this many trials without that gain, or after a sixteenth of the limit if that is more."""
@@ -103,6 +108,7 @@ def cheapest_fleet(
 class _MixSearch:
     def __init__(self, loaded: Session, options: SchedulingOptions, wish: Wish, observer: Observer) -> None:
         self._loaded, self._options, self._wish, self._observer = loaded, options, wish, observer
+        self._patience = max(wish.most_trials // 16, _PATIENCE)
         self._headroom = [KeepFree(wish.headroom)] if wish.headroom else []
         self._sample = SampleCluster(loaded, options, wish.plan, wish.shapes, self._headroom)
         self._sample.victims_count = wish.scope is None
@@ -124,9 +130,9 @@ class _MixSearch:
         }
         # A hook frees its resources when it ends, so it does not raise the lower bound.
         hooks = {key_of(obj) for obj in wish.plan.manifests if runs_to_completion(obj)}
-        self._problem = problem.only(
-            fits & np.array([tasks[0].workload not in hooks for tasks in classes], bool)
-        )
+        lasting = fits & np.array([tasks[0].workload not in hooks for tasks in classes], bool)
+        self._problem = problem.only(lasting)
+        self._pods = [task for index in np.flatnonzero(lasting) for task in classes[index]]
         # The relaxation does not know the nodes of autoscalers, so with them it rules nothing out.
         self._autoscales = loaded.autoscaling.enabled
         self._required = np.zeros((0, len(zones))) if self._autoscales else self._problem.coverage()
@@ -185,6 +191,7 @@ class _MixSearch:
         if self._autoscales:
             self._grow(self._best)
         relaxed = self._best if self._solved else self._spread(solution)
+        starts = []
         if self._deficit(relaxed) != _MET:
             self._try_single_types(relaxed)
             starts = self._failed[1:3]
@@ -192,10 +199,13 @@ class _MixSearch:
                 self._grow(relaxed)
             if not self._solved:
                 self._grow(self._best, attempts=None)
+        # Without prices, the last savings are in node size, which random variation is slow to find.
+        if not (self._solved and self._follow_forecast(bound)) or self._flat_price:
             for start in filter(self._is_close, reversed(starts)):
-                self._try_other_zones(start)
-        if self._solved:
-            self._improve(bound)
+                for moved in proposals.moved_between_zones(self._problem, start, self._zones):
+                    self._try_next([moved])
+            if self._solved:
+                self._improve(bound)
         while self._remove_nodes():
             pass
 
@@ -260,9 +270,10 @@ class _MixSearch:
 
     def _improve(self, bound: float) -> None:
         """Try large and small savings in turn, until the bound is reached or trials stop paying off."""
-        patience, last_gain, before = max(self._wish.most_trials // 16, _PATIENCE), len(self._trials), 0
+        last_gain, before = len(self._trials), 0
         while (
-            before < len(self._trials) < last_gain + patience and self._price @ self._best > bound + _ROUNDING
+            before < len(self._trials) < last_gain + self._patience
+            and self._price @ self._best > bound + _ROUNDING
         ):
             before, cost = len(self._trials), self._variable_cost
             for share in _SAVINGS:
@@ -271,9 +282,28 @@ class _MixSearch:
             if self._variable_cost < cost * (1 - _MIN_GAIN):
                 last_gain = len(self._trials)
 
-    def _try_other_zones(self, mix: Ints) -> None:
-        for moved in proposals.moved_between_zones(self._problem, mix, self._zones):
-            self._try_next([moved])
+    def _follow_forecast(self, bound: float) -> bool:
+        """Simulate the mixes that the forecast favors, and return whether it proved reliable."""
+        if not self._pods or self._wish.survive_nodes or self._wish.survive_zones or self._autoscales:
+            return False
+        evolution = Evolution(self._sample.forecast(self._pods), self._demand(self._pods), self._required)
+        if not evolution.size(self._best):
+            return False
+        idle = misses = 0
+        while idle < self._patience // 4 and self._price @ self._best > bound + _ROUNDING:
+            for mix in (*self._failed[1:], self._best):
+                evolution.record(mix, sum(self._deficit(mix)))
+            cost = self._variable_cost
+            for mix in evolution.propose(self._best)[:_TRIALS_PER_FORECAST]:
+                misses = 0 if self._deficit(mix) == _MET else misses + 1
+                if not misses:
+                    break
+            if misses > _MAX_MISSES:
+                return False
+            idle = 0 if self._variable_cost < cost * (1 - _MIN_GAIN) else idle + 1
+        self._remove_nodes()
+        # A forecast that is far too pessimistic has hidden cheaper mixes.
+        return evolution.pending(self._best) <= len(self._pods) / 10
 
     @property
     def _near_misses(self) -> list[Ints]:
@@ -291,7 +321,8 @@ class _MixSearch:
     def _cheaper(self, share: float) -> Iterator[Ints]:
         """Yield cheaper mixes, skipping those that offer no more in any zone than one that failed."""
         load = self._demand(self._trial(self._best).load)
-        offer = np.vstack([load.room.T[load.request.any(axis=0)], load.most])
+        room = load.room.T[load.request.any(axis=0)]
+        offer = np.vstack([room, room**2, load.most])  # the same capacity in larger nodes is a better offer
         offer = np.vstack([offer * (self._zones == zone) for zone in range(len(self._zone_names))])
         failed = np.array(self._failed) @ offer.T
         max_cost = float(self._price @ self._best) - share * self._variable_cost

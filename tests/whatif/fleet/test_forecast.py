@@ -1,0 +1,77 @@
+"""The forecast follows the scheduler closely enough to guide the search, and the search survives its errors."""
+
+import numpy as np
+import pytest
+from builders import node, profile, session
+
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.whatif.fleet.demand import SampleCluster
+from kschedctl.whatif.fleet.forecast import Forecast
+from kschedctl.whatif.simulate import Plan, simulate
+from tests.benchmarks import plans
+from whatif.builders import objects, replica, workload
+
+from .test_mix import OPTIONS, bought, from_scratch, shape
+from .test_plan_rules import HIGH, one_per
+
+SPREAD = {
+    "maxSkew": 1,
+    "topologyKey": ZONE,
+    "whenUnsatisfiable": "DoNotSchedule",
+    "labelSelector": {"matchLabels": {"app": "web"}},
+}
+SMALL_THEN_LARGE = [workload("Deployment", "web", 4, cpu="1"), workload("Deployment", "db", 2, cpu="4")]
+PACKING = profile("NodeResourcesFit", {"scoringStrategy": {"type": "MostAllocated"}})
+CASES = {
+    "default spreading": (SMALL_THEN_LARGE, None),
+    "packing": ([workload("Deployment", f"w{i}", 1, cpu=cpu) for i, cpu in enumerate("11144")], PACKING),
+    "zone spread": ([workload("Deployment", "web", 9, pod={"topologySpreadConstraints": [SPREAD]})], None),
+    "anti-affinity": ([workload("Deployment", "web", 4, pod=one_per(HOSTNAME, "web"))], None),
+    "preemption": ([workload("Deployment", "web", 4, cpu="3", pod={"priorityClassName": "high"})], None),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_forecast_equals_the_simulation(case):
+    release, config = CASES[case]
+    cluster = [HIGH, node("n1", "a", cpu="4"), *(replica(f"b{i}", "n1", "batch", cpu="1") for i in range(4))]
+    loaded, plan = session(cluster, config=config), Plan(objects(release))
+    offer = shape("std", 4, 1, zones=("a", "b"))
+    pods = [task for task in simulate(loaded, OPTIONS, plan).tasks if not task.running_on]
+    mixes = [(1, 1), (1, 2), (0, 3), (3, 3)]
+    added = np.array([[0] * a + [1] * b + [-1] * (6 - a - b) for a, b in mixes]).T
+    forecast = SampleCluster(loaded, OPTIONS, plan, [offer], []).forecast(pods)
+
+    changes = [[offer.bought(zone, n) for zone, n in zip("ab", mix, strict=True) if n] for mix in mixes]
+    pending = [len(simulate(loaded, OPTIONS, Plan(plan.manifests, changes=c)).unscheduled) for c in changes]
+    assert forecast.pending(added, np.random.RandomState(0)).tolist() == pending
+    assert min(pending) == 0 < max(pending)
+
+
+@pytest.mark.parametrize("pending", [0.0, 99.0])
+def test_wrong_forecast_still_gives_a_plan_that_works(monkeypatch, pending):
+    monkeypatch.setattr(Forecast, "pending", lambda _, added, __: np.full(added.shape[1], pending))
+    shapes = [shape("small", 4, 1), shape("large", 12, 3.5)]
+    fleet = bought([], SMALL_THEN_LARGE, shapes)
+
+    assert fleet.cost == 3.5
+    assert from_scratch([], SMALL_THEN_LARGE, shapes, fleet.mix, fleet.columns).possible
+
+
+@pytest.mark.parametrize(("price", "cost"), [(0, 3), (0.5, 4)])
+def test_search_keeps_the_limit_of_a_cheap_type(price, cost):
+    shapes = [shape("reserved", 4, price, limit=2, zones=("a", "b")), shape("large", 8, 3, zones=("a", "b"))]
+    fleet = bought(
+        [], [workload("Deployment", "web", 4, cpu="1"), workload("Deployment", "db", 3, cpu="3")], shapes
+    )
+
+    assert (fleet.possible, fleet.cost) == (True, cost)
+    assert sum(fleet.mix[:2]) == 2
+
+
+def test_search_finds_a_mix_that_depends_on_pod_order():
+    """Balanced fleets of this problem leave no node for its late, large pods."""
+    result = plans.solved(27, 200, large_pods=False)
+
+    assert result.proved
+    assert result.cost < 4.61
