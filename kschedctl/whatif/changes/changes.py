@@ -21,7 +21,7 @@ from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLED_KINDS, ignored_fields
-from kschedctl.objects.well_known import ZONE
+from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.simulation.apply import delete_workload, release
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
@@ -162,6 +162,8 @@ class AddNode(Change):
         labels, zone = source.metadata.labels, self.labels.get(ZONE, "")
         if like is None:
             labels, zone = cluster.with_kubelet_labels(labels), zone or labels.get(ZONE, "")
+            if self.name:
+                labels = {**labels, HOSTNAME: self.name}
         labels = {**cluster.in_zone(labels, zone), **self.labels}
         metadata = replace(source.metadata, name=self.name or source.name, labels=labels)
         return default_node(replace(source, metadata=metadata))

@@ -131,3 +131,9 @@ def test_bound_is_never_above_a_plan(seed):
         mix = same, int((fleet.bound - same - 0.001) / shapes[1].price)
         result = from_scratch(cluster, release, shapes, mix, fleet.columns)
         assert result.unscheduled or result.stuck
+
+
+def test_single_nodes_do_not_share_the_hostname_of_their_template():
+    shapes = [shape(name, 4, 1, limit=1, labels={HOSTNAME: "template"}) for name in ("x", "y")]
+
+    assert bought([], [workload("Deployment", "db", 2, pod=one_per(HOSTNAME, "db"))], shapes).possible
