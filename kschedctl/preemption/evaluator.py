@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Sequence
+from itertools import groupby
 
 import numpy as np
 import numpy.typing as npt
@@ -161,9 +162,9 @@ def _no_candidates(cluster: ClusterState, tried: DryRun) -> str:
     """Build the nested FitError message. Nodes that were not tried count as "not helpful"."""
     count = cluster.present.count
     reasons: dict[str, int] = {}
-    distinct = {id(status): status for status in tried.failed.values()}
-    for known, nodes in Counter(map(id, tried.failed.values())).items():
-        for reason in distinct[known].reasons:
+    for status, run in groupby(tried.failed.values()):  # most neighbors have the same status
+        nodes = len(list(run))
+        for reason in status.reasons:
             reasons[reason] = reasons.get(reason, 0) + nodes
     if untried := count - len(tried.failed):
         reasons[NOT_HELPFUL] = reasons.get(NOT_HELPFUL, 0) + untried

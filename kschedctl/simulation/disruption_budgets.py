@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping
 
 from msgspec import Struct
 
@@ -11,10 +10,11 @@ from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatu
 from kschedctl.objects.int_or_percent import scaled
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
-from kschedctl.simulation.store import Store, pod_key
+from kschedctl.simulation.store import Key, Store
 from kschedctl.simulation.world import World
 from kschedctl.workloads import replicas_of
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replicated import HASH_LABEL
 
 
 class Budget(Struct, eq=False):
@@ -72,9 +72,7 @@ class DisruptionBudgets:
         self._world = world
         self._budgets: dict[str, Budget] = {}
         self._selecting: dict[object, list[Budget]] = {}
-        self._counted: dict[Budget, list[Pod]] = {}
         self._current: set[Budget] = set()
-        self._loaded_counts: dict[Budget, tuple[bool, tuple[int, int, int]]] = {}
 
     @property
     def all(self) -> list[Budget]:
@@ -118,7 +116,6 @@ class DisruptionBudgets:
             return budgets
         if is_healthy(pod):
             budgets[0].healthy, budgets[0].allowed = budgets[0].healthy - 1, budgets[0].allowed - 1
-            self._counted.pop(budgets[0], None)
         return []
 
     def _updated(self, budget: Budget) -> Budget:
@@ -127,21 +124,16 @@ class DisruptionBudgets:
             return budget
         self._current.add(budget)
         world, pdb, status = self._world, budget.source, budget.source.status
-        pods = world.pods_matching(pdb.namespace, budget.selector)
-        pods = [pod for pod in pods if pod_key(pod) not in world.requested] if world.requested else pods
-        if self._counted.get(budget) == pods:
-            return budget
-        self._counted[budget], counts = pods, _counts(world, pdb, pods)
+        counts = _Census.of(world, pdb.namespace, budget.selector, world.requested).counts(world, pdb)
         loaded = (
             world.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace) if status.is_reported else None
         )
         correction = 0
         if loaded is not None:
-            if budget not in self._loaded_counts:
-                selector = budget.selector if loaded is pdb else _selector(loaded)
-                old = world.loaded.pods_matching(pdb.namespace, selector)
-                self._loaded_counts[budget] = bool(old), _counts(world.loaded, loaded, old)
-            had_pods, before = self._loaded_counts[budget]
+            if (key := (PodDisruptionBudget, budget.name)) not in world.loaded.memo:
+                census = _Census.of(world.loaded, pdb.namespace, _selector(loaded), {})
+                world.loaded.memo[key] = census.total > 0, census.counts(world.loaded, loaded)
+            had_pods, before = world.loaded.memo[key]
             reported = (status.expected_pods, status.desired_healthy, status.current_healthy)
             if any(reported) or status.disruptions_allowed:
                 reported = reported if any(reported) else before
@@ -175,34 +167,59 @@ def _selector(pdb: PodDisruptionBudget) -> Selector:
         return NOTHING
 
 
-def _counts(store: Store, pdb: PodDisruptionBudget, pods: Sequence[Pod]) -> tuple[int, int, int]:
-    """Return expectedPods, desiredHealthy and currentHealthy, as upstream trySync computes them."""
-    spec, healthy = pdb.spec, sum(map(is_healthy, pods))
-    if spec.max_unavailable is not None:
-        expected = _scale(store, pods)
-        return expected, max(expected - scaled(spec.max_unavailable, expected, up=True), 0), healthy
-    if spec.min_available is None:
-        return 0, 0, healthy
-    expected = len(pods) if isinstance(spec.min_available, int) else _scale(store, pods)
-    return expected, scaled(spec.min_available, expected, up=True), healthy
+class _Census:
+    """Counts of the pods that a selector matches. An update inspects only the pods that have changed."""
 
+    def __init__(self) -> None:
+        self.total = self._healthy = 0
+        self._by_id: dict[int, Pod] = {}
+        self._by_owner: dict[object, tuple[Pod, int]] = {}
 
-def _scale(store: Store, pods: Sequence[Pod]) -> int:
-    """Sum the replicas of the pods' workloads, or return 0 if one has no scale subresource.
+    def __reduce__(self) -> tuple[type[_Census], tuple[()]]:
+        return _Census, ()  # `id()` keys are process-specific
 
-    A workload that is not in the input counts by its pods. A pod without a controller does not count.
-    """
-    by_owner: dict[object, list[Pod]] = {}
-    for pod in pods:
-        by_owner.setdefault(pod.metadata.owner_references, []).append(pod)
-    workloads: Counter[object] = Counter()
-    for owned in by_owner.values():
-        if owned[0].metadata.controller is None:
-            continue
-        key = store.ownership.scaled_by(owned[0])
-        if key.kind in ("Job", "DaemonSet"):
-            return 0
-        workload = store.ownership.workload(key)
-        replicas = None if workload is None else replicas_of(workload)
-        workloads[key] = workloads[key] + len(owned) if replicas is None else replicas
-    return workloads.total()
+    @classmethod
+    def of(cls, store: Store, namespace: str, selector: Selector, uncreated: Mapping[Key, object]) -> _Census:
+        census: _Census = store.memo.get((namespace, selector)) or cls()
+        store.memo[namespace, selector] = census
+        pods = store.candidates(namespace, selector)
+        old, new = census._by_id, dict(zip(map(id, pods.values()), pods.values(), strict=True))
+        for key in pods.keys() & uncreated.keys():
+            del new[id(pods[key])]
+        for changed in old.keys() ^ new.keys():
+            pod, sign = (new[changed], 1) if changed in new else (old[changed], -1)
+            if not pod.is_terminal and selector.matches(pod.metadata.labels):
+                census.total += sign
+                census._healthy += sign * is_healthy(pod)
+                owner = pod.metadata.owner_references, pod.metadata.labels.get(HASH_LABEL)
+                census._by_owner[owner] = pod, census._by_owner.get(owner, (pod, 0))[1] + sign
+        census._by_id = new
+        return census
+
+    def counts(self, store: Store, pdb: PodDisruptionBudget) -> tuple[int, int, int]:
+        """Return expectedPods, desiredHealthy and currentHealthy, as upstream trySync computes them."""
+        spec = pdb.spec
+        if spec.max_unavailable is not None:
+            expected = self._scale(store)
+            return expected, max(expected - scaled(spec.max_unavailable, expected, up=True), 0), self._healthy
+        if spec.min_available is None:
+            return 0, 0, self._healthy
+        expected = self.total if isinstance(spec.min_available, int) else self._scale(store)
+        return expected, scaled(spec.min_available, expected, up=True), self._healthy
+
+    def _scale(self, store: Store) -> int:
+        """Sum the replicas of the pods' workloads, or return 0 if one has no scale subresource.
+
+        A workload that is not in the input counts by its pods. A pod without a controller does not count.
+        """
+        workloads: dict[object, int] = {}
+        for pod, count in self._by_owner.values():
+            if not count or pod.metadata.controller is None:
+                continue
+            key = store.ownership.scaled_by(pod)
+            if key.kind in ("Job", "DaemonSet"):
+                return 0
+            workload = store.ownership.workload(key)
+            replicas = None if workload is None else replicas_of(workload)
+            workloads[key] = workloads.get(key, 0) + count if replicas is None else replicas
+        return sum(workloads.values())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Hashable, Iterable
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping
 from functools import partial
 from operator import attrgetter
 from typing import Any, Final, TypeAlias, TypeVar
@@ -59,6 +59,7 @@ class _Indexes(Struct):
 
     more_pods: Callable[[], Iterable[Pod]] | None
     deleted: set[Key] = field(default_factory=set)
+    memo: dict[Hashable, Any] = field(default_factory=dict)
     ownership: Ownership | None = None
     by_owner: PodGroups | None = None
     by_kind: dict[type, dict[Callable[[Any], Hashable], dict[Hashable, dict[Key, Any]]]] = field(
@@ -139,17 +140,22 @@ class Store:
 
     def pods_matching(self, namespace: str, selector: Selector) -> list[Pod]:
         """Return the pods that a label selector matches, in no particular order."""
-        first = next((r for r in selector.requirements if r.operator == "In"), None)
-        if first is None:
-            pods = self.pods_in(namespace)
-        else:
-            index = self.index(Pod, _ByLabel(first.key))
-            pods = _unfinished(
-                p for value in dict.fromkeys(first.values) for p in index[namespace, value].values()
-            )
-            if len(selector.requirements) == 1:
-                return pods
+        pods = _unfinished(self.candidates(namespace, selector).values())
         return [pod for pod in pods if selector.matches(pod.metadata.labels)]
+
+    def candidates(self, namespace: str, selector: Selector) -> Mapping[Key, Pod]:
+        """Return a superset of the pods that a label selector matches, valid until the next write."""
+        labels = [
+            (r.key, r.values[0]) for r in selector.requirements if r.operator == "In" and len(r.values) == 1
+        ]
+        if not labels:
+            return self.index(Pod, _BY_NAMESPACE)[namespace]
+        return self.index(Pod, _ByLabel(labels[0][0]))[namespace, labels[0][1]]
+
+    @property
+    def memo(self) -> dict[Hashable, Any]:
+        """A cache that a store shares with its forks. Entries must detect changes themselves."""
+        return self._indexes.memo
 
     def pods_of(self, workload: Workload) -> list[Pod]:
         """Return the pods that a workload owns or would adopt, sorted by name."""

@@ -114,9 +114,9 @@ def natural_key(name: str) -> tuple[tuple[int, str], ...]:
 
 
 @lru_cache(maxsize=16)
-def _in_natural_order(names: tuple[str, ...]) -> tuple[str, ...]:
+def _in_natural_order(names: frozenset[str]) -> tuple[str, ...]:
     """Sort node names. Many pending workloads are rejected by the same nodes."""
-    return tuple(sorted(names, key=natural_key))
+    return tuple(sorted(sorted(names), key=natural_key))
 
 
 def _reason_group(group: _Group) -> ReasonGroup:
@@ -130,7 +130,7 @@ def _reason_group(group: _Group) -> ReasonGroup:
         text=text,
         eligible_text="" if eligible_text == text else eligible_text,
         too_large=bool(eligible) and all(d.total is not None and d.total < (d.needs or 0) for d in eligible),
-        nodes=list(_in_natural_order(tuple(group.nodes))),
+        nodes=list(_in_natural_order(frozenset(group.nodes))),
         reason=group.details[0].reason if group.details else group.subject,
         cause=causes[0] if len(causes) == 1 else Cause(causes[0].code, causes[0].key),
         needs=max((detail.needs for detail in group.details if detail.needs is not None), default=None),
