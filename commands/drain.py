@@ -36,7 +36,7 @@ EXAMPLES = """
 kschedctl drain n4 n5 -c prod.json.gz
 kschedctl drain topology.kubernetes.io/zone=eu-1b -c prod.json.gz
 kschedctl drain n4 -c prod.json.gz --add-node like=n4=2
-kschedctl drain -l agentpool=user -c prod.json.gz --replace --max-surge 33%
+kschedctl drain -l pool=user -c prod.json.gz --replace --max-surge 33%
 """
 
 

@@ -1,6 +1,6 @@
 """No regular expression of ours takes more than time in proportion to a text, whatever the text is."""
 
-import importlib
+import importlib.util
 import pkgutil
 import re
 import time
@@ -45,6 +45,8 @@ def found():
     for root in (kschedctl, commands):
         for part in pkgutil.walk_packages(root.__path__, f"{root.__name__}."):
             if part.name.endswith("__main__") or part.name.startswith("kschedctl.commands"):
+                continue
+            if part.name.endswith(".on_ray") and not importlib.util.find_spec("ray"):  # an optional extra
                 continue
             for name, value in vars(importlib.import_module(part.name)).items():
                 if isinstance(value, re.Pattern):

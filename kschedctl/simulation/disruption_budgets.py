@@ -137,7 +137,7 @@ class DisruptionBudgets:
             reported = (status.expected_pods, status.desired_healthy, status.current_healthy)
             if any(reported) or status.disruptions_allowed:
                 reported = reported if any(reported) else before
-                counts = tuple(r + now - then for r, now, then in zip(reported, counts, before, strict=True))  # type: ignore[assignment]
+                counts = tuple(r + now - then for r, now, then in zip(reported, counts, before, strict=True))
                 spare = reported[2] - reported[1]
                 correction = status.disruptions_allowed - (
                     spare if status.disruptions_allowed else max(spare, 0)

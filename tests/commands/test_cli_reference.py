@@ -9,7 +9,7 @@ import typer
 
 from commands.program import root
 from commands.spelling import GLOBAL_OPTIONS
-from commands.verb import VerbGroup
+from commands.verb import HELP, VerbGroup
 
 PAGE = Path(__file__).parents[2] / "docs/reference/cli.md"
 INTRODUCTION = f"""# Command reference
@@ -32,7 +32,7 @@ def commands_of(group, prefix=""):
 
 
 def entries_of(command):
-    sections = command.sections(typer.Context(command))
+    sections = command.sections(typer.Context(command, **HELP))
     return [(heading, row) for heading, rows in sections.items() for row in rows if "--help" not in row[0]]
 
 
@@ -60,7 +60,7 @@ def paragraphs_of(command):
 def command_section(name, command, shared):
     entries = entries_of(command)
     yield f"## {name}"
-    yield f"`kschedctl {name} {' '.join(command.collect_usage_pieces(typer.Context(command)))}`"
+    yield f"`kschedctl {name} {' '.join(command.collect_usage_pieces(typer.Context(command, **HELP)))}`"
     yield from paragraphs_of(command)
     yield f"```text\n{command.epilog.strip()}\n```"
     if own := [row for heading, row in entries if heading == "Arguments" or row not in shared]:

@@ -13,7 +13,7 @@ FINE = {
     "expectations": {"schedulable": "all"},
 }
 EXPECTATIONS = (
-    "schedulable, maxPending, noPreemption, drainable, upgradable, nodesNeeded, cost, noUnread, onNodes, "
+    "schedulable, maxPending, maxNewNodes, noPreemption, drainable, upgradable, nodesNeeded, cost, noUnread, onNodes, "
     "spread, headroom or survives"
 )
 

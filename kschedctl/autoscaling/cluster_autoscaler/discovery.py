@@ -11,7 +11,6 @@ from kschedctl.autoscaling.cluster_autoscaler.detection import AutoscalerObjects
 from kschedctl.autoscaling.cluster_autoscaler.files import GroupEntry, NodeGroupFile
 from kschedctl.autoscaling.cluster_autoscaler.groups import (
     AutoscaledGroup,
-    AutoscalerFacts,
     ClusterAutoscaler,
     GroupMembership,
     capacity_of,
@@ -20,6 +19,7 @@ from kschedctl.autoscaling.cluster_autoscaler.templates import group_templates
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.framework.versions import Version
+from kschedctl.framework.versions.cluster_autoscaler import AutoscalerFacts
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node

@@ -7,11 +7,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from kschedctl.autoscaling.cluster_autoscaler.groups import AutoscalerFacts, allocatable_of
+from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of
 from kschedctl.autoscaling.cluster_autoscaler.trial import TrialCluster
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.framework.status import Code
+from kschedctl.framework.versions.cluster_autoscaler import AutoscalerFacts
 from kschedctl.objects.well_known import HOSTNAME
 
 

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.autoscaling.results import NewNode
+from kschedctl.framework.versions.cluster_autoscaler import AutoscalerFacts
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
@@ -21,29 +22,6 @@ _UNREADY_TAINTS: Final = frozenset(
     f"node.kubernetes.io/{name}"
     for name in ("not-ready", "unreachable", "disk-pressure", "network-unavailable")
 )
-
-
-class AutoscalerFacts(Struct, frozen=True):
-    """The behavior that differs between Cluster Autoscaler versions. The defaults are the newest."""
-
-    least_waste_by_default: bool = True
-    system_pods_time_out: bool = True
-    estimates_hostname_spread: bool = True
-    dra_by_default: bool = True
-    removes_at_threshold: bool = True
-    knows_on_completion: bool = True
-
-    @classmethod
-    def of(cls, minor: int) -> AutoscalerFacts:
-        """Return the facts of version 1.`minor`."""
-        return cls(
-            least_waste_by_default=minor >= 33,
-            system_pods_time_out=minor >= 33,
-            estimates_hostname_spread=minor >= 34,
-            dra_by_default=minor >= 35,
-            removes_at_threshold=minor >= 35,
-            knows_on_completion=minor >= 36,
-        )
 
 
 class AutoscaledGroup(Struct, frozen=True, eq=False):

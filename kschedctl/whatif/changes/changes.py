@@ -19,6 +19,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.core import PodDisruptionBudget, PriorityClass, ResourceQuota
 from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLED_KINDS, ignored_fields
 from kschedctl.objects.well_known import HOSTNAME, ZONE
@@ -39,7 +40,6 @@ from kschedctl.whatif.changes.targets import (
     find_nodes,
     find_nodes_to_drain,
     find_object,
-    select_nodes,
 )
 from kschedctl.workloads import WORKLOADS
 from kschedctl.workloads.controllers import is_daemon, is_static

@@ -17,10 +17,11 @@ from kschedctl.autoscaling.cluster_autoscaler.balancing import (
 from kschedctl.autoscaling.cluster_autoscaler.candidates import not_triggered_message
 from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate
 from kschedctl.autoscaling.cluster_autoscaler.expanders import best_options, waste
-from kschedctl.autoscaling.cluster_autoscaler.groups import AutoscalerFacts, allocatable_of
+from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of
 from kschedctl.autoscaling.cluster_autoscaler.pending import is_expendable
 from kschedctl.autoscaling.cluster_autoscaler.scale_up import ScaleUpRound
 from kschedctl.autoscaling.results import AutoscalerName, NewNode
+from kschedctl.framework.versions.cluster_autoscaler import AutoscalerFacts
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node_group_members import NODE_GROUP
 from kschedctl.simulation.controllers.cluster_autoscaler import autoscaler_of, trial_cluster
