@@ -17,7 +17,7 @@ from kschedctl.dra.cel_budget import BUDGET
 from kschedctl.dra.cel_operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects import regex
-from kschedctl.objects.quantity import Quantity, QuantityError, parse
+from kschedctl.objects.quantity import Quantity, is_quantity, parse
 
 Overloads = Sequence[tuple[Any, Sequence[Any], Callable[..., Any]]]
 """`(return type, parameters, implementation)`."""
@@ -86,14 +86,6 @@ def _quantity(text: str) -> dict[int, str]:
     return quantity_value(parse(text))
 
 
-def _is_quantity(text: str) -> bool:
-    try:
-        parse(text)
-    except QuantityError:
-        return False
-    return True
-
-
 def _as_integer(value: dict[int, str]) -> int:
     whole, rest = divmod(_nano(value), 10**9)
     if rest or not -(2**63) <= whole < 2**63:
@@ -120,7 +112,7 @@ def _quantity_functions() -> list[Any]:
 
     return [
         _declare("quantity", [(_QUANTITY, [_T.STRING], _quantity)], member=False),
-        _declare("isQuantity", [(_T.BOOL, [_T.STRING], _is_quantity)], member=False),
+        _declare("isQuantity", [(_T.BOOL, [_T.STRING], is_quantity)], member=False),
         _declare("isInteger", [(_T.BOOL, [_QUANTITY], lambda q: _nano(q) % 10**9 == 0)]),
         _declare("asInteger", [(_T.INT, [_QUANTITY], _as_integer)]),
         _declare("asApproximateFloat", [(_T.DOUBLE, [_QUANTITY], lambda q: _nano(q) / 10**9)]),

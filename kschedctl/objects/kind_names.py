@@ -59,10 +59,11 @@ def meant_kind(api_version: str, kind: str) -> str | None:
     """Return the supported kind, or List, that a misspelling such as `pod`, `Deploymnet` or `PDB` means.
 
     Returns:
-        None if the kind is spelled correctly, is unrelated, or is a custom resource.
+        None if the kind is spelled correctly, is unrelated, or is an unknown custom resource.
     """
-    if not is_upstream_group(api_version):
-        return None
+    if not is_upstream_group(api_version):  # an add-on may have similar kinds, so only correct the case
+        kinds = (known.kind for known in KINDS if api_version.startswith(f"{known.group}/"))
+        return next((name for name in kinds if name != kind and name.lower() == kind.lower()), None)
     from difflib import get_close_matches
 
     spelt = {known.kind.lower(): known.kind for known in KINDS if not known.is_add_on} | {"list": "List"}

@@ -21,7 +21,7 @@ class Platform(Struct, frozen=True):
 
     Attributes:
         name: The value for `--platform`.
-        version_marker: A substring of its API server versions.
+        version_marker: A substring of its API server and kubelet versions.
         node_labels: Label keys that only its nodes have.
         schedulers: The scheduler names that it serves in addition to `default-scheduler`.
         tolerates_extended_resources: Whether it enables the ExtendedResourceToleration admission plugin.

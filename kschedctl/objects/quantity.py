@@ -212,6 +212,15 @@ def parse(raw: str | int | float, most: int = MAX_DIGITS) -> Quantity:
     return _big(int(Decimal(digits + fraction)), len(fraction), base, exponent, family, negative)
 
 
+def is_quantity(text: str) -> bool:
+    """Return whether `parse` accepts a text."""
+    try:
+        parse(text)
+    except QuantityError:
+        return False
+    return True
+
+
 def _number_text(number: int | float) -> str:
     """Format a number as YAML-to-JSON conversion does."""
     if isinstance(number, int):

@@ -33,7 +33,7 @@ from kschedctl.reports.caveats.groups import groups_named_by
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.scale_up.build import with_counted_nodes
+from kschedctl.reports.scale_up.build import NEW_NODES_NOT_COUNTED, with_counted_nodes
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.controllers.horizontal_autoscaler import autoscaled, scale_target
@@ -159,6 +159,8 @@ def capacity(
             enough = found.filling.sets >= (1 if target is None else target)
             outcome = ScaleUpOutcome(found.world.scale_up, unscheduled=found.no_node, succeeds=enough)
             head = replace(head, cluster=with_counted_nodes(head.cluster, outcome, found.session))
+    if not cluster.autoscales and found.session.has_autoscaler:
+        head = replace(head, cluster=with_caveats(head.cluster, NEW_NODES_NOT_COUNTED))
     result = capacity_report(
         filling, found, head, changes=texts, target=report, group=None if group is None else "/".join(group)
     )

@@ -25,7 +25,7 @@ from kschedctl.cluster.mutation.mutator import PodMutator
 from kschedctl.cluster.mutation.platform_admission import detect_platform, platform_named
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.start_times import NO_START, start_of
-from kschedctl.errors import KschedError, Place, shown_path
+from kschedctl.errors import KschedError, Place, UsageError, shown_path
 from kschedctl.extenders.call import Transport
 from kschedctl.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.framework.configuration.platforms import with_platform_profiles
@@ -254,6 +254,7 @@ class Cluster(Struct, frozen=True, dict=True):
 
         Raises:
             InputError: A file is invalid.
+            UsageError: EC2 instance types are given for a redacted snapshot.
         """
         old = self.autoscaling or Autoscaling(LoadedCluster(self.objects))
         if enabled == old.enabled and instance_types is None and node_groups is None:
@@ -265,6 +266,12 @@ class Cluster(Struct, frozen=True, dict=True):
             instance_types=read_instance_types(instance_types) or old.instance_types,
             node_groups=read_node_groups(node_groups) or old.node_groups,
         )
+        types = settings.instance_types
+        if types is not None and types.ec2_types and any(header.redacted for header in self.headers):
+            raise UsageError(
+                f"{types.path}: EC2 instance types cannot match the labels of a redacted snapshot",
+                hint="Omit --instance-types to use the types of its nodes, or use the original snapshot.",
+            )
         if node_groups is not None:
             from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
 

@@ -99,7 +99,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         cluster.options, preemption=question.preemption, every_failure=False, score_single=False
     )
 
-    def run(loaded: Session) -> tuple[DrainPlan, int | None]:
+    def run(loaded: Session, *, find_surge: bool = False) -> tuple[DrainPlan, int | None]:
         if question.upgrade is None:
             plan = drain_nodes(
                 loaded,
@@ -119,12 +119,13 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             Plan(changes=question.changes, effects=question.effects, tells=question.timeline),
             question.nodes,
             question.upgrade,
+            find_surge=find_surge,
             flags=flags,
             inspector=inspector(cluster, head),
             observer=observer,
         )
 
-    plan, surge = run(cluster.session)
+    plan, surge = run(cluster.session, find_surge=True)
     if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
         add_suggestions(plan, cluster, plan.nodes)
     effects = Effects(

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.resource import ResourceSlice
@@ -77,6 +78,13 @@ def start_nodes(world: World, launched: Sequence[NewNode]) -> None:
     for new in launched:
         world.put(new.node)
         by_model.setdefault(new.like, []).append(new.node)
+        # The kubelet always creates a CSINode, which requeues the pods that are at an attachment limit.
+        if not (new.like or new.objects) and world.original.all(CsiNode):
+            world.put(
+                CsiNode(
+                    api_version="storage.k8s.io/v1", kind="CSINode", metadata=ObjectMeta(name=new.node.name)
+                )
+            )
         if like := world.original.find(Node, new.like):
             _copy_local_objects(world, world.original, like, new.node)
         for obj in new.objects:

@@ -8,7 +8,7 @@ from typing import Final
 
 from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodeClaimSpec, NodePool, NodePoolDisruption
 from kschedctl.objects.karpenter_labels import NODE_POOL, is_restricted, requirement_problem
-from kschedctl.objects.names import label_key_problems, label_value_problems
+from kschedctl.objects.names import dns_subdomain_problems, label_key_problems, label_value_problems
 from kschedctl.sources.lines import FieldPath
 from kschedctl.sources.shape import Mismatch
 
@@ -29,6 +29,8 @@ def karpenter_problems(obj: NodePool | NodeClaim | Ec2NodeClass) -> Iterator[Mis
 
 def _node_pool_problems(pool: NodePool) -> Iterator[Mismatch]:
     template = pool.spec.template
+    if pool.name and (problems := dns_subdomain_problems(pool.name) or label_value_problems(pool.name)):
+        yield Mismatch(("metadata", "name"), problems[0])  # the name is also a node label
     yield from _node_claim_problems(template.spec, (*_TEMPLATE, "spec"))
     yield from _disruption_problems(pool.spec.disruption, ("spec", "disruption"))
     yield from _between(pool.spec.weight, 1, 100, ("spec", "weight"))

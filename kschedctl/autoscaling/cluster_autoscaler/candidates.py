@@ -77,7 +77,8 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
         if self.skipped is not None and not self.filter_reasons(pod_class):
             return self.skipped
-        return no_node(self.group.name, NoNodeCode.INCOMPATIBLE, ", ".join(self.filter_reasons(pod_class)))
+        message = ", ".join(self.filter_reasons(pod_class))
+        return no_node(self.group.name, NoNodeCode.INCOMPATIBLE, message and f"{message}, even on a new node")
 
 
 def no_node(group: str, code: NoNodeCode, message: str, *limits: PoolLimit) -> NoNodeReason:

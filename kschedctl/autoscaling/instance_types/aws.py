@@ -15,6 +15,9 @@ from kschedctl.errors import InputError
 from kschedctl.objects.meta import NodeSelectorRequirement, RawQuantity, ResourceList
 from kschedctl.objects.quantity import Quantity, parse
 
+UNLISTED_RESOURCES: Final = ("vpc.amazonaws.com/pod-eni", "vpc.amazonaws.com/PrivateIPv4Address")
+"""The provider takes these from its own tables rather than from the EC2 API."""
+
 _STORAGE: Final = "ephemeral-storage"
 _VM_MEMORY_OVERHEAD: Final = 0.075
 _GPU_RESOURCES: Final = {"NVIDIA": "nvidia.com/gpu", "AMD": "amd.com/gpu", "Habana": "habana.ai/gaudi"}
@@ -41,6 +44,7 @@ class AwsNodeClass(Struct, frozen=True):
         eviction_hard: `kubelet.evictionHard`.
         root_volume_size: The size of the volume that holds the kubelet's data.
         raid0: Whether `instanceStorePolicy` is `RAID0`.
+        block_devices: The number of `blockDeviceMappings`.
     """
 
     zones: tuple[str, ...] = ()
@@ -52,6 +56,7 @@ class AwsNodeClass(Struct, frozen=True):
     eviction_hard: dict[str, str] = {}
     root_volume_size: RawQuantity | None = None
     raid0: bool = False
+    block_devices: int = 0
 
     @property
     def windows(self) -> bool:
@@ -95,6 +100,7 @@ def aws_instance_type(
         requirements=(_TENANCY, *aws_labels.absent(labels)),
         capacity=capacity,
         overhead=overhead,
+        volume_limits=_volume_limits(info, node_class),
         offerings=tuple(
             Offering(zone, capacity_type)
             for zone in node_class.zones or ("",)
@@ -123,6 +129,15 @@ def _capacity(info: Ec2InstanceType, node_class: AwsNodeClass) -> ResourceList:
         _STORAGE: storage,
         **{name: str(count) for name, count in devices.items() if count},
     }
+
+
+def _volume_limits(info: Ec2InstanceType, node_class: AwsNodeClass) -> dict[str, int]:
+    """Estimate the EBS attachments that remain for pods. Output of older AWS CLIs has no maximum."""
+    if not (maximum := info.ebs_info.maximum_ebs_attachments):
+        return {}
+    disks = max(node_class.block_devices, 2 if node_class.bottlerocket else 1)
+    spare_interfaces = int(info.ebs_info.attachment_limit_type == "shared")  # the VPC CNI keeps one attached
+    return {"ebs.csi.aws.com": max(maximum - disks - spare_interfaces, 0)}
 
 
 def _eni_limit(info: Ec2InstanceType) -> int:

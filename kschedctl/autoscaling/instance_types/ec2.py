@@ -69,6 +69,8 @@ class _EbsOptimized(_Ec2Object, frozen=True):
 
 
 class _Ebs(_Ec2Object, frozen=True):
+    maximum_ebs_attachments: _Count = 0
+    attachment_limit_type: str = ""
     ebs_optimized_support: str = ""
     ebs_optimized_info: _EbsOptimized = _EbsOptimized()
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from kschedctl.autoscaling.instance_types.model import SPOT
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
@@ -13,10 +12,7 @@ from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes, unmodel
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import CapacityBuffer, Ec2NodeClass, NodeClaim, NodeOverlay, NodePool
-from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
-
-_FEW_VOLUMES: Final = 8
-"""More volumes than this on one node make an unknown attachment limit worth a caveat."""
+from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE, is_extended_resource
 
 
 def cluster_caveats(api: ApiReader) -> Iterator[str]:
@@ -47,8 +43,9 @@ def launch_caveats(api: ApiReader, claim: PlannedClaim, known: NodeClassTypes, n
     )
     if new.instance_type in known.borrowed and (is_tuned or EPHEMERAL_STORAGE in claim.requested):
         yield f"the disk size and reserved resources of {new.instance_type} come from another node class"
-    if len(claim.volumes) > _FEW_VOLUMES and not (new.like or new.objects):
-        yield f"the volume attachment limit of {new.instance_type} is unknown"
+    for resource in sorted(filter(is_extended_resource, claim.requested.keys() - known.advertised)):
+        if not any(_is_device_plugin(daemon_set, new) for daemon_set in api.all(DaemonSet)):
+            yield f"found no device plugin for NodePool {pool.name}; assuming that its nodes advertise {resource}"
     if (new.instance_type, new.zone) in known.unverified:
         yield f"assuming that {new.instance_type} is offered in {new.zone}, where the cluster has no such node"
     if known.is_partial and any(requirement.min_values for requirement in spec.requirements):
@@ -61,6 +58,15 @@ def launch_caveats(api: ApiReader, claim: PlannedClaim, known: NodeClassTypes, n
     for taint in spec.startup_taints:
         if all(untolerated(agent.tolerations, [taint]) for agent in agents):
             yield f"NodePool {pool.name}: no DaemonSet tolerates startup taint {taint}; assuming it is removed"
+
+
+def _is_device_plugin(daemon_set: DaemonSet, new: NewNode) -> bool:
+    """Ignore node selectors, because feature discovery adds the labels that device plugins select later."""
+    spec = daemon_set.spec.template.spec
+    names = (daemon_set.name, *(container.image for container in spec.containers))
+    return any("device-plugin" in name for name in names) and not untolerated(
+        spec.tolerations, new.node.spec.taints
+    )
 
 
 def launch_notes(known: NodeClassTypes, new: NewNode) -> Iterator[str]:

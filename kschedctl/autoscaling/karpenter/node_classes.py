@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types import aws_labels
-from kschedctl.autoscaling.instance_types.aws import AwsNodeClass
+from kschedctl.autoscaling.instance_types.aws import UNLISTED_RESOURCES, AwsNodeClass
 from kschedctl.autoscaling.instance_types.from_nodes import instance_types_of
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
@@ -21,7 +21,7 @@ from kschedctl.objects.meta import ObjectMeta, RawQuantity, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, PODS
-from kschedctl.objects.quantity import Quantity, QuantityError, parse
+from kschedctl.objects.quantity import Quantity, is_quantity, parse
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import REGION
 from kschedctl.workloads.controllers import is_daemon
@@ -52,6 +52,8 @@ class NodeClassTypes:
         unverified: The pairs of instance type and zone that are only assumed to be on offer.
         lacks_daemon_sets: Whether the input has DaemonSet pods but no DaemonSets.
         model_daemons: The DaemonSet pods of the nodes that the types are modeled on.
+        unlisted_resources: The resources that the provider knows, but the file does not state.
+        advertised: The resources that existing nodes or the node image advertise.
     """
 
     def __init__(
@@ -75,6 +77,10 @@ class NodeClassTypes:
         else:
             known = file.resolve(nodes, csi_nodes, settings)
         self.is_partial = known.partial
+        self.unlisted_resources = UNLISTED_RESOURCES if file is not None and file.ec2_types else ()
+        self.advertised = {name for node in nodes for name in node.status.allocatable}
+        if settings.bottlerocket:
+            self.advertised.add("nvidia.com/gpu")
         self.unverified: set[tuple[str, str]] = set()
         types = [self._completed(t, api, reference) for t in known.for_node_class(reference.name)]
         self.borrowed: set[str] = set()
@@ -150,7 +156,7 @@ def unmodeled_settings(spec: Ec2NodeClassSpec) -> Iterator[str]:
     if spec.network_interfaces:
         yield "custom network interfaces"
     reserved = (*kubelet.kube_reserved.values(), *kubelet.system_reserved.values())
-    if isinstance(kubelet.max_pods, str) or not all(map(_is_quantity, reserved)):
+    if isinstance(kubelet.max_pods, str) or not all(map(is_quantity, reserved)):
         yield "expressions in kubelet settings"
 
 
@@ -169,6 +175,7 @@ def _aws_settings(spec: Ec2NodeClassSpec, zones: Sequence[str]) -> AwsNodeClass:
         eviction_hard=kubelet.eviction_hard,
         root_volume_size=_root_volume_size(spec, family.lower()),
         raid0=spec.instance_store_policy == "RAID0",
+        block_devices=len(spec.block_device_mappings),
     )
 
 
@@ -187,12 +194,4 @@ def _root_volume_size(spec: Ec2NodeClassSpec, family: str) -> RawQuantity | None
 
 
 def _quantities(reserved: Mapping[str, str]) -> ResourceList:
-    return {name: text for name, text in reserved.items() if _is_quantity(text)}
-
-
-def _is_quantity(text: str) -> bool:
-    try:
-        parse(text)
-    except QuantityError:
-        return False
-    return True
+    return {name: text for name, text in reserved.items() if is_quantity(text)}

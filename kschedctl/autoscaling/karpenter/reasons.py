@@ -123,6 +123,11 @@ class PoolDiagnosis:
             message = f"some instance types do not state the label {unstated}; {_USE_FILE}"
             return self._reason(message, NoNodeCode.UNKNOWN)
         if launchable & self._template.types:
+            if unlisted := self._pod.requests.keys() & self._known.unlisted_resources:
+                message = (
+                    f"the EC2 file does not state {min(unlisted)}; use a catalogue or omit --instance-types"
+                )
+                return self._reason(message, NoNodeCode.UNKNOWN)
             return self._for_known_types(self._shortage(launchable & self._template.types), requirements)
         if launchable:
             return self._reason("too few instance types for minValues")

@@ -42,9 +42,8 @@ def platform_named(name: str) -> Platform:
 
 def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
     """Recognize the platform by the server version, or else by the first object that only one platform has."""
-    for platform in PLATFORMS.values():
-        if platform.version_marker and platform.version_marker in version:
-            return platform
+    if by_version := _platform_of_version(version):
+        return by_version
     by_label = {label: platform for platform in PLATFORMS.values() for label in platform.node_labels}
     by_scheduler = UNDETECTED
     for obj in objects:
@@ -59,7 +58,15 @@ def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
             return OPENSHIFT
         elif type(obj) is AksScheduler:
             return AKS
-    return by_scheduler
+    # Karpenter's nodes have none of the labels.
+    kubelets = (
+        obj.status.node_info.kubelet_version for obj in objects if type(obj) is Node and obj.status.node_info
+    )
+    return _platform_of_version(next(kubelets, "")) or by_scheduler
+
+
+def _platform_of_version(version: str) -> Platform | None:
+    return next((p for p in PLATFORMS.values() if p.version_marker and p.version_marker in version), None)
 
 
 def tolerate_extended_resources(draft: Draft, platform: Platform) -> None:

@@ -73,6 +73,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "unknown-scheduler": "No profile matches a pod's `schedulerName`.",
     "unknown-version": "The Kubernetes version is not supported, so the nearest one was simulated.",
     "upgrade-assumed": "A node pool upgrade was simulated in one node order, and assumes that new nodes start.",
+    "upgrade-restricted": "A Karpenter NodePool's limits, status or disruption settings restrict an upgrade.",
     "upgrade-timeout": "A step of a node pool upgrade may outlast the platform's drain timeout.",
     "version-assumed": "The input has no version, and its kubelets run another one than the default.",
     "version-not-read": "Objects in an unsupported API version were ignored.",

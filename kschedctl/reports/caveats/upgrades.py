@@ -16,6 +16,9 @@ def upgrade_caveats(plan: UpgradePlan) -> Iterator[Caveat]:
         message="only one of the possible node orders was simulated; cloud quota and stock are unknown",
         may_change_answer=True,
     )
+    for pool in plan.pools:
+        for message in pool.restrictions:
+            yield Caveat(code="upgrade-restricted", message=message, may_change_answer=True)
     for number, step in enumerate(plan.steps, 1):
         timeout = step.pool.strategy.drain_timeout
         if step.stuck:

@@ -27,6 +27,11 @@ CLOUD_CAPACITY = Caveat(
     message="cloud quota and instance availability are unknown; assuming that new nodes launch",
     may_change_answer=False,
 )
+NEW_NODES_NOT_COUNTED = Caveat(
+    code="scale-up-unknown",
+    message="the cluster has a node autoscaler; use --autoscale to count the nodes that it can add",
+    may_change_answer=False,
+)
 
 
 def with_scale_up(summary: ClusterSummary, outcome: ScaleUpOutcome, *, counted: bool) -> ClusterSummary:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from msgspec.structs import replace
 
 from kschedctl.reports.document import FactList, KeyFigure, ReportDocument
@@ -28,3 +30,20 @@ def with_autoscaler(
         key_figures=[*document.key_figures, figure],
         blocks=[FactList.of(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
     )
+
+
+def with_autoscaler_by_version(
+    document: ReportDocument, clusters: Mapping[str, ClusterSummary]
+) -> ReportDocument:
+    """Like `with_autoscaler` for several kube-scheduler versions. Results that differ are listed by version."""
+    first = next(iter(clusters.values()))
+    if all(cluster.scale_up == first.scale_up for cluster in clusters.values()):
+        return with_autoscaler(document, first)
+    from kschedctl.reports.scale_up.sentences import scale_up_facts
+
+    facts = [
+        (label and f"{label} in {version}", text)
+        for version, cluster in clusters.items()
+        for label, text in scale_up_facts(cluster)
+    ]
+    return replace(document, blocks=[FactList.of(facts), *document.blocks])

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
 from kschedctl.advice.json_patch import add
 from kschedctl.advice.measure import Measure, ObjectPatch, Reference
+from kschedctl.advice.risk import Risk
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.suggest.build import object_fix_report
@@ -38,6 +40,12 @@ class AutoscalerFixes(Struct, frozen=True):
         if self.preview is not None and (nodes := _nodes_of(self.preview, covers)):
             names = sorted({new.autoscaler for new in self.preview.scale_up.nodes})
             change = Measure("autoscale", f"Let {' and '.join(names)} add nodes", ())
+            if self.preview.scale_up.unmodeled:
+                change = replace(
+                    change,
+                    risk=Risk.TRADE_OFF,
+                    note="check the caveats first; use --autoscale to count the nodes",
+                )
         elif self.raised is not None and (nodes := _nodes_of(self.raised[1], covers)):
             change = _limit_change(*self.raised)
         else:
@@ -72,5 +80,5 @@ def _limit_change(limits: Sequence[RaisedLimit], outcome: ScaleUpOutcome) -> Mea
         f"Raise {' and '.join(texts)}",
         tuple(patches),
         command=" && ".join(kubectl.patch(patch.target, patch.operations) for patch in patches),
-        note=f"adds the cost of {plural(len(outcome.scale_up.nodes), 'new node')}",
+        note=f"costs rise, with {plural(len(outcome.scale_up.nodes), 'new node')} in total",
     )

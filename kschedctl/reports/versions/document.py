@@ -19,6 +19,7 @@ from kschedctl.reports.medium import Medium
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.placeholders import placeholder
+from kschedctl.reports.scale_up.document import with_autoscaler_by_version
 from kschedctl.reports.sentences import subject
 from kschedctl.reports.simulate.causes import blockers
 from kschedctl.reports.simulate.sentences import who
@@ -51,9 +52,11 @@ def documents(reports: Iterable[Report], context: Context) -> Iterator[ReportDoc
     """Lay out each report."""
     for report in reports:
         if isinstance(report, ExplanationVersions):
-            yield _of_pod(report, context.registry or IN_TREE)
+            document = _of_pod(report, context.registry or IN_TREE)
         else:
-            yield _of_many(report)
+            document = _of_many(report)
+        clusters = [answer.cluster for answer in report.answers]
+        yield with_autoscaler_by_version(document, dict(zip(report.versions, clusters, strict=True)))
 
 
 def names(reports: Iterable[Report]) -> Iterator[str]:

@@ -102,9 +102,20 @@ class _KarpenterPass:
         counts: Counter[str] = Counter()
         for claim in self._provisioner.claims:
             pool, pods = claim.template.pool, self._pending(claim.pods)
-            # A pass can plan more nodes than `limits.nodes`. Whether those launch is a race, so do not count on it.
-            if not pods or counts[pool.name] * UNIT >= claim.template.remaining.get(NODES, inf):
+            if not pods:
                 continue
+            # A pass can plan more nodes than `limits.nodes`. Whether those launch is a race, so do not count on it.
+            if counts[pool.name] * UNIT >= claim.template.remaining.get(NODES, inf):
+                self._result.assume(
+                    [
+                        f"Karpenter can overshoot limits.nodes of NodePool {pool.name}; assuming that it does not"
+                    ]
+                )
+                continue
+            if not (self._world.original.find(NodePool, pool.name) or pool).is_ready:
+                self._result.assume(
+                    [f"NodePool {pool.name} is not Ready; assuming that the change repairs it"]
+                )
             known, key = self._known[pool.name], (claim.labels, claim.options)
             if (new := launched.get(key)) is None:
                 new = launched[key] = launch_claim(claim, known)

@@ -9,16 +9,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.results import NewNode, NoNodeCode, NoNodeReason, ScaleUp
+from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoNodeCode, NoNodeReason, ScaleUp
 from kschedctl.cluster.start_times import NO_START, start_of
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import names_text
 from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.controllers.autoscaler_pods import outage_reason
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.task import Task
 from kschedctl.simulation.world import World
+from kschedctl.volumes.claims import claim_uses
 from kschedctl.workloads.controllers import is_daemon
 
 ScaleUpPass = Callable[[World, Sequence[Task]], ScaleUp]
@@ -26,6 +28,8 @@ ScaleUpPass = Callable[[World, Sequence[Task]], ScaleUp]
 
 MAX_NEW_NODES: Final = 5000
 """The most nodes that one simulation adds. Kubernetes supports no larger cluster."""
+_FEW_VOLUMES: Final = 8
+"""More volumes than this on one node make an unknown attachment limit worth a caveat."""
 _MAX_FUTILE_PASSES: Final = 3
 _MAX_PROVISION_MINUTES: Final = 15
 _RELEVANCE: Final = (
@@ -37,17 +41,17 @@ _RELEVANCE: Final = (
 )
 
 
-def detected_autoscalers(world: World) -> list[ScaleUpPass]:
+def detected_autoscalers(world: World) -> dict[AutoscalerName, ScaleUpPass]:
     """Return the autoscalers that the input shows. Their code is imported only then."""
-    passes: list[ScaleUpPass] = []
+    passes: dict[AutoscalerName, ScaleUpPass] = {}
     if world.all(NodePool):
         from kschedctl.simulation.controllers import karpenter
 
-        passes.append(karpenter.scale_up)
+        passes[AutoscalerName.KARPENTER] = karpenter.scale_up
     if has_cluster_autoscaler(world.autoscaling):
         from kschedctl.simulation.controllers import cluster_autoscaler
 
-        passes.append(cluster_autoscaler.scale_up)
+        passes[AutoscalerName.CLUSTER_AUTOSCALER] = cluster_autoscaler.scale_up
 
     return passes
 
@@ -87,6 +91,7 @@ class NodeAutoscalers(Controller):
         _override_limits(world)
         if self._add_nodes(world, self._rejected):
             return True
+        world.scale_up.assume(_unknown_volume_limits(world))
         for task in self._rejected:
             reasons = world.scale_up.reasons.get(task.key, ())
             task.no_node = tuple(sorted(reasons, key=lambda reason: _RELEVANCE.index(reason.code)))
@@ -97,8 +102,12 @@ class NodeAutoscalers(Controller):
         self._count_futile_pass(world)
         total.reasons = dict(self._abandoned)
         pending = [task for task in pending if task.key not in self._abandoned]
-        for run_pass in detected_autoscalers(world) if pending else ():
-            result = run_pass(world, pending)
+        for name, run_pass in detected_autoscalers(world).items() if pending else ():
+            if outage := outage_reason(world, name):
+                reason = NoNodeReason(name, "", NoNodeCode.UNAVAILABLE, outage)
+                result = ScaleUp(reasons={task.key: (reason,) for task in pending})
+            else:
+                result = run_pass(world, pending)
             total.assume(result.unmodeled, result.notes)
             for key, reasons in result.reasons.items():
                 total.reasons[key] = total.reasons.get(key, ()) + reasons
@@ -135,6 +144,17 @@ def _override_limits(world: World) -> None:
         pool = world.find(NodePool, name)
         if pool is not None and (merged := {**pool.spec.limits, **limits}) != pool.spec.limits:
             world.put(replace(pool, spec=replace(pool.spec, limits=merged)))
+
+
+def _unknown_volume_limits(world: World) -> Iterator[str]:
+    """Point out new nodes that have many volumes, but no known attachment limit."""
+    nodes = {new.node.name: new for new in world.scale_up.nodes if not (new.like or new.objects)}
+    tasks = (task for task in world.task_of.values() if task.pod.spec.volumes) if nodes else ()
+    claims = {(task.node, use.key) for task in tasks if task.node in nodes for use in claim_uses(task.pod)}
+    counts = Counter(node for node, _ in claims)
+    for name, new in nodes.items():
+        if counts[name] > _FEW_VOLUMES:
+            yield f"the volume attachment limit of {new.instance_type or new.pool} is unknown"
 
 
 def _overdue_pods(world: World, nodes: Sequence[NewNode]) -> Iterator[str]:

@@ -167,7 +167,10 @@ class UpgradePlan(DrainPlan):
     def _schedules_all(self, change: Callable[[World], None]) -> bool:
         """Return whether a change would leave no pod without a node."""
         keys = [task.key for task in self.unscheduled]
+        is_at_limit = any(reason.limits for task in self.unscheduled for reason in task.no_node)
         with self.simulator.fork() as fork:
+            if is_at_limit:  # a node that can launch only after the old one is gone comes too late
+                fork.world.autoscaling = replace(fork.world.autoscaling, enabled=False)
             change(fork.world)
             fork.settle()
             tasks = map(fork.world.task_of.get, keys)

@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
@@ -82,6 +83,10 @@ class UpgradeTrials(Struct, frozen=True):
         platform = self.loaded.mutator.platform.name if self.loaded.mutator else ""
         with self.start() as simulator:
             pools = upgrade_pools(find_nodes_to_drain(simulator.world, *self.targets), platform, settings)
+            if simulator.world.all(NodePool):
+                from kschedctl.whatif.disruption.upgrade_node_pools import within_node_pool
+
+                pools = [within_node_pool(simulator.world, pool) for pool in pools]
             return UpgradePlan(
                 simulator,
                 self.plan,
@@ -100,11 +105,12 @@ def simulate_upgrade(
     targets: Sequence[str],
     settings: UpgradeSettings,
     *,
+    find_surge: bool,
     flags: DrainOptions,
     inspector: Callable[[Session], Inspect],
     observer: Observer,
 ) -> tuple[UpgradePlan, int | None]:
-    """Upgrade nodes in a copy of a cluster. Return the result and the smallest surge that works, if any.
+    """Upgrade nodes in a copy of a cluster. Return the result and, with `find_surge`, the smallest surge that works.
 
     Raises:
         UsageError: No node matches, or `flags` has a pod selector.
@@ -121,7 +127,7 @@ def simulate_upgrade(
 
     trials = UpgradeTrials(start_trial, plan, loaded, targets, flags, observer)
     result = trials.run(settings)
-    return result, trials.smallest_surge(settings, result)
+    return result, trials.smallest_surge(settings, result) if find_surge else None
 
 
 def _fails_with_any_surge(result: UpgradePlan) -> bool:

@@ -101,6 +101,8 @@ class UpgradePool(Struct, frozen=True):
     strategy: UpgradeStrategy
     max_surge: int
     max_unavailable: int
+    restrictions: tuple[str, ...] = ()
+    """What its Karpenter NodePool does not allow."""
 
     @property
     def batch_size(self) -> int:

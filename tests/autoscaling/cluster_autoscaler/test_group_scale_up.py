@@ -76,7 +76,7 @@ def test_group_grows_up_to_its_maximum(deploy):
 
 def test_limit_is_not_blamed_for_a_pod_that_would_not_fit(deploy):
     result = deploy([member("n1"), status(group(asg("main"), 1, 1))], 1, cpu="5")
-    assert result.reasons == ["incompatible: Insufficient cpu"]
+    assert result.reasons == ["incompatible: Insufficient cpu, even on a new node"]
 
 
 def with_provider_id(provider_id):

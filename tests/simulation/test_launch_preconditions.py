@@ -1,0 +1,212 @@
+"""What must hold for a predicted node to arrive and to run its pods."""
+
+from pathlib import Path
+
+import pytest
+
+from kschedctl.objects.karpenter import DO_NOT_DISRUPT
+from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
+from tests.autoscaling.cluster_autoscaler.clusters import asg, group, member, status
+from tests.autoscaling.karpenter.clusters import EC2_TYPES, cluster, new_nodes, node_class, pool, reason, web
+from tests.autoscaling.test_instance_types import ec2
+from tests.consistency import cli
+from tests.mutation.clusters import container, counts, manifest, running
+from tests.simulation.files import caveats
+from tests.whatif.builders import workload
+
+SIMULATE = "simulate -c c.json -f r.json --autoscale"
+WITH_TYPES = f"{SIMULATE} --instance-types t.json"
+UPGRADE = "drain * --replace -c c.json"
+EBS, GPU = "ebs.csi.aws.com", "nvidia.com/gpu"
+NOT_READY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
+KARPENTER = "public.ecr.aws/karpenter/controller:1.15.0"
+
+
+def warnings(report):
+    return " ".join(c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+
+
+def needing(resource):
+    return [web(containers=[container(limits={resource: 1})])]
+
+
+def with_volumes(ask, replicas, **ebs):
+    """Start small replicas one by one, each with a volume. The two existing nodes attach one volume each."""
+    storage = manifest("storage.k8s.io/v1", "StorageClass", "gp3")
+    storage |= {"provisioner": EBS, "volumeBindingMode": "WaitForFirstConsumer"}
+    driver = {"name": EBS, "nodeID": "i", "allocatable": {"count": 1}}
+    csi_nodes = [manifest("storage.k8s.io/v1", "CSINode", name, drivers=[driver]) for name in "ab"]
+    spec = {
+        "storageClassName": "gp3",
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+    }
+    claims = [{"metadata": {"name": "data"}, "spec": spec}]
+    return ask(
+        WITH_TYPES,
+        c=cluster(pool(), node_class(), storage, *csi_nodes),
+        r=[workload("StatefulSet", "db", replicas, cpu="10m", volumeClaimTemplates=claims)],
+        t={"InstanceTypes": [ec2(EbsInfo=ebs)]},
+    )[1]
+
+
+@pytest.mark.parametrize(("replicas", "has_caveat"), [(3, False), (12, True)])
+def test_pods_at_an_attachment_limit_use_a_node_whose_limit_is_unknown(ask, replicas, has_caveat):
+    report = with_volumes(ask, replicas)
+    assert counts(report) == (replicas, 0)
+    assert ("attachment limit of m5.large" in warnings(report)) == has_caveat
+
+
+@pytest.mark.parametrize(("kind", "nodes"), [("dedicated", 2), ("shared", 3)])
+def test_attachment_limit_of_an_ec2_type(ask, kind, nodes):
+    report = with_volumes(ask, 8, MaximumEbsAttachments=4, AttachmentLimitType=kind)
+    assert (counts(report), len(new_nodes(report))) == ((8, 0), nodes)
+
+
+@pytest.mark.parametrize(
+    ("resource", "code"),
+    [
+        ("vpc.amazonaws.com/pod-eni", "unknown"),
+        ("vpc.amazonaws.com/PrivateIPv4Address", "unknown"),
+        ("example.com/dongle", "incompatible"),
+    ],
+)
+def test_resources_that_the_ec2_file_does_not_list(ask, resource, code):
+    _, report = ask(WITH_TYPES, c=cluster(pool(), node_class()), r=needing(resource), t=EC2_TYPES)
+    assert reason(report).startswith(code)
+
+
+@pytest.mark.parametrize(
+    ("family", "tolerations", "has_caveat"),
+    [("AL2023", [], True), ("AL2023", [{"operator": "Exists"}], False), ("Bottlerocket", [], False)],
+)
+def test_first_gpu_node_needs_a_device_plugin(ask, family, tolerations, has_caveat):
+    plugin = workload("DaemonSet", "nvidia-device-plugin", cpu="0", pod={"tolerations": tolerations})
+    tainted = pool(template={"taints": [{"key": GPU, "effect": "NoSchedule"}]})
+    objects = cluster(tainted, node_class(amiFamily=family), plugin)
+    code, report = ask(f"{WITH_TYPES} --platform eks", c=objects, r=needing(GPU), t=EC2_TYPES)
+    assert (code, "device plugin" in warnings(report)) == (0, has_caveat)
+
+
+def test_eks_is_detected_if_karpenter_owns_every_node(ask):
+    objects = cluster(pool(template={"taints": [{"key": GPU, "effect": "NoSchedule"}]}), node_class())
+    objects[0]["status"]["nodeInfo"] = {"kubeletVersion": "v1.35.2-eks-3025e55"}
+    assert ask(WITH_TYPES, c=objects, r=needing(GPU), t=EC2_TYPES)[0] == 0
+
+
+@pytest.mark.parametrize(("on", "code"), [("a", 1), ("b", 0), ("ab", 0)])
+@pytest.mark.parametrize("image", [KARPENTER, "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"])
+def test_autoscaler_cannot_add_a_node_for_its_only_pod(ask, image, on, code):
+    full = running("ab", "base", template={"containers": [container(cpu="3500m")]})
+    objects = (
+        cluster(pool())
+        if image == KARPENTER
+        else [member("a"), member("b"), status(group(asg("main"), 2)), *full]
+    )
+    objects += running(on, "scaler", template={"containers": [container(cpu="400m", image=image)]})
+    objects += running("" if "b" in on else "b", "filler", template={"containers": [container(cpu="400m")]})
+    actual, report = ask("drain a -c c.json --autoscale", c=objects)
+    assert (actual, "scaler has no running pod" in str(report)) == (code, bool(code))
+
+
+def test_karpenter_with_no_replicas_adds_no_node(ask):
+    stopped = workload("Deployment", "karpenter", 0, pod={"containers": [container(image=KARPENTER)]})
+    assert ask(SIMULATE, c=cluster(pool(), stopped), r=[web()])[0] == 1
+
+
+def test_applying_a_broken_node_pool_again_may_not_repair_it(ask):
+    _, report = ask(SIMULATE, c=cluster(pool() | NOT_READY), r=[pool(), web()])
+    assert "not Ready" in warnings(report)
+
+
+@pytest.mark.parametrize(("limit", "has_caveat"), [(2, False), (3, True), (5, False)])
+def test_node_limit_can_be_overshot(ask, limit, has_caveat):
+    _, report = ask(SIMULATE, c=cluster(pool(limits={"nodes": limit})), r=[web(9)])
+    assert ("limits.nodes" in warnings(report)) == has_caveat
+
+
+def test_waiting_is_not_safe_if_the_node_may_not_come(ask):
+    doubtful = pool(template={"startupTaints": [{"key": "example.com/init", "effect": "NoSchedule"}]})
+    reports = [ask("simulate -c c.json -f r.json", c=cluster(p), r=[web()])[1] for p in (pool(), doubtful)]
+    assert [report["pending"][0]["suggestions"][0]["risk"] for report in reports] == ["safe", "trade-off"]
+
+
+def test_ec2_types_cannot_be_matched_with_redacted_node_pools(ask):
+    ask("snapshot convert c.json --redact names -o s.json.gz", c=cluster(pool()))
+    assert Path("s.json.gz").exists()
+    with pytest.raises(cli.NoAnswerError, match="redacted"):
+        ask(WITH_TYPES.replace("c.json", "s.json.gz"), r=[web()], t=EC2_TYPES)
+
+
+@pytest.mark.parametrize(
+    ("node_pool", "surge"),
+    [
+        (pool(limits={"cpu": 11}), 0),
+        (pool(limits={"nodes": 2}), 0),
+        (pool() | NOT_READY, 0),
+        (pool(limits={"cpu": 12, GPU: 0}), 1),
+        (pool(), 2),
+    ],
+)
+def test_surge_stays_within_what_the_node_pool_can_launch(ask, node_pool, surge):
+    code, report = ask(f"{UPGRADE} --max-surge 2", c=cluster(node_pool))
+    assert (code, report["upgrade"]["pools"][0]["maxSurge"]) == (int(not surge), surge)
+    assert report["upgrade"]["smallestSurge"] == (1 if surge else None)
+    assert ("upgrade-restricted" in caveats(report)) == (surge < 2)
+
+
+@pytest.mark.parametrize(
+    ("node_pool", "annotations", "has_caveat"),
+    [
+        (pool(), {DO_NOT_DISRUPT: "true"}, True),
+        (pool(disruption={"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]}), {}, True),
+        (
+            pool(disruption={"budgets": [{"nodes": "0", "reasons": ["Empty"]}], "consolidateAfter": "Never"}),
+            {},
+            False,
+        ),
+    ],
+)
+def test_upgrade_reports_what_blocks_drift(ask, node_pool, annotations, has_caveat):
+    job = running("a", "job", annotations, {"containers": [container(cpu="10m")]})
+    assert ("upgrade-restricted" in caveats(ask(UPGRADE, c=cluster(node_pool, *job))[1])) == has_caveat
+
+
+def test_preview_does_not_repeat_the_surge_search(ask, monkeypatch):
+    searches = []
+    monkeypatch.setattr(UpgradeTrials, "smallest_surge", lambda *arguments: searches.append(arguments))
+    _, report = ask(f"{UPGRADE} --max-surge 0", c=cluster(pool()))
+    assert (report["cluster"]["scaleUp"]["verdict"], len(searches)) == ("fits-with-new-nodes", 1)
+
+
+@pytest.mark.parametrize("flag", ["", "--autoscale"])
+@pytest.mark.parametrize("verb", ["explain", "simulate -f"])
+def test_version_comparison_shows_new_nodes(ask, verb, flag):
+    command = f"{verb} r.json -c c.json --kubernetes-version 1.35,1.36 {flag}"
+    ask(command, c=cluster(pool()), r=[web()])
+    text = " ".join(cli.run(*command.split()).stdout.split())
+    assert "Karpenter adds 1 node" in text
+    assert "m5.xlarge node in NodePool general" in text
+
+
+def test_capacity_mentions_an_autoscaler_that_it_ignores(ask):
+    reports = [ask("capacity r.json -c c.json", c=cluster(*pools), r=[web()])[1] for pools in ([], [pool()])]
+    assert ["--autoscale" in str(report["cluster"]["caveats"]) for report in reports] == [False, True]
+
+
+@pytest.mark.parametrize("name", ["GPU_pool", "two words", "x" * 64])
+def test_node_pool_name_must_be_valid_as_a_name_and_a_label(ask, name):
+    with pytest.raises(cli.NoAnswerError, match=r"line 1.*metadata\.name"):
+        ask(SIMULATE, c=cluster(), r=[pool(name=name), web()])
+
+
+def test_upgrade_fails_if_pods_wait_for_a_deletion_to_free_the_limit(ask):
+    code, report = ask(f"{UPGRADE} --autoscale", c=cluster(pool(limits={"cpu": 8})))
+    assert code == 1
+    assert report["pending"][0]["suggestions"][0]["changes"][0]["kind"] == "pool-limit"
+
+
+@pytest.mark.parametrize("kind", ["Nodepool", "NODEPOOL"])
+def test_kind_in_the_wrong_case_is_rejected(ask, kind):
+    with pytest.raises(cli.NoAnswerError, match="did you mean NodePool"):
+        ask(SIMULATE, c=cluster(), r=[pool() | {"kind": kind}, web()])
