@@ -24,10 +24,12 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.heads import adds_nodes, head_of, texts_of, with_caveats_of_run
 from kschedctl.questions.manifests import read_manifests
+from kschedctl.reports.caveats.attach_limits import attach_limits_caveat
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.build import explainer
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import Change
@@ -126,6 +128,7 @@ def plan(
         new_nodes=adds_nodes(question.changes) or bool(templates),
         changes=True,
     )
+    head = replace(head, cluster=with_caveats(head.cluster, attach_limits_caveat(found.world)))
     return plan_report(
         fleet,
         wish,

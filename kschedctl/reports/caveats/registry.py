@@ -77,6 +77,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "upgrade-timeout": "A step of a node pool upgrade may outlast the platform's drain timeout.",
     "version-assumed": "The input has no version, and its kubelets run another one than the default.",
     "version-not-read": "Objects in an unsupported API version were ignored.",
+    "volume-limits-unknown": "A plan puts pods with PVCs on new nodes whose attachment limits are unknown.",
 }
 
 
