@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import TypeVar
 
 import numpy as np
@@ -433,6 +434,15 @@ class ClusterState:
         self.next_start = (before + examined) % max(self.present.count if among is None else among, 1)
         if self.next_start != before:
             self.journal.record(lambda: setattr(self, "next_start", before), seen=False)
+
+    @contextmanager
+    def fork(self) -> Iterator[None]:
+        """Revert all changes made in the block."""
+        start = self.mark()
+        try:
+            yield
+        finally:
+            self.undo_to(start)
 
     def mark(self) -> Mark:
         """Start a fork. Pass the result to `undo_to` to revert all later changes."""

@@ -8,13 +8,8 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
 from kschedctl.objects.apps import (
-    CronJob,
-    DaemonSet,
     Deployment,
     Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
 )
 from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.meta import TopLevel
@@ -32,7 +27,7 @@ from kschedctl.workloads.helm_hooks import is_hook
 from kschedctl.workloads.job import why_idle
 from kschedctl.workloads.paused import as_it_runs, is_paused
 from kschedctl.workloads.replicated import is_same_template, template_changed
-from kschedctl.workloads.workload import known_as
+from kschedctl.workloads.workload import Replicated, known_as
 
 
 def release(world: World, obj: TopLevel, rollout: RolloutMode = RolloutMode.ROLLING) -> None:
@@ -64,8 +59,9 @@ def delete_workload(world: World, workload: Workload) -> None:
     """Delete a workload with what it controls."""
     for pod in world.pods_of(workload):
         world.remove(pod)
-    for owned in [obj for kind in WORKLOADS for obj in world.all(kind) if _is_owned(obj, workload)]:
-        world.drop(owned)
+    for obj in [obj for kind in WORKLOADS for obj in world.all(kind)]:
+        if (owner := obj.metadata.controller) and (owner.kind, obj.namespace, owner.name) == key_of(workload):
+            world.drop(obj)
     world.drop(workload)
     world.deployed.pop(key_of(workload), None)
     world.resized.pop(key_of(workload), None)
@@ -133,15 +129,11 @@ def _needs_recreating(workload: Workload, old: Workload | None) -> bool:
 
 def _is_rolled(workload: Workload, old: Workload | None) -> bool:
     """Return whether the controller replaces running pods with pods from the new template."""
-    match workload, old:
-        case _ if is_paused(workload):
-            return False
-        case ((ReplicaSet() | ReplicationController() | Job() | CronJob()), _):
-            return False
-        case ((Deployment() | StatefulSet() | DaemonSet()), (Deployment() | StatefulSet() | DaemonSet())):
-            return not is_same_template(workload.spec.template, old.spec.template)
-        case _:
-            return True
+    if is_paused(workload) or not isinstance(workload, ROLLED_KINDS):
+        return False
+    return not isinstance(old, ROLLED_KINDS) or not is_same_template(
+        workload.spec.template, old.spec.template
+    )
 
 
 def _why_nothing_happens(world: World, workload: Workload, *, rolling: bool) -> str:
@@ -163,28 +155,13 @@ def _why_nothing_happens(world: World, workload: Workload, *, rolling: bool) -> 
 
 def _with_live_state(workload: Workload, old: Workload | None) -> Workload:
     """Keep the live replica count if the manifest omits it, a Job's status, and a paused workload's template."""
-    match workload, old:
-        case Job(), Job():
-            return replace(workload, status=old.status)
-        case (
-            (Deployment() | StatefulSet() | ReplicaSet() | ReplicationController()),
-            (Deployment() | StatefulSet() | ReplicaSet() | ReplicationController()),
-        ):
-            replicas = old.spec.replicas if workload.spec.replicas is None else workload.spec.replicas
-            template = old.spec.template if is_paused(workload) else workload.spec.template
-            return replace(workload, spec=replace(workload.spec, replicas=replicas, template=template))
-        case _:
-            return workload
-
-
-def _is_owned(obj: TopLevel, owner: Workload) -> bool:
-    reference = obj.metadata.controller
-    key = key_of(owner)
-    return (
-        reference is not None
-        and obj.namespace == owner.namespace
-        and (reference.kind, reference.name) == (key.kind, key.name)
-    )
+    if isinstance(workload, Job) and isinstance(old, Job):
+        return replace(workload, status=old.status)
+    if not isinstance(workload, Replicated) or not isinstance(old, Replicated):
+        return workload
+    replicas = old.spec.replicas if workload.spec.replicas is None else workload.spec.replicas
+    template = old.spec.template if is_paused(workload) else workload.spec.template
+    return replace(workload, spec=replace(workload.spec, replicas=replicas, template=template))
 
 
 def apply_manifests(world: World, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import takewhile
+
+from msgspec.structs import replace
 
 from kschedctl.cluster.group_members import GangKey, GroupMembers, gang_of
 from kschedctl.cluster.pods import PodRecord
@@ -15,7 +18,7 @@ from kschedctl.scheduling.effects import place
 from kschedctl.scheduling.group_answer import GroupAnswer, MemberAnswer
 from kschedctl.simulation.session import Session
 
-_GIVES_UP = (
+_TIMED_OUT = (
     f"rejected due to timeout after waiting {PATIENCE // 60:.0f}m0s at plugin {GangScheduling.spec.name}"
 )
 
@@ -32,12 +35,11 @@ def judging_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
     if minimum is None:
         yield session.scheduler.decide(pod, cluster)
         return
-    members = GroupMembers.of(cluster)
-    running = len(members.scheduled(key))
-    start = cluster.mark()
-    answers = [_tried(session, record) for record in _waiting(session, key)]
-    cluster.undo_to(start)
+    running, pending = len(GroupMembers.of(cluster).scheduled(key)), gang_members(session, pod)
+    with cluster.fork():
+        answers = [_schedule_member(session, record) for record in pending]
     complete = running + sum(answer.node is not None for answer in answers) >= minimum
+    message = "" if complete else TOO_FEW_PLACED
     group = GroupAnswer(
         kind="Workload",
         name="/".join(part for part in key if part),
@@ -47,16 +49,16 @@ def judging_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
         known=running + len(answers),
         running=running,
         outcome=(GroupOutcome.SCHEDULED if complete else GroupOutcome.UNSCHEDULABLE).value,
-        message="" if complete else TOO_FEW_PLACED,
-        members=tuple(_settled(answer, complete=complete) for answer in answers),
+        message=message,
+        members=tuple(a if a.node is None else replace(a, bound=complete, text=message) for a in answers),
     )
-    for earlier in _waiting(session, key):
-        if earlier.id == pod.id:
-            break
-        _tried(session, earlier)
+    for earlier in takewhile(lambda record: record.id != pod.id, pending):
+        _schedule_member(session, earlier)
     own = session.scheduler.decide(pod, cluster)
     if own.outcome is Outcome.SCHEDULED and not complete:
-        own = own.with_(outcome=Outcome.UNSCHEDULABLE, event=_GIVES_UP, selected=None, tied=None, scores=None)
+        own = own.with_(
+            outcome=Outcome.UNSCHEDULABLE, event=_TIMED_OUT, selected=None, tied=None, scores=None
+        )
     yield own.with_(group=group)
 
 
@@ -70,19 +72,14 @@ def _minimum(session: Session, key: GangKey) -> int | None:
 
 def gang_members(session: Session, pod: PodRecord) -> list[PodRecord]:
     """Return the pending members of a pod's gang, if it has one, in scheduling order."""
-    key = gang_of(pod)
-    return [] if key is None else _waiting(session, key)
+    if (key := gang_of(pod)) is None:
+        return []
+    members = GroupMembers.of(session.cluster)
+    pending = set(members.known(key)).difference(members.scheduled(key))
+    return sorted((session.cluster.pods.records[i] for i in pending), key=lambda r: (-r.priority, r.id))
 
 
-def _waiting(session: Session, key: GangKey) -> list[PodRecord]:
-    """Return the pending members in scheduling order."""
-    cluster, members = session.cluster, GroupMembers.of(session.cluster)
-    placed = set(members.scheduled(key))
-    records = [cluster.pods.records[pod] for pod in members.known(key) if pod not in placed]
-    return sorted(records, key=lambda record: (-record.priority, record.id))
-
-
-def _tried(session: Session, pod: PodRecord) -> MemberAnswer:
+def _schedule_member(session: Session, pod: PodRecord) -> MemberAnswer:
     """Try to schedule a member, and reserve its node if it fits."""
     decision = session.scheduler.decide(pod, session.cluster)
     node = None
@@ -90,10 +87,3 @@ def _tried(session: Session, pod: PodRecord) -> MemberAnswer:
         node = decision.selected_node
     text = "" if node is not None else decision.event or decision.message
     return MemberAnswer(pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=text)
-
-
-def _settled(answer: MemberAnswer, *, complete: bool) -> MemberAnswer:
-    if answer.node is None:
-        return answer
-    text = "" if complete else TOO_FEW_PLACED
-    return MemberAnswer(answer.pod, answer.group, answer.node, bound=complete, tried=True, text=text)

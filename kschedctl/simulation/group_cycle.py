@@ -32,8 +32,7 @@ def judging_new_member(session: Session, pod: Pod, asked: Sequence[Pod]) -> Iter
 
     `asked` lists the pods that are created with it, in order, and may include the pod itself.
     """
-    start = session.cluster.mark()
-    try:
+    with session.cluster.fork():
         entered = {id(one): session.enter(one) for one in (asked if pod in asked else (*asked, pod))}
         found = entered[id(next((one for one in asked if one == pod), pod))]
         if isinstance(found, Invalid):
@@ -44,35 +43,29 @@ def judging_new_member(session: Session, pod: Pod, asked: Sequence[Pod]) -> Iter
                 GroupMembers.of(session.cluster).arrive(record)
         with judging_member(session, found) as decision:
             yield decision
-    finally:
-        session.cluster.undo_to(start)
 
 
 @contextmanager
 def judging_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
     """Yield the decision for an unbound member. Inside the block, the members before it are placed."""
     cluster = session.cluster
-    start = cluster.mark()
-    try:
+    with cluster.fork():
         GroupMembers.of(cluster).arrive(pod)
         if gang_of(pod) is not None and group_of(pod) is None and not _is_kept_out(session, pod):
             with judging_gang_member(session, pod) as found:
                 yield found
             return
-        decision = _of_group(session, pod)
+        decision = _decide_for_group(session, pod)
         if decision is None:
             yield _without_cycle(session, pod)
             return
         answer = group_answer(decision)  # before the earlier members are placed
-        member = next(found for found in decision.members() if found.pod.id == pod.id)
-        for earlier in decision.members():
-            if earlier.pod.id == pod.id:
-                break
-            if earlier.attempt is not None and earlier.attempt.placed is not None:
-                place(earlier.attempt.decision)
-        yield _in_group(member, decision).with_(group=answer)
-    finally:
-        cluster.undo_to(start)
+        for member in decision.members():
+            if member.pod.id == pod.id:
+                yield _in_group(member, decision).with_(group=answer)
+                return
+            if member.attempt is not None and member.attempt.placed is not None:
+                place(member.attempt.decision)
 
 
 def _is_kept_out(session: Session, pod: PodRecord) -> bool:
@@ -82,23 +75,29 @@ def _is_kept_out(session: Session, pod: PodRecord) -> bool:
 
 
 def waiting_members(session: Session, pod: PodRecord) -> list[PodRecord]:
-    """Return the pending members of a pod's group or gang, including the pod."""
-    if group_of(pod) is None:
+    """Return the pending pods of a pod's gang or top-level group, including the pod."""
+    if (key := group_of(pod)) is None:
         return gang_members(session, pod)
-    start = session.cluster.mark()
-    try:
-        GroupMembers.of(session.cluster).arrive(pod)
-        return _members(session, pod)
-    finally:
-        session.cluster.undo_to(start)
+    cluster, members = session.cluster, GroupMembers.of(session.cluster)
+    root = ancestry(cluster, key)[-1:]
+    with cluster.fork():
+        members.arrive(pod)
+        return [
+            record
+            for record in cluster.pods.records
+            if (own := group_of(record)) is not None and (own == key or ancestry(cluster, own)[-1:] == root)
+            if record.id in members.known(own)
+            and cluster.pods.node[record.id] < 0
+            and not record.pod.node_name
+        ]
 
 
-def _of_group(session: Session, pod: PodRecord) -> GroupDecision | None:
+def _decide_for_group(session: Session, pod: PodRecord) -> GroupDecision | None:
     """Decide for a pod's group, ignoring other pending pods. Return None if the group is not attempted."""
     if group_of(pod) is None:
         return None
     run = QueueRun(session.scheduler, session.cluster)
-    for record in _members(session, pod):
+    for record in waiting_members(session, pod):
         if session.scheduler.framework(record.pod.spec.scheduler_name) is not None:
             run.enter(record)
     entity = run.pop()
@@ -106,22 +105,6 @@ def _of_group(session: Session, pod: PodRecord) -> GroupDecision | None:
         return None
     decision = run.decide(entity)
     return decision if isinstance(decision, GroupDecision) else None
-
-
-def _members(session: Session, pod: PodRecord) -> list[PodRecord]:
-    """Return the pending pods under the same top-level group as a pod, in order of arrival."""
-    cluster, members = session.cluster, GroupMembers.of(session.cluster)
-    key = group_of(pod)
-    assert key is not None
-    root = ancestry(cluster, key)[-1:]
-    found = []
-    for record in cluster.pods.records:
-        own = group_of(record)
-        if own is None or (own != key and ancestry(cluster, own)[-1:] != root):
-            continue
-        if record.id in members.known(own) and cluster.pods.node[record.id] < 0 and not record.pod.node_name:
-            found.append(record)
-    return found
 
 
 def _in_group(member: MemberDecision, group: GroupDecision) -> Decision:
@@ -150,7 +133,7 @@ def group_answer(decision: GroupDecision) -> GroupAnswer:
         kind="CompositePodGroup" if root.is_composite else "PodGroup",
         name=root.full_name,
         exists=root.spec_of is not None,
-        minimum=root.minimum if _gangs_count(decision) else None,
+        minimum=root.minimum if _enforces_minimum(decision) else None,
         topology_key=root.topology_key,
         known=sum(len(members.known(leaf.key)) for leaf in leaves),
         running=sum(len(members.scheduled(leaf.key)) for leaf in leaves),
@@ -170,7 +153,7 @@ def group_answer(decision: GroupDecision) -> GroupAnswer:
     )
 
 
-def _gangs_count(decision: GroupDecision) -> bool:
+def _enforces_minimum(decision: GroupDecision) -> bool:
     """Return whether minCount is enforced. A profile can disable the GangScheduling plugin."""
     return decision.framework is None or decision.framework.has(GangScheduling.spec.name)
 
@@ -216,7 +199,7 @@ def _gated_answer(cluster: ClusterState, key: GroupKey, text: str) -> GroupAnswe
         kind="CompositePodGroup" if composite else "PodGroup",
         name="/".join(key) if root is None else root.full_name,
         exists=root is not None,
-        minimum=_minimum(root),
+        minimum=None if root is None else _minimum(root),
         topology_key=None if root is None else root.spec.topology_key,
         known=sum(len(members.known(one)) for one in keys),
         running=sum(len(members.scheduled(one)) for one in keys),
@@ -225,11 +208,5 @@ def _gated_answer(cluster: ClusterState, key: GroupKey, text: str) -> GroupAnswe
     )
 
 
-def _minimum(group: AnyGroup | None) -> int | None:
-    match group:
-        case PodGroup():
-            return group.spec.min_count
-        case CompositePodGroup():
-            return group.spec.min_group_count
-        case None:
-            return None
+def _minimum(group: AnyGroup) -> int | None:
+    return group.spec.min_count if isinstance(group, PodGroup) else group.spec.min_group_count

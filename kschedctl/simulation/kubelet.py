@@ -98,10 +98,7 @@ class Kubelet:
             if taint.effect == "NoExecute" and not is_tolerated(
                 pod.pod.spec.tolerations, taint, comparison=comparison
             ):
-                value = f"={taint.value}" if taint.value else ""
-                yield KubeletRefusal(
-                    "TaintToleration", f"taint {taint.key}{value}:NoExecute is not tolerated"
-                )
+                yield KubeletRefusal("TaintToleration", f"taint {taint} is not tolerated")
 
 
 def _is_ignored(resource: str, node: Node) -> bool:

@@ -14,21 +14,19 @@ _CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 
 def with_cordon(node: Node, cordoned: bool) -> Node:
     """Set `spec.unschedulable` and the matching taint that the node lifecycle controller maintains."""
-    taints = tuple(t for t in node.spec.taints if not _is_same(t, _CORDON))
-    if cordoned:
-        taints = (*taints, _CORDON)
-    return replace(node, spec=replace(node.spec, unschedulable=cordoned, taints=taints))
+    node = with_taint(node, _CORDON) if cordoned else without_taint(node, _CORDON)
+    return replace(node, spec=replace(node.spec, unschedulable=cordoned))
 
 
 def with_taint(node: Node, taint: Taint) -> Node:
     """Add a taint, replacing any with the same key and effect."""
-    rest = tuple(t for t in node.spec.taints if not _is_same(t, taint))
+    rest = tuple(t for t in node.spec.taints if (t.key, t.effect) != (taint.key, taint.effect))
     return replace(node, spec=replace(node.spec, taints=(*rest, taint)))
 
 
 def without_taint(node: Node, taint: Taint) -> Node:
     """Remove the taint with this key and effect. An empty effect matches any effect."""
-    rest = tuple(t for t in node.spec.taints if not _is_same(t, taint, any_effect=True))
+    rest = tuple(t for t in node.spec.taints if t.key != taint.key or taint.effect not in ("", t.effect))
     return replace(node, spec=replace(node.spec, taints=rest))
 
 
@@ -38,7 +36,3 @@ def with_label(node: Node, key: str, value: str | None) -> Node:
     if value is not None:
         labels[key] = value
     return replace(node, metadata=replace(node.metadata, labels=labels))
-
-
-def _is_same(taint: Taint, other: Taint, *, any_effect: bool = False) -> bool:
-    return taint.key == other.key and (taint.effect == other.effect or (any_effect and not other.effect))

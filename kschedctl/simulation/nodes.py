@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
+from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
@@ -117,14 +118,8 @@ def _names(world: World, base: str, count: int, *, keep: bool) -> list[str]:
     taken = {node.name for node in world.all(Node)}
     if keep and count == 1 and base not in taken:
         return [base]
-    names: list[str] = []
-    number = 1
-    while len(names) < count:
-        name = f"{base}-new-{number}"
-        if name not in taken:
-            names.append(name)
-        number += 1
-    return names
+    names = (f"{base}-new-{number}" for number in range(1, len(taken) + count + 1))
+    return list(islice((name for name in names if name not in taken), max(count, 0)))
 
 
 def _copy(shape: Node, name: str, *, fresh: bool) -> Node:

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.pod import Pod
 from kschedctl.simulation.world import World
 from kschedctl.workloads import Expansion, Workload, key_of, replicas_of
 from kschedctl.workloads.daemon_set import expand_daemon_set, pinned_node
@@ -15,6 +14,7 @@ from kschedctl.workloads.job import concurrent_pods, expand_job, replaces_ended_
 from kschedctl.workloads.paused import as_it_runs, is_paused
 from kschedctl.workloads.replicated import expand_deployment, expand_replicas, is_owned
 from kschedctl.workloads.stateful_set import missing_members, ordinal_of, ordinals_of
+from kschedctl.workloads.workload import Replicated
 
 
 def scale(world: World, workload: Workload, replicas: int) -> None:
@@ -23,28 +23,32 @@ def scale(world: World, workload: Workload, replicas: int) -> None:
     Raises:
         UsageError: The kind cannot be scaled.
     """
-    resized = _resized(workload, replicas)
+    key = key_of(workload)
+    if not isinstance(workload, Job | Replicated):
+        raise UsageError(f"cannot scale {key}: a {key.kind} has no replica count")
+    field = "parallelism" if isinstance(workload, Job) else "replicas"
+    resized = replace(workload, spec=replace(workload.spec, **{field: replicas}))
     world.put(resized)
-    if (applied := world.deployed.get(key_of(workload))) is not None:
-        world.deployed[key_of(workload)] = replace(applied, scaled=True)
+    if (applied := world.deployed.get(key)) is not None:
+        world.deployed[key] = replace(applied, scaled=True)
         return
     take_superfluous(world, resized)
-    world.resized.setdefault(key_of(workload))
+    world.resized.setdefault(key)
 
 
 def take_superfluous(world: World, workload: Workload) -> None:
     """Delete a workload's surplus pods in the order that its controller uses."""
     if isinstance(workload, StatefulSet):
-        wanted_members = ordinals_of(workload)
+        ordinals = ordinals_of(workload)
         for pod in world.pods_of(workload):
-            if ordinal_of(pod.name) not in wanted_members and not pod.is_terminating:
+            if ordinal_of(pod.name) not in ordinals and not pod.is_terminating:
                 world.remove(pod)
         return
     if isinstance(workload, DaemonSet):
         return
     pods = [p for p in world.pods_of(workload) if not p.is_terminating]
     in_order = job_deletion_order if isinstance(workload, Job) else replica_deletion_order
-    for pod in in_order(pods)[: max(len(pods) - _wanted(workload, len(pods)), 0)]:
+    for pod in in_order(pods)[: max(len(pods) - _desired_count(workload, len(pods)), 0)]:
         world.remove(pod)
 
 
@@ -53,19 +57,21 @@ def add_missing(world: World, workload: Workload, most: int | None) -> None:
     if isinstance(workload, StatefulSet):
         # A terminating pod is recreated once it is gone, unless it was deleted by a scale-down.
         loaded = world.loaded.find(StatefulSet, workload.name, workload.namespace) or workload
-        there = [
+        existing = [
             ordinal_of(pod.name)
             for pod in world.pods_of(workload)
             if not pod.is_terminating or ordinal_of(pod.name) in ordinals_of(loaded)
         ]
-        create(world, workload, missing_members(workload, there, most))
+        create(world, workload, missing_members(workload, existing, most))
         return
     present = world.pods_of(workload)
     pods = [p for p in present if not p.is_terminating]
     if isinstance(workload, DaemonSet):
-        _add_daemons(world, workload, pods)
+        served = {pod.spec.node_name or pinned_node(pod) for pod in pods}
+        nodes = [node for node in world.nodes if node.name not in served]
+        create(world, workload, expand_daemon_set(workload, nodes, world.names_in(workload.namespace)))
         return
-    wanted = _wanted(workload, len(pods))
+    wanted = _desired_count(workload, len(pods))
     missing = wanted - len(pods)
     if isinstance(workload, Job) and replaces_ended_only(workload):
         missing = wanted - len(present)
@@ -80,18 +86,7 @@ def waits_for_its_first_rollout(world: World, workload: Workload) -> bool:
     return not any(is_owned(replica_set, workload) for replica_set in world.replica_sets_of(workload))
 
 
-def _resized(workload: Workload, replicas: int) -> Workload:
-    match workload:
-        case Job():
-            return replace(workload, spec=replace(workload.spec, parallelism=replicas))
-        case Deployment() | ReplicaSet() | ReplicationController() | StatefulSet():
-            return replace(workload, spec=replace(workload.spec, replicas=replicas))
-        case _:
-            kind = "a DaemonSet" if isinstance(workload, DaemonSet) else "a CronJob"
-            raise UsageError(f"cannot scale {key_of(workload)}: {kind} has no replica count")
-
-
-def _wanted(workload: Workload, active: int) -> int:
+def _desired_count(workload: Workload, active: int) -> int:
     """Return the desired number of pods. For a Job, that is at most its remaining completions."""
     if not isinstance(workload, Job):
         return replicas_of(workload) or 0
@@ -112,17 +107,11 @@ def _more(world: World, workload: Workload, count: int, most: int | None) -> Exp
         case ReplicaSet() | ReplicationController():
             return expand_replicas(workload, count, taken, most)
         case Job():
-            there = concurrent_pods(workload) - count
-            found = expand_job(workload, taken, None if most is None else there + most)
-            return Expansion(found.pods[max(there, 0) :], counted=found.counted)
+            existing = concurrent_pods(workload) - count
+            expansion = expand_job(workload, taken, None if most is None else existing + most)
+            return Expansion(expansion.pods[max(existing, 0) :], counted=expansion.counted)
         case _:
             return Expansion()
-
-
-def _add_daemons(world: World, workload: DaemonSet, pods: list[Pod]) -> None:
-    there = {pod.spec.node_name or pinned_node(pod) for pod in pods}
-    nodes = [node for node in world.nodes if node.name not in there]
-    create(world, workload, expand_daemon_set(workload, nodes, world.names_in(workload.namespace)))
 
 
 def create(world: World, workload: Workload, expansion: Expansion) -> None:

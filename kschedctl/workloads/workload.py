@@ -19,9 +19,11 @@ from kschedctl.objects.apps import (
 )
 from kschedctl.objects.kinds import BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import OwnerReference, TopLevel
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodTemplateSpec
 
 Workload = Deployment | ReplicaSet | StatefulSet | DaemonSet | Job | CronJob | ReplicationController
+Replicated = Deployment | ReplicaSet | StatefulSet | ReplicationController
+"""The kinds that have `spec.replicas`."""
 WORKLOADS = (Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, CronJob, ReplicationController)
 
 
@@ -94,3 +96,8 @@ def replicas_of(workload: Workload) -> int | None:
             return 1 if workload.spec.parallelism is None else workload.spec.parallelism
         case _:
             return None
+
+
+def pod_template(workload: Workload) -> PodTemplateSpec:
+    """Return a workload's pod template."""
+    return (workload.spec.job_template.spec if isinstance(workload, CronJob) else workload.spec).template

@@ -90,20 +90,17 @@ def sets_that_fit(session: Session, kinds: Sequence[KindInSet], row: int, most: 
     """
     sets = min(most, max(MOST_WORLDS // max(kind.share for kind in kinds), 1))
     cluster = session.cluster
-    start = cluster.mark()
-    for kind in kinds:
-        pod = cluster.add_pod(kind.model)
-        asked = _Asked.of(session, pod, row)
-        if asked is None or not sets:
-            sets = 0
-            break
-        before = np.arange(sets).repeat(kind.share)
-        more = {other.placed.id: before * other.share for other in kinds}
-        more[kind.placed.id] += np.tile(np.arange(kind.share), sets)
-        worlds = worlds_with(asked.framework, asked.phase, cluster, np.full(len(before), row), more)
-        sets = asked.how_long_alike(pod, worlds) // kind.share
-        cluster.assume_copies([kind.placed.id], [kind.model] * kind.share)
-    cluster.undo_to(start)
+    with cluster.fork():
+        for kind in kinds:
+            pod = cluster.add_pod(kind.model)
+            if not sets or (state := _RepeatedCycle.of(session, pod, row)) is None:
+                return 0
+            before = np.arange(sets).repeat(kind.share)
+            more = {other.placed.id: before * other.share for other in kinds}
+            more[kind.placed.id] += np.tile(np.arange(kind.share), sets)
+            worlds = worlds_with(state.framework, state.phase, cluster, np.full(len(before), row), more)
+            sets = state.count_unchanged(pod, worlds) // kind.share
+            cluster.assume_copies([kind.placed.id], [kind.model] * kind.share)
     return sets
 
 
@@ -112,7 +109,7 @@ def leading(passes: npt.NDArray[np.bool_]) -> Ints:
     return np.asarray(np.logical_and.accumulate(passes, axis=1).sum(axis=1))
 
 
-class _Asked(Struct, frozen=True):
+class _RepeatedCycle(Struct, frozen=True):
     """The cycle state of a pod whose placement depends only on the pods of its selected node.
 
     Attributes:
@@ -126,7 +123,7 @@ class _Asked(Struct, frozen=True):
     scorers: Sequence[tuple[AnyPlugin, Any]] = ()
 
     @classmethod
-    def of(cls, session: Session, pod: PodRecord, row: int) -> _Asked | None:
+    def of(cls, session: Session, pod: PodRecord, row: int) -> _RepeatedCycle | None:
         """Return the state, or None if the pod goes to another node or depends on more than this node's pods."""
         cluster, scheduler = session.cluster, session.scheduler
         framework = scheduler.framework(pod.pod.spec.scheduler_name)
@@ -137,7 +134,10 @@ class _Asked(Struct, frozen=True):
         if scheduler.decide(pod, cluster).selected != row:
             return None
         phase = framework.run_pre_filter(pod, cluster)
-        if not _is_about_pods(framework, phase) or len(confined_rows(phase, cluster)) < cluster.present.count:
+        if (
+            not _depends_on_counts(framework, phase)
+            or len(confined_rows(phase, cluster)) < cluster.present.count
+        ):
             return None  # a narrowed node list moves the start of the next search
         found = framework.run_filters(pod, phase, Rows(cluster), among=cluster.present.mask)
         if any(plugin.spec.reads not in OF_THE_ROW for plugin, _ in found.first_rejections()):
@@ -150,20 +150,20 @@ class _Asked(Struct, frozen=True):
             return None
         return cls(framework, phase, scorers)
 
-    def how_long_alike(self, pod: PodRecord, worlds: HypotheticalRows) -> int:
+    def count_unchanged(self, pod: PodRecord, worlds: HypotheticalRows) -> int:
         """Count the leading rows in which the pod fits with unchanged scores. Row 0 is the current state."""
-        alike = self.framework.run_filters(pod, self.phase, worlds).feasible
+        unchanged = self.framework.run_filters(pod, self.phase, worlds).feasible
         for plugin, state in self.scorers:
             raw = sure_scores(plugin, state, worlds)
-            alike &= raw == raw[0]
-        return int(leading(alike[np.newaxis, :])[0])
+            unchanged &= raw == raw[0]
+        return int(leading(unchanged[np.newaxis, :])[0])
 
 
 def _filters(framework: Framework, phase: PreFilterPhase) -> list[AnyPlugin]:
     return [plugin for plugin in framework.at(ExtensionPoint.FILTER) if plugin.name not in phase.skipped]
 
 
-def _is_about_pods(framework: Framework, phase: PreFilterPhase) -> bool:
+def _depends_on_counts(framework: Framework, phase: PreFilterPhase) -> bool:
     """Return whether the plugin results for hypothetical rows depend only on the counts of added pods."""
     binders = (*framework.at(ExtensionPoint.RESERVE), *framework.at(ExtensionPoint.PRE_BIND))
     return (

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 from msgspec.structs import replace
 
@@ -20,6 +19,7 @@ from kschedctl.scheduling.node_search import confined_rows
 from kschedctl.simulation.bulk.copies import (
     MOST_WORLDS,
     OF_THE_ROW,
+    Ints,
     KindInSet,
     leading,
     sets_that_fit,
@@ -29,7 +29,8 @@ from kschedctl.simulation.placement import run_cycle
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
 
-Ints = npt.NDArray[np.int64]
+_PodSet = Sequence[tuple[int, PodRecord]]
+"""The pods of one set, each with the index of its supply."""
 
 _SHORT: Final = 64
 """Try bulk placement after this many consecutive pods go to the same node."""
@@ -60,10 +61,12 @@ class Supply(Struct):
         if self.model is None:
             self.handed += 1
             return self.records[self.handed - 1] if self.handed <= len(self.records) else None
-        model = self.model
-        if self.in_groups:
-            model = self._model_of_set(session, model)
-        return session.cluster.add_pod(self.copy_of(model))
+        number = self.handed // self.share
+        if self.in_groups and (self.of_set is None or self.of_set[0] != number):
+            from kschedctl.simulation.bulk.groups import in_group_of_set
+
+            self.of_set = number, in_group_of_set(session, self.model, number)
+        return session.cluster.add_pod(self.copy_of(self.of_set[1] if self.of_set else self.model))
 
     def copy_of(self, pod: AdmittedPod) -> AdmittedPod:
         """Return a copy of a pod with the next name."""
@@ -71,14 +74,6 @@ class Supply(Struct):
         self.handed += 1
         metadata = replace(pod.metadata, name=f"{self.model.name}-{self.handed}", uid="")
         return AdmittedPod(metadata, pod.spec, pod.status, "", pod.source, pod.mutations)
-
-    def _model_of_set(self, session: Session, model: AdmittedPod) -> AdmittedPod:
-        number = self.handed // self.share
-        if self.of_set is None or self.of_set[0] != number:
-            from kschedctl.simulation.bulk.groups import in_group_of_set
-
-            self.of_set = number, in_group_of_set(session, model, number)
-        return self.of_set[1]
 
 
 class Filling(Struct):
@@ -145,130 +140,67 @@ def fill(
 
 def _fill(session: Session, supplies: Sequence[Supply], limit: int, inspect: Inspect | None) -> Filling:
     filling = Filling()
-    alone = len(supplies) == 1 and supplies[0].share == 1 and not supplies[0].in_groups
-    if alone and supplies[0].model is not None:
+    kinds = [kind for kind, supply in enumerate(supplies) for _ in range(supply.share)]
+    equivalent = all(supply.model is not None and not supply.in_groups for supply in supplies)
+    if equivalent and len(kinds) == 1:
         _fill_in_lockstep(session, supplies[0], limit, filling)
-    in_groups = [supply.in_groups for supply in supplies]
-    stretch = _Stretch(supplies) if all(s.model is not None and not s.in_groups for s in supplies) else None
+    last_node, streak, next_try = "", 0, _SHORT
     while filling.sets < limit:
-        drawn = [
-            (kind, supply.next(session)) for kind, supply in enumerate(supplies) for _ in range(supply.share)
-        ]
-        mark = session.cluster.mark()
-        placed = list(_place_set(session, drawn, filling, inspect, in_groups=in_groups))
-        if filling.blocking is not None or filling.exhausted:
+        pods = [(kind, record) for kind in kinds if (record := supplies[kind].next(session)) is not None]
+        filling.exhausted, mark = len(pods) < len(kinds), session.cluster.mark()
+        if filling.exhausted or (nodes := _place_set(session, supplies, pods, filling, inspect)) is None:
             session.cluster.undo_to(mark)
-            return filling
-        filling.sets += 1
-        for kind, node in placed:
-            _count(filling, node, kind, len(supplies))
-        if stretch is not None:
-            stretch.go_on(session, filling, [node for _, node in placed], [one for _, one in drawn], limit)
+            break
+        sets = 1
+        if nodes.count(last_node) < len(nodes):
+            last_node, streak, next_try = nodes[0], 0, _SHORT
+        elif equivalent and (streak := streak + len(nodes)) >= next_try:
+            sets += _repeat_set(session, supplies, pods, limit - filling.sets - 1)
+            streak += (sets - 1) * len(nodes)
+            next_try = 2 * streak
+        filling.sets += sets
+        for kind, node in zip(kinds, nodes, strict=True):
+            filling.by_node.setdefault(node, [0] * len(supplies))[kind] += sets
     return filling
 
 
-class _Stretch:
-    """Detects consecutive sets of equivalent pods that go to one node, and places further ones in bulk."""
-
-    def __init__(self, supplies: Sequence[Supply]) -> None:
-        self._supplies = supplies
-        self._node, self._length, self._next_try = "", 0, _SHORT
-        """The last set's node, its count of consecutive pods, and the count at which to try bulk placement."""
-
-    def go_on(
-        self,
-        session: Session,
-        filling: Filling,
-        nodes: Sequence[str],
-        placed: Sequence[PodRecord | None],
-        limit: int,
-    ) -> None:
-        """Record the nodes and pods of the last set, then place more sets in bulk if possible."""
-        if nodes.count(self._node) < len(nodes):
-            self._node, self._length, self._next_try = nodes[0], 0, _SHORT
-            return
-        self._length += len(nodes)
-        if self._length < self._next_try:
-            return
-        row = session.cluster.nodes.row_of[self._node]
-        kinds = []
-        for supply, first in zip(self._supplies, _firsts(self._supplies), strict=True):
-            one = placed[first]
-            assert one is not None
-            assert supply.model is not None
-            kinds.append(KindInSet(supply.model, session.cluster.pods.records[one.id], supply.share))
-        while sets := sets_that_fit(session, kinds, row, limit - filling.sets):
-            self._place(session, filling, kinds, sets)
-            self._length += sets * len(nodes)
-        self._next_try = 2 * self._length
-
-    def _place(self, session: Session, filling: Filling, kinds: Sequence[KindInSet], sets: int) -> None:
-        each = [
-            (kind, supply)
-            for kind, supply in zip(kinds, self._supplies, strict=True)
-            for _ in range(kind.share)
-        ]
-        copies = [supply.copy_of(kind.placed.pod) for _ in range(sets) for kind, supply in each]
-        session.cluster.assume_copies([kind.placed.id for kind, _ in each], copies)
-        filling.sets += sets
-        for i, kind in enumerate(kinds):
-            filling.by_node[self._node][i] += sets * kind.share
-
-
-def _firsts(supplies: Sequence[Supply]) -> Iterator[int]:
-    """Yield the offset of each kind's first pod within a set."""
-    at = 0
-    for supply in supplies:
-        yield at
-        at += supply.share
+def _repeat_set(session: Session, supplies: Sequence[Supply], pods: _PodSet, limit: int) -> int:
+    """Place more sets in bulk on the one node that `pods` were just scheduled on, and return their number."""
+    cluster, total = session.cluster, 0
+    placed = {kind: cluster.pods.records[record.id] for kind, record in reversed(pods)}
+    kinds = [KindInSet(s.model, placed[kind], s.share) for kind, s in enumerate(supplies) if s.model]
+    while sets := sets_that_fit(session, kinds, int(cluster.pods.node[placed[0].id]), limit - total):
+        copies = [supplies[kind].copy_of(placed[kind].pod) for _ in range(sets) for kind, _ in pods]
+        cluster.assume_copies([placed[kind].id for kind, _ in pods], copies)
+        total += sets
+    return total
 
 
 def _place_set(
-    session: Session,
-    drawn: Sequence[tuple[int, PodRecord | None]],
-    filling: Filling,
-    inspect: Inspect | None,
-    *,
-    in_groups: Sequence[bool],
-) -> Iterator[tuple[int, str]]:
-    kinds = {record.id: kind for kind, record in drawn if record is not None}
-    records = [record for _, record in drawn if record is not None]
-    if len(records) < len(drawn):
-        filling.exhausted = True
-        return
-    placed: dict[int, str] = {}
-    for record in records:
-        kind = kinds[record.id]
-        if in_groups[kind] and record.id not in placed:
-            mates = [mate for mate in records if group_of(mate) == group_of(record)]
-            placed |= _place_group(session, mates, kinds, filling, inspect)
-        elif not in_groups[kind]:
-            decision = run_cycle(session.scheduler, session.cluster, record).decision
-            if decision.outcome is not Outcome.SCHEDULED:
-                _block(filling, kind, decision, inspect)
-                return
-            assert decision.selected_node is not None
-            placed[record.id] = decision.selected_node
-        if filling.blocking is not None:
-            return
-        yield kind, placed[record.id]
+    session: Session, supplies: Sequence[Supply], pods: _PodSet, filling: Filling, inspect: Inspect | None
+) -> list[str] | None:
+    """Schedule one set and return its nodes, or record the pod that blocks it and return None."""
+    nodes: dict[int, str] = {}
+    for kind, record in pods:
+        if not supplies[kind].in_groups:
+            result = run_cycle(session.scheduler, session.cluster, record)
+            if (node := result.node) is None:
+                _block(filling, kind, result.decision, inspect)
+                return None
+            nodes[record.id] = node
+        elif record.id not in nodes:
+            from kschedctl.simulation.bulk.groups import place_group
+            from kschedctl.simulation.group_cycle import judging_member
 
-
-def _place_group(
-    session: Session,
-    members: Sequence[PodRecord],
-    kinds: Mapping[int, int],
-    filling: Filling,
-    inspect: Inspect | None,
-) -> Mapping[int, str]:
-    from kschedctl.simulation.bulk.groups import place_group
-    from kschedctl.simulation.group_cycle import judging_member
-
-    found = place_group(session, members)
-    if found.blocking is not None:
-        with judging_member(session, found.blocking) as decision:
-            _block(filling, kinds[found.blocking.id], decision, inspect)
-    return found.nodes
+            group = place_group(session, [pod for _, pod in pods if group_of(pod) == group_of(record)])
+            if group.blocking is not None:
+                with judging_member(session, group.blocking) as decision:
+                    _block(
+                        filling, next(k for k, pod in pods if pod.id == group.blocking.id), decision, inspect
+                    )
+                return None
+            nodes |= group.nodes
+    return [nodes[record.id] for _, record in pods]
 
 
 def _block(filling: Filling, kind: int, decision: Decision, inspect: Inspect | None) -> None:
@@ -276,10 +208,6 @@ def _block(filling: Filling, kind: int, decision: Decision, inspect: Inspect | N
     filling.blocking, filling.outcome = kind, decision.outcome
     filling.message = decision.event or decision.message
     filling.inspected = inspect(decision) if inspect else None
-
-
-def _count(filling: Filling, node: str, kind: int, kinds: int) -> None:
-    filling.by_node.setdefault(node, [0] * kinds)[kind] += 1
 
 
 def _fill_in_lockstep(session: Session, supply: Supply, limit: int, filling: Filling) -> None:

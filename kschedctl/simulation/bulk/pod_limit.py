@@ -9,7 +9,8 @@ from kschedctl.cluster.mutation.fargate import is_fargate_node
 from kschedctl.framework.configuration.profile import SchedulerConfiguration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod_requests import PODS, quantities
+from kschedctl.objects.pod_requests import PODS
+from kschedctl.objects.quantity import parse
 from kschedctl.plugins.node_resources_fit import NodeResourcesFit
 
 
@@ -29,9 +30,4 @@ def most_to_make(nodes: Iterable[Node], configuration: SchedulerConfiguration) -
 
 def pods_for_all(nodes: Iterable[Node]) -> int:
     """Return the total allocatable pods of the nodes, whether or not a profile enforces it."""
-    return sum(_pods_on(default_node(node)) for node in nodes)
-
-
-def _pods_on(node: Node) -> int:
-    room = quantities(node.status.allocatable).get(PODS)
-    return 0 if room is None else max(room.value(), 0)
+    return sum(max(parse(default_node(node).status.allocatable.get(PODS, 0)).value(), 0) for node in nodes)

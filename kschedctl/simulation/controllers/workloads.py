@@ -19,6 +19,7 @@ from kschedctl.workloads import Expansion, Workload, expand
 from kschedctl.workloads.paused import is_paused
 from kschedctl.workloads.stateful_set import missing_members, ordinal_of
 from kschedctl.workloads.stateful_set_update import members_to_come
+from kschedctl.workloads.workload import pod_template
 
 
 class WorkloadController(Controller):
@@ -105,7 +106,7 @@ def _max_pods(world: World, workload: Workload) -> int | None:
 
     It has an effect if a gang waits for it, or if PreFilter narrows its nodes, which moves the next search's start.
     """
-    pod = (workload.spec.job_template.spec if isinstance(workload, CronJob) else workload.spec).template.spec
+    pod = pod_template(workload).spec
     affinity = pod.affinity.node_affinity if pod.affinity else None
     required = affinity.required_during_scheduling_ignored_during_execution if affinity else None
     named = required is not None and any(term.match_fields for term in required.node_selector_terms)

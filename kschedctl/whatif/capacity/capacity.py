@@ -132,11 +132,9 @@ class RepeatedFilling:
             UsageError: The target of a change was not found, or a pod is invalid or cannot be replicated.
         """
         batch = min(_FIRST_BATCH, question.limit)
-        while True:
-            found = self._fill(question, batch)
-            if not found.filling.exhausted:
-                return found
+        while (result := self._fill(question, batch)).filling.exhausted:
             batch = min(batch * 4, question.limit)
+        return result
 
     def missing_nodes(
         self,
@@ -151,24 +149,22 @@ class RepeatedFilling:
         The node types in `shapes` are added in rotation. `now` is the number of sets that fit without new
         nodes.
         """
-        wanted = replace(question, limit=target)
         times, last = 0, None
 
         def sets_with(count: int) -> int:
             nonlocal times, last
             observer.progress("clusters filled", times, None)
             last = None  # free it first, or two filled clusters would be in memory
-            last = self._with(wanted, shapes, count)
+            added = [
+                dataclasses.replace(shape, count=shape.count * len(range(index, count, len(shapes))))
+                for index, shape in enumerate(shapes[:count])
+            ]
+            last = self.capacity(replace(question, limit=target, changes=(*question.changes, *added)))
             times += 1
             return last.filling.sets
 
         found = fewest_nodes(sets_with, target, now, len(shapes))
         return MissingNodes(found.nodes, found.tried, last if found.nodes is None else None)
-
-    def _with(self, question: FillingQuestion, shapes: Sequence[AddNode], count: int) -> CapacityResult:
-        times = [(count + len(shapes) - 1 - i) // len(shapes) for i in range(len(shapes))]
-        added = [dataclasses.replace(s, count=s.count * n) for s, n in zip(shapes, times, strict=True) if n]
-        return self.capacity(replace(question, changes=(*question.changes, *added)))
 
     def _fill(self, question: FillingQuestion, batch: int) -> CapacityResult:
         world = World(self._loaded.objects)
@@ -187,22 +183,20 @@ class RepeatedFilling:
         for new in world.scale_up.nodes if question.headroom else ():
             world.put(without_headroom(new.node, question.headroom))
         sources = [more_pods(world, ask, 1) for ask in question.wanted]
-        kinds = [
-            has_claims_of_its_own(pods[0], ask) for pods, ask in zip(sources, question.wanted, strict=True)
-        ]
+        own_claims = list(map(has_claims_of_its_own, (pods[0] for pods in sources), question.wanted))
         for i, ask in enumerate(question.wanted):
-            if kinds[i]:
+            if own_claims[i]:
                 sources[i] = more_pods(world, ask, batch * ask.share)
         simulator.sync()
         before = Utilization.of(session.cluster)
         supplies = [
             _supply(session, ask, pods, own)
-            for ask, pods, own in zip(question.wanted, sources, kinds, strict=True)
+            for ask, pods, own in zip(question.wanted, sources, own_claims, strict=True)
         ]
         inspect = self._inspector(session) if self._inspector else None
         grows = session.autoscaling.enabled and session.has_autoscaler
         growth = ClusterGrowth(world, session, supplies, question.headroom, question.target)
-        limit = question.limit if question.past_room or grows else _limit_of_room(session, question)
+        limit = question.limit if question.past_room or grows else _max_sets(session, question)
         filling = fill(session, supplies, limit, inspect, growth.grow if grows else None)
         if grows and filling.blocking is None:
             limit = filling.sets
@@ -215,11 +209,11 @@ class RepeatedFilling:
         return CapacityResult(filling, limit, session, before, after, left_out, first, world, growth.blocked)
 
 
-def _limit_of_room(session: Session, question: FillingQuestion) -> int:
+def _max_sets(session: Session, question: FillingQuestion) -> int:
     """Cap the limit at one set beyond the nodes' allocatable pods, and at what Kubernetes supports."""
-    of_set = sum(ask.share for ask in question.wanted)
-    pods = min(pods_for_all(session.cluster.nodes.objects) + of_set, SUPPORTED_PODS)
-    return max(min(question.limit, pods // of_set), 1)
+    pods_per_set = sum(ask.share for ask in question.wanted)
+    pods = min(pods_for_all(session.cluster.nodes.objects) + pods_per_set, SUPPORTED_PODS)
+    return max(min(question.limit, pods // pods_per_set), 1)
 
 
 def _supply(session: Session, ask: WantedPods, pods: Sequence[Pod], own_claims: bool) -> Supply:

@@ -79,8 +79,7 @@ class ClusterGrowth:
     def _nodes_for(self, sets: int, filling: Filling) -> list[NewNode]:
         """Return the nodes that are launched if this many more sets are pending. The cluster is left unchanged."""
         session, supplies = self._session, [copy(supply) for supply in self._supplies]
-        mark = session.cluster.mark()
-        try:
+        with session.cluster.fork():
             drawn = [
                 supply.next(session) for _ in range(sets) for supply in supplies for _ in range(supply.share)
             ]
@@ -96,5 +95,3 @@ class ClusterGrowth:
                 self._total.assume(result.unmodeled, result.notes)
                 self.blocked = [] if result.nodes else [task for task in fork.tasks if task.no_node][:1]
                 return result.nodes
-        finally:
-            session.cluster.undo_to(mark)

@@ -61,7 +61,7 @@ def check_resources(headroom: Sequence[Headroom], nodes: Sequence[Node]) -> None
     Raises:
         UsageError: There are nodes, but none has the resource.
     """
-    known = sorted({name for node in nodes for name in _room_of(node)})
+    known = sorted({name for node in nodes for name in _allocatable(node)})
     for kept in headroom:
         if nodes and kept.resource not in known:
             raise UsageError(f"headroom {kept}: no node has any {kept.resource}", hint=_hint(kept, known))
@@ -75,33 +75,24 @@ def _hint(kept: Headroom, known: Sequence[str]) -> str:
 
 def keep_free(world: World, headroom: Sequence[Headroom]) -> None:
     """Subtract the headroom from every node's allocatable resources."""
-    if not headroom:
-        return
-    for node in world.all(Node):
+    for node in world.all(Node) if headroom else ():
         world.put(without_headroom(node, headroom))
 
 
 def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
     """Subtract the headroom from one node's allocatable resources."""
-    allocatable = dict(_room_of(node))
-    for kept in headroom:
-        _reduce(allocatable, kept)
+    allocatable = dict(_allocatable(node))
+    for kept in (kept for kept in headroom if kept.resource in allocatable):
+        units = Quantity.milli_value if kept.resource == "cpu" else Quantity.value
+        total = units(parse(allocatable[kept.resource]))
+        if kept.percent is not None:
+            left = total * (100 - Fraction(str(kept.percent))) // 100
+        else:
+            assert kept.amount is not None
+            left = max(total - units(kept.amount), 0)
+        allocatable[kept.resource] = f"{left}m" if kept.resource == "cpu" else left
     return replace(node, status=replace(node.status, allocatable=allocatable))
 
 
-def _room_of(node: Node) -> ResourceList:
+def _allocatable(node: Node) -> ResourceList:
     return node.status.allocatable or node.status.capacity
-
-
-def _reduce(allocatable: ResourceList, kept: Headroom) -> None:
-    raw = allocatable.get(kept.resource)
-    if raw is None:
-        return
-    total = parse(raw).milli_value() if kept.resource == "cpu" else parse(raw).value()
-    if kept.percent is not None:
-        left = total * (100 - Fraction(str(kept.percent))) // 100
-    else:
-        assert kept.amount is not None
-        taken = kept.amount.milli_value() if kept.resource == "cpu" else kept.amount.value()
-        left = max(total - taken, 0)
-    allocatable[kept.resource] = f"{left}m" if kept.resource == "cpu" else left

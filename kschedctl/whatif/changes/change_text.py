@@ -80,9 +80,7 @@ def text_of(change: Change) -> str:
         case Delete(reference):
             return f"delete {reference}"
         case TaintNodes(nodes, taint, remove):
-            pair = f"{taint.key}={taint.value}" if taint.value else taint.key
-            effect = f":{taint.effect}" if taint.effect else ""
-            return f"taint {nodes} {pair}{effect}{'-' if remove else ''}"
+            return f"taint {nodes} {str(taint).removesuffix(':')}{'-' if remove else ''}"
         case LabelNodes(nodes, key, None):
             return f"label {nodes} {key}-"
         case LabelNodes(nodes, key, value):

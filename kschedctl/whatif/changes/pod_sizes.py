@@ -34,15 +34,11 @@ def common_sizes(cluster: ClusterState, most: int) -> list[PodSize]:
 
 def sizes_of(pods: Iterable[PodRecord], most: int) -> list[PodSize]:
     """Return the most common sizes of some pods. Ties are in order of appearance."""
-    counts: Counter[int] = Counter()
-    class_of: dict[int, PodRecord] = {}
-    for record in pods:
-        counts[record.pod_class.index] += 1
-        class_of.setdefault(record.pod_class.index, record)
-    sizes: dict[tuple[tuple[str, int], ...], int] = {}
-    for index, count in counts.items():
-        asked = {name: amount for name, amount in class_of[index].pod_class.requests.items() if amount > 0}
-        key = tuple(sorted(asked.items()))
-        sizes[key] = sizes.get(key, 0) + count
-    ordered = sorted(sizes.items(), key=lambda item: -item[1])
-    return [PodSize(dict(key), count) for key, count in ordered if key][:most]
+    classes = [record.pod_class for record in pods]
+    requests = {pod_class.index: pod_class.requests for pod_class in classes}
+    sizes: Counter[tuple[tuple[str, int], ...]] = Counter()
+    for index, count in Counter([pod_class.index for pod_class in classes]).items():
+        sizes[tuple(sorted((name, amount) for name, amount in requests[index].items() if amount > 0))] += (
+            count
+        )
+    return [PodSize(dict(size), count) for size, count in sizes.most_common() if size][:most]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -11,18 +11,13 @@ from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import (
     CronJob,
-    DaemonSet,
-    Deployment,
-    Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
 )
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.written import WrittenPodSpec
+from kschedctl.workloads import WORKLOADS
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -54,15 +49,15 @@ def with_priority(obj: _T, priority: int | str) -> _T:
         case Pod():
             return replace(obj, spec=_spec(obj.spec, priority))
         case CronJob():
-            job = obj.spec.job_template
-            template = replace(job.spec.template, spec=_spec(job.spec.template.spec, priority))
-            job = replace(job, spec=replace(job.spec, template=template))
+            job = replace(obj.spec.job_template, spec=_in_template(obj.spec.job_template.spec, priority))
             return replace(obj, spec=replace(obj.spec, job_template=job))
-        case DaemonSet() | Deployment() | Job() | ReplicaSet() | ReplicationController() | StatefulSet():
-            if obj.spec.template is not None:
-                template = replace(obj.spec.template, spec=_spec(obj.spec.template.spec, priority))
-                return replace(obj, spec=replace(obj.spec, template=template))
+        case _ if isinstance(obj, WORKLOADS):
+            return replace(obj, spec=_in_template(obj.spec, priority))
     raise UsageError(f"cannot set the priority of {obj.name}: not a pod or workload")
+
+
+def _in_template(spec: Any, priority: int | str) -> Any:
+    return replace(spec, template=replace(spec.template, spec=_spec(spec.template.spec, priority)))
 
 
 def _spec(spec: PodSpec, priority: int | str) -> PodSpec:

@@ -19,15 +19,15 @@ def equal_pods(session: Session, pods: Iterable[PodRecord]) -> list[list[PodReco
     """
     groups: dict[object, list[PodRecord]] = {}
     devices = bool(session.cluster.objects.all(DeviceClass))
-    by_chance = _draws_by_name(session.scheduler.options)
+    is_seeded = _is_seeded_by_name(session.scheduler.options)
     for pod in pods:
-        apart = by_chance or _is_known_by_name(pod, devices=devices)
+        apart = is_seeded or _is_known_by_name(pod, devices=devices)
         key = pod.id if apart else (pod.pod_class.index, pod.pod.is_terminating)
         groups.setdefault(key, []).append(pod)
     return list(groups.values())
 
 
-def _draws_by_name(options: SchedulingOptions) -> bool:
+def _is_seeded_by_name(options: SchedulingOptions) -> bool:
     """Return whether the pod's name seeds tie-breaking or the start of the preemption search."""
     return options.tie_break is TieBreak.RANDOM or options.sampling is Sampling.UPSTREAM
 
@@ -39,9 +39,5 @@ def _is_known_by_name(pod: PodRecord, *, devices: bool) -> bool:
         bool(pod.pod.nominated_node_name)
         or bool(spec.resource_claims)
         or any(volume.ephemeral is not None for volume in spec.volumes)
-        or (devices and _asks_for_extended(pod.pod_class.requests))
+        or (devices and any(map(is_extended_resource, pod.pod_class.requests)))
     )
-
-
-def _asks_for_extended(requests: Iterable[str]) -> bool:
-    return any(is_extended_resource(name) for name in requests)

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 
-from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.admission.invalid import Invalid
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.mutation.fargate import fargate_node, pinned_to
@@ -13,7 +12,7 @@ from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Decision
 from kschedctl.simulation.pod_groups import waits_for_others
-from kschedctl.simulation.session import Session
+from kschedctl.simulation.session import Session, placed_anew
 
 
 @contextmanager
@@ -29,62 +28,46 @@ def judging(
 
     Read the decision's messages inside the block, because they are built from the current cluster state.
     """
-    if isinstance(pod, PodRecord):
-        if others is not None and waits_for_others(session, pod) and not pod.pod.node_name:
+    together = others is not None and waits_for_others(session, pod)
+    evaluation: AbstractContextManager[Decision | Invalid]
+    with session.cluster.fork():
+        if isinstance(pod, Pod):
+            for new in (pod, *(others or ())) if together else (pod,):
+                take_out(session, session.find(new.namespace, new.name))
+        if together and (isinstance(pod, Pod) or not pod.pod.node_name):
             # Import the group cycle only when it is needed.
-            from kschedctl.simulation.group_cycle import judging_member
+            from kschedctl.simulation.group_cycle import judging_member, judging_new_member
 
-            with judging_member(session, pod) as decision:
-                yield decision
-            return
-        with _deciding(session, _anew(session, pod)) as decision:
+            if isinstance(pod, Pod):
+                evaluation = judging_new_member(session, pod, others or ())
+            else:
+                evaluation = judging_member(session, pod)
+        elif isinstance(record := session.enter(pod) if isinstance(pod, Pod) else pod, Invalid):
+            evaluation = nullcontext(record)
+        else:
+            evaluation = session.deciding(_prepared(session, record, is_new=record is not pod))
+        with evaluation as decision:
             yield decision
-        return
-    start = session.cluster.mark()
-    try:
-        together = others is not None and waits_for_others(session, pod)
-        for one in (pod, *(others or ())) if together else (pod,):
-            take_out(session, session.find(one.namespace, one.name))
-        if others is not None and together:
-            from kschedctl.simulation.group_cycle import judging_new_member
-
-            with judging_new_member(session, pod, others) as found:
-                yield found
-            return
-        entered = session.enter(pod)
-        if isinstance(entered, Invalid):
-            yield entered
-            return
-        with _deciding(session, entered) as decision:
-            yield decision
-    finally:
-        session.cluster.undo_to(start)
 
 
-@contextmanager
-def _deciding(session: Session, record: PodRecord) -> Iterator[Decision]:
-    """Like `Session.deciding`, but first start the node of a Fargate pod."""
-    cluster, start = session.cluster, session.cluster.mark()
-    try:
-        if session.runs_on_fargate(record.pod):
-            take_out(session, record)
-            node = fargate_node(record.pod, cluster.nodes.row_of)
-            cluster.set_nodes([*cluster.nodes_by_addition(), node])
-            record = cluster.add_pod(pinned_to(record.pod, node))
-        with session.deciding(record) as decision:
-            yield decision
-    finally:
-        cluster.undo_to(start)
+def _prepared(session: Session, record: PodRecord, *, is_new: bool) -> PodRecord:
+    """Unbind a running pod whose node is missing from the input, and start the node of a Fargate pod."""
+    cluster = session.cluster
+    if not is_new and record.pod.node_name and cluster.pods.node[record.id] < 0:
+        record = placed_anew(record)
+    if not session.runs_on_fargate(record.pod):
+        return record
+    take_out(session, record)
+    node = fargate_node(record.pod, cluster.nodes.row_of)
+    cluster.set_nodes([*cluster.nodes_by_addition(), node])
+    return cluster.add_pod(pinned_to(record.pod, node))
 
 
 @contextmanager
 def evaluating_resize(session: Session, pod: PodRecord) -> Iterator[Decision]:
     """Yield the decision for a running pod's deferred resize. The pod stays on its node."""
-    start = session.cluster.mark()
-    try:
+    with session.cluster.fork():
         yield session.scheduler.decide(pod, session.cluster)
-    finally:
-        session.cluster.undo_to(start)
 
 
 def running_on(session: Session, pod: Pod | PodRecord) -> str | None:
@@ -101,12 +84,3 @@ def take_out(session: Session, record: PodRecord | None) -> None:
     GroupMembers.of(session.cluster).leave(record)
     if session.cluster.pods.node[record.id] >= 0:
         session.cluster.remove(record.id)
-
-
-def _anew(session: Session, record: PodRecord) -> PodRecord:
-    """Unbind a pod whose node is missing from the input, so that it is evaluated like any running pod."""
-    if not record.pod.node_name or session.cluster.pods.node[record.id] >= 0:
-        return record
-    pod = record.pod
-    unbound = AdmittedPod(pod.metadata, pod.spec, pod.status, "", pod.source)
-    return PodRecord(record.id, unbound, record.pod_class)

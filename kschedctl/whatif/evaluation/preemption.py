@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
 
 import numpy as np
@@ -140,76 +140,45 @@ def _costs(cluster: ClusterState, victims: Victims, facts: Facts) -> dict[int, t
 
 def obstacles(decision: Decision) -> tuple[Obstacle, ...]:
     """Explain each node that is not a preemption candidate."""
-    preemption, cluster = decision.preemption, decision.cluster
+    preemption, nodes = decision.preemption, decision.cluster.nodes
     assert preemption is not None
-    emptied = _when_emptied(decision, [row for row, status in preemption.failed.items() if status.plugin])
-    found = []
-    for row in (
-        [cluster.nodes.row_of[decision.pod.pod.node_name]]
-        if decision.is_resize
-        else range(cluster.nodes.count)
-    ):
-        tried = preemption.failed.get(row)
-        if tried is not None and (tried.plugin or tried.code is not Code.ERROR):
-            known = emptied.get(row)
-            if known is None:
-                found.append(Obstacle(row, Hindrance.NO_VICTIMS, tried, (), 0))
-                continue
-            hurts = tried.plugin in known.passed_before
-            hindrance = Hindrance.UNFIT_BY_EVICTION if hurts else Hindrance.STILL_UNFIT
-            found.append(Obstacle(row, hindrance, tried, _of(tried, known.details), known.lower))
+    unfit = {obstacle.row: obstacle for obstacle in _unfit_without_victims(decision, preemption.failed)}
+    result = []
+    for row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
+        status = preemption.failed.get(row)
+        if status is not None and (status.plugin or status.code is not Code.ERROR):
+            result.append(unfit.get(row) or Obstacle(row, Hindrance.NO_VICTIMS, status, (), 0))
         elif row not in preemption.candidates:
             status = decision.status_of(row)
             if status is not None and status.code is Code.UNRESOLVABLE:
-                details = _of(status, decision.details_of(row))
-                found.append(Obstacle(row, Hindrance.NOT_HELPFUL, status, details, 0))
-    return tuple(found)
+                details = tuple(
+                    detail for detail in decision.details_of(row) if detail.plugin == status.plugin
+                )
+                result.append(Obstacle(row, Hindrance.NOT_HELPFUL, status, details, 0))
+    return tuple(result)
 
 
-def _of(status: Status, details: Sequence[Detail]) -> tuple[Detail, ...]:
-    return tuple(detail for detail in details if detail.plugin == status.plugin)
-
-
-class _Emptied(Struct, frozen=True):
-    """The filter result for a node without its lower-priority pods.
-
-    Attributes:
-        details: Failure details from node-local plugins. Other plugins give details only for real nodes.
-        passed_before: The plugins that fail only after those pods are removed.
-        lower: The number of removed pods.
-    """
-
-    details: tuple[Detail, ...]
-    passed_before: frozenset[str]
-    lower: int
-
-
-def _when_emptied(decision: Decision, rows: Sequence[int]) -> dict[int, _Emptied]:
-    """Filter some nodes again without their lower-priority pods."""
+def _unfit_without_victims(decision: Decision, failed: Mapping[int, Status]) -> Iterator[Obstacle]:
+    """Explain the nodes that a plugin rejected in the dry run, by filtering them without lower-priority pods."""
     framework, phase, cluster = decision.framework, decision.phase, decision.cluster
-    if not rows or framework is None or phase is None:
-        return {}
-    index = np.array(sorted(rows), np.int64)
+    index = np.array(sorted(row for row, status in failed.items() if status.plugin), np.int64)
+    if not len(index) or framework is None or phase is None:
+        return
     before = framework.run_filters(decision.pod, phase, Rows(cluster, index), every=True)
     rejected = {plugin.name: v.codes for plugin, v in before.verdicts if v.codes is not None}
     victims = lower_pods(cluster, decision.pod, index)
-    world = framework.hypothetical(phase, cluster, index)
+    emptied = framework.hypothetical(phase, cluster, index)
     for pods in victims.by_rank(len(index)):
-        framework.change(phase, world, pods, -1)
-    filters = framework.run_filters(decision.pod, phase, world)
+        framework.change(phase, emptied, pods, -1)
+    after = framework.run_filters(decision.pod, phase, emptied)
     lower = np.bincount(victims.rows, minlength=len(index)).tolist()
-    found = {}
     for at, row in enumerate(index.tolist()):
-        here = [plugin for plugin, v in filters.verdicts if v.codes is not None and v.codes[at]]
-        found[row] = _Emptied(
-            tuple(
-                detail
-                for plugin in here
-                # a plugin without state has failed
-                if not plugin.spec.has_row_state and plugin.name in phase.states
-                for detail in plugin.details(phase.states[plugin.name], world, at)
-            ),
-            frozenset(p.name for p in here if p.name not in rejected or not rejected[p.name][at]),
-            lower[at],
-        )
-    return found
+        status, hindrance, details = failed[row], Hindrance.STILL_UNFIT, list[Detail]()
+        for plugin, verdicts in after.verdicts:
+            if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[at]:
+                if plugin.name not in rejected or not rejected[plugin.name][at]:
+                    hindrance = Hindrance.UNFIT_BY_EVICTION
+                # Only node-local plugins give details for hypothetical nodes. One without state has failed.
+                if not plugin.spec.has_row_state and plugin.name in phase.states:
+                    details += plugin.details(phase.states[plugin.name], emptied, at)
+        yield Obstacle(row, hindrance, status, tuple(details), lower[at])

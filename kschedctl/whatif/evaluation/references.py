@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from difflib import get_close_matches
 
 from msgspec import Struct
 
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import Service
 from kschedctl.objects.kind_names import kind_named
 from kschedctl.objects.kinds import BY_TYPE
@@ -17,9 +16,10 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import either
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.session import Session
-from kschedctl.workloads import WORKLOADS, Workload
+from kschedctl.workloads import WORKLOADS, Workload, key_of
+from kschedctl.workloads.workload import pod_template
 
-_MOST = 3
+_MAX_NAMES = 3
 
 
 class ResolvedReference(Struct, frozen=True):
@@ -58,9 +58,11 @@ def resolve_reference(objects: Sequence[TopLevel], text: str, namespace: str | N
         return pod
     if namesakes:
         choices = sorted(f"{obj.namespace}/{_reference(obj)}" for obj in namesakes)
-        hint: str | None = f"Did you mean {either(choices[:_MOST])}?"
+        hint: str | None = f"Did you mean {either(choices[:_MAX_NAMES])}?"
     else:
-        hint = _meant(name, [o.name for o in objects if isinstance(o, Pod) and o.namespace == pod.namespace])
+        hint = _similar_names_hint(
+            name, [o.name for o in objects if isinstance(o, Pod) and o.namespace == pod.namespace]
+        )
     raise UsageError(
         f"{text}: no such file, and pod {name!r} not found in namespace {pod.namespace!r}",
         hint=hint or "Pass a file, POD, NAMESPACE/POD, TYPE/NAME or NAMESPACE/TYPE/NAME.",
@@ -80,65 +82,45 @@ def find_candidate(session: Session, word: str, name: str, namespace: str) -> Po
             hint="Name a pod or workload, such as pod/NAME or deployment/NAME.",
         )
     if kind.type is Pod:
-        return _pod(session, name, namespace)
+        if (record := session.find(namespace, name)) is not None:
+            return record
+        hint = _not_found_hint(namespace, name, [(r.namespace, r.name) for r in session.cluster.pods.records])
+        raise UsageError(f"pod {namespace}/{name} not found, or already terminated", hint=hint)
     found = session.cluster.objects.all(kind.type).get((namespace if kind.namespaced else "", name))
     if isinstance(found, WORKLOADS):
         return found
     if found is None and kind.namespaced:
-        known = session.cluster.objects.all(kind.type)
-        hint = _elsewhere(space for space, its_name in known if its_name == name)
-        hint = hint or _meant(name, [its_name for space, its_name in known if space == namespace])
+        hint = _not_found_hint(namespace, name, session.cluster.objects.all(kind.type))
         raise UsageError(f"{kind.kind} {namespace}/{name} not found", hint=hint)
     what = f"{word}/{name}: a {kind.kind} has no pods of its own"
-    if isinstance(found, Service):
-        owners = list(_selected(session, found))
-        if owners:
-            raise UsageError(
-                f"{what}; it selects those of {' and '.join(map(_title, owners[:_MOST]))}",
-                hint=f"Use {' or '.join(map(_reference, owners[:_MOST]))}.",
-            )
+    if isinstance(found, Service) and (owners := list(_selected(session, found))[:_MAX_NAMES]):
+        titles = " and ".join(f"{key_of(owner).kind} {owner.name}" for owner in owners)
+        hint = f"Use {' or '.join(map(_reference, owners))}."
+        raise UsageError(f"{what}; it selects those of {titles}", hint=hint)
     raise UsageError(what, hint="Name a pod or workload, such as pod/NAME or deployment/NAME.")
 
 
-def _pod(session: Session, name: str, namespace: str) -> PodRecord:
-    record = session.find(namespace, name)
-    if record is not None:
-        return record
-    records = session.cluster.pods.records
-    hint = _elsewhere(r.namespace for r in records if r.name == name)
-    hint = hint or _meant(name, [r.name for r in records if r.namespace == namespace])
-    raise UsageError(f"pod {namespace}/{name} not found, or already terminated", hint=hint)
+def _not_found_hint(namespace: str, name: str, known: Collection[tuple[str, str]]) -> str | None:
+    """Suggest another namespace that has this name, or else similar names."""
+    if namespaces := sorted({space for space, other in known if other == name}):
+        return f"It exists in {', '.join(namespaces[:_MAX_NAMES])}: use -n {namespaces[0]}."
+    return _similar_names_hint(name, [other for space, other in known if space == namespace])
 
 
-def _elsewhere(namespaces: Iterable[str]) -> str | None:
-    found = sorted(set(namespaces))
-    return f"It exists in {', '.join(found[:_MOST])}: use -n {found[0]}." if found else None
-
-
-def _meant(name: str, known: Sequence[str]) -> str | None:
+def _similar_names_hint(name: str, known: Sequence[str]) -> str | None:
     """Suggest similar names."""
-    close = get_close_matches(name, known, n=_MOST)
+    close = get_close_matches(name, known, n=_MAX_NAMES)
     return f"Did you mean {either(close)}?" if close else None
 
 
 def _selected(session: Session, service: Service) -> Iterator[Workload]:
     """Yield the top-level workloads whose pods a Service selects."""
     wanted = (service.spec.selector or {}).items()
-    for kind in WORKLOADS:
-        for workload in session.cluster.objects.all(kind).values():
-            own = workload.namespace == service.namespace and workload.metadata.controller is None
-            if isinstance(workload, WORKLOADS) and own and wanted and wanted <= _labels(workload).items():
-                yield workload
-
-
-def _labels(workload: Workload) -> dict[str, str]:
-    """Return the pod template's labels."""
-    spec = workload.spec.job_template.spec if isinstance(workload, CronJob) else workload.spec
-    return spec.template.metadata.labels
-
-
-def _title(obj: TopLevel) -> str:
-    return f"{BY_TYPE[type(obj)].kind} {obj.name}"
+    for kind in WORKLOADS if wanted else ():
+        for obj in session.cluster.objects.all(kind).values():
+            own = obj.namespace == service.namespace and obj.metadata.controller is None
+            if isinstance(obj, WORKLOADS) and own and wanted <= pod_template(obj).metadata.labels.items():
+                yield obj
 
 
 def _reference(obj: TopLevel) -> str:

@@ -5,7 +5,7 @@ The search starts from a lower bound, empties nodes in forks, and verifies the r
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -147,45 +147,53 @@ def consolidate(
         InputError: An object is invalid.
     """
     inspector = None if inspect is None else lambda _: inspect
-    found = simulate(loaded, options, wish.whole_plan, inspector=inspector)
-    world = changed_world(loaded.objects, wish.plan)
-    inventory = _Inventory(world, wish)
-    session = settled_session(found)
-    shrunk = _unshrunk(found, world, session, inventory, wish)
-    if shrunk.lacking or shrunk.failed:
-        return shrunk
-    asked = {node.name for target in wish.keep for node in find_nodes(world, target)}
-    bound, walks, all_tried, drains, removed = None, 0, True, list[DrainPlan](), list[Removal]()
-    while True:
+    result = simulate(loaded, options, wish.whole_plan, inspector=inspector)
+    world, session = changed_world(loaded.objects, wish.plan), settled_session(result)
+    nodes = {node.name: node for node in world.nodes}  # before headroom is subtracted
+    shapes = dict(zip(nodes, map(ShapesOfNodes(wish.shapes, world).of, nodes.values()), strict=True))
+    prices = {name: shape.price if shape else float(not wish.shapes) for name, shape in shapes.items()}
+    unpriced = {name for name, shape in shapes.items() if wish.shapes and shape is None}
+    stranded, failure = result.simulator.stranded, next(wish.survival.failures(result.simulator), None)
+    held, drains, removed = dict[str, Held](), list[DrainPlan](), list[Removal]()
+    bound, walks, all_tried = None, 0, True
+    while not (stranded or failure):
         simulator = start(session, options, Plan(), pending=False)
-        held = fixed_nodes(simulator.world, asked, inventory.unpriced)
-        left = inventory.price.keys() & session.cluster.nodes.names
-        free = {name: inventory.price[name] for name in sorted(left - held.keys())}
-        search = RemovalSearch(simulator, free, wish.survival, walks, wish.most_walks, observer)
+        kept = {node.name for target in wish.keep for node in find_nodes(world, target)}
+        held = fixed_nodes(simulator.world, kept, unpriced)
+        left = prices.keys() & session.cluster.nodes.names
+        candidates = {name: prices[name] for name in sorted(left - held.keys())}
+        search = RemovalSearch(simulator, candidates, wish.survival, walks, wish.most_walks, observer)
         if not drains and search.least is not None:
-            bound = search.least.cost + sum(inventory.price.get(name, 0) for name in held)
-        going = search.nodes()
-        stuck: set[str] = set()
-        while going:
-            drained = drain(session, options, going, one_by_one=True)
-            if (at := _first_stuck(drained, wish.survival)) is None:
+            bound = search.least.cost + sum(prices.get(name, 0) for name in held)
+        removable, stuck = {name: list[Drained]() for name in search.nodes()}, set[str]()
+        while removable:
+            drained = drain(session, options, list(removable), one_by_one=True)
+            if (name := _first_stuck(drained, wish.survival)) is None:
                 break
-            stuck.add(at)
-            going = [name for name in going if name != at]
+            stuck.add(name)
+            del removable[name]
         walks, all_tried = search.walks, all_tried and search.may_go_on
-        if not going:
+        if not removable:
+            held |= search.why_not(stuck, inspect)
             break
         drains.append(drained)
-        removed += inventory.removals(going, len(drains), drained)
+        for pod in drained.pods:
+            removable[pod.node].append(pod)
+        for name, pods in removable.items():
+            removed.append(Removal(nodes[name], len(drains), shapes[name], prices[name], pods))
         session = settled_session(drained)
-    return replace(
-        shrunk,
+    return ShrunkCluster(
         removed=removed,
-        held=held | search.why_not(stuck, inspect),
+        held=held,
+        cost=sum(prices.values()),
         bound=bound,
+        found=result,
         drains=drains,
+        lacking=stranded,
+        failed=failure,
         session=session,
-        after=_use_of(session, world),
+        before=result.before,
+        after=_real_utilization(session, world),
         walks=walks,
         all_tried=all_tried,
     )
@@ -208,63 +216,9 @@ def _first_stuck(drained: DrainPlan, survival: Survival) -> str | None:
     )
 
 
-def _unshrunk(
-    found: SimulationResult, world: World, session: Session, inventory: _Inventory, wish: ConsolidationWish
-) -> ShrunkCluster:
-    """Return the result without any removal, including the problems that the full cluster already has."""
-    return ShrunkCluster(
-        removed=[],
-        held={},
-        cost=sum(inventory.price.values()),
-        bound=None,
-        found=found,
-        drains=[],
-        lacking=found.simulator.stranded,
-        failed=next(wish.survival.failures(found.simulator), None),
-        before=found.before,
-        session=session,
-        after=_use_of(session, world),
-        walks=0,
-        all_tried=True,
-    )
-
-
-class _Inventory:
-    """The types and prices of a cluster's nodes.
-
-    Attributes:
-        nodes: The nodes by name, before headroom is subtracted.
-        shape: Each node's type, or None if no type matches.
-        price: Each node's price: 1 without a catalogue, and 0 if it is unknown.
-        unpriced: The nodes that match no type in the catalogue.
-    """
-
-    def __init__(self, world: World, wish: ConsolidationWish) -> None:
-        shapes = ShapesOfNodes(wish.shapes, world)
-        self.nodes = {node.name: node for node in world.nodes}
-        self.shape = {name: shapes.of(node) for name, node in self.nodes.items()}
-        self.price = {
-            name: shape.price if shape is not None else float(not wish.shapes)
-            for name, shape in self.shape.items()
-        }
-        self.unpriced = {name for name, shape in self.shape.items() if wish.shapes and shape is None}
-
-    def removals(self, going: Sequence[str], number: int, plan: DrainPlan) -> Iterator[Removal]:
-        """Yield the nodes removed in one round, with their pods."""
-        pods: dict[str, list[Drained]] = {name: [] for name in going}
-        for drained in plan.pods:
-            pods[drained.node].append(drained)
-        for name in going:
-            yield Removal(self.nodes[name], number, self.shape[name], self.price[name], pods[name])
-
-
-def _use_of(session: Session, world: World) -> Utilization:
+def _real_utilization(session: Session, world: World) -> Utilization:
     """Return the utilization relative to the nodes' real allocatable resources, ignoring headroom."""
     cluster = session.cluster
-    names = {node.name for node in cluster.nodes.objects}
-    real = [node for node in world.nodes if node.name in names]
-    mark = cluster.mark()
-    cluster.patch_nodes([default_node(node) for node in real])
-    use = Utilization.of(cluster)
-    cluster.undo_to(mark)
-    return use
+    with cluster.fork():
+        cluster.patch_nodes([default_node(node) for node in world.nodes if node.name in cluster.nodes.row_of])
+        return Utilization.of(cluster)

@@ -81,12 +81,8 @@ def fixed_nodes(world: World, asked: Collection[str], unpriced: Collection[str])
         unpriced: The nodes that match no type in the catalogue.
     """
     rules = ScaleDownRules(world)
-    found = {}
-    for node in world.nodes:
-        held = next(_holds(node, rules, asked, unpriced), None)
-        if held is not None:
-            found[node.name] = held
-    return found
+    holds = {node.name: next(_holds(node, rules, asked, unpriced), None) for node in world.nodes}
+    return {name: held for name, held in holds.items() if held is not None}
 
 
 def _holds(

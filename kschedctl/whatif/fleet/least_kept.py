@@ -8,6 +8,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.state import ClusterState
 from kschedctl.simulation.session import Session, placed_anew
 from kschedctl.whatif.fleet.demand import pods_per_node, requests_of, usable_capacity, usable_nodes
 from kschedctl.whatif.fleet.lower_bound import Floats, Problem, least_cost
@@ -40,7 +41,7 @@ def least_kept(session: Session, price: Mapping[int, float]) -> LeastKept | None
     """
     cluster = session.cluster
     rows = np.array(sorted(price), np.int64)
-    classes = _classes(session)
+    classes, capacity = _movable_pods(cluster)
     if not len(rows) or not classes:
         return None
     records = [members[0] for members in classes]
@@ -52,7 +53,7 @@ def least_kept(session: Session, price: Mapping[int, float]) -> LeastKept | None
         fits[index] = usable_nodes(session, placed_anew(members[0]))[0]
     # A running pod may stay on its node even if it could not be scheduled there now.
     fits |= running > 0
-    room = np.maximum(_room(session), running.T @ request)
+    room = np.maximum(capacity, running.T @ request)
     most, count = np.maximum(pods_per_node(records, request, room), running) * fits, running.sum(axis=1)
     by_kind: dict[tuple[float, bytes, bytes], list[int]] = {}
     for row in rows.tolist():
@@ -77,26 +78,17 @@ def least_kept(session: Session, price: Mapping[int, float]) -> LeastKept | None
     return LeastKept(bound.cost, list(zip(groups, bound.nodes.tolist(), strict=True)), shares)
 
 
-def _classes(session: Session) -> list[list[PodRecord]]:
-    """Group the movable pods by template."""
-    cluster = session.cluster
+def _movable_pods(cluster: ClusterState) -> tuple[list[list[PodRecord]], Floats]:
+    """Return the movable pods by template, and each node's capacity for them, float64 (N, R + 1)."""
     classes: dict[int, list[PodRecord]] = {}
-    for pods in cluster.usage.pods:
-        for pod in pods:
-            record = cluster.pods.records[pod]
-            if is_recreated(record.pod) and not record.pod.is_terminating:
-                classes.setdefault(record.pod_class.template, []).append(record)
-    return list(classes.values())
-
-
-def _room(session: Session) -> Floats:
-    """Return each node's capacity for movable pods, float64 (N, R + 1). The last column is the pod count."""
-    cluster = session.cluster
-    room = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods]).astype(np.float64)
+    capacity = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods]).astype(np.float64)
     for row, pods in enumerate(cluster.usage.pods):
-        for pod in pods:
-            record = cluster.pods.records[pod]
-            if not record.pod.is_terminating and not is_recreated(record.pod):
-                room[row, :-1] -= cluster.pods.classes.requests[record.pod_class.index]
-                room[row, -1] -= 1
-    return room
+        for record in (cluster.pods.records[pod] for pod in pods):
+            if record.pod.is_terminating:
+                continue
+            if is_recreated(record.pod):
+                classes.setdefault(record.pod_class.template, []).append(record)
+            else:
+                capacity[row, :-1] -= cluster.pods.classes.requests[record.pod_class.index]
+                capacity[row, -1] -= 1  # the pod count
+    return list(classes.values()), capacity

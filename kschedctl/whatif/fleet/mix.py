@@ -305,10 +305,6 @@ class _MixSearch:
         # A forecast that is far too pessimistic has hidden cheaper mixes.
         return evolution.pending(self._best) <= len(self._pods) / 10
 
-    @property
-    def _near_misses(self) -> list[Ints]:
-        return [mix for mix in self._failed if sum(self._deficit(mix)) <= _NEAR_MISS]
-
     def _remove_nodes(self) -> bool:
         """Try without one node of each column, most expensive first, and return whether any could go."""
         columns = sorted(np.flatnonzero(self._best), key=lambda column: -self._price[column])
@@ -326,7 +322,11 @@ class _MixSearch:
         offer = np.vstack([offer * (self._zones == zone) for zone in range(len(self._zone_names))])
         failed = np.array(self._failed) @ offer.T
         max_cost = float(self._price @ self._best) - share * self._variable_cost
-        near_misses = [mix for mix in self._near_misses if self._price @ mix < max_cost]
+        near_misses = [
+            mix
+            for mix in self._failed
+            if sum(self._deficit(mix)) <= _NEAR_MISS and self._price @ mix < max_cost
+        ]
         for mix in proposals.cheaper_mixes(
             load, self._required, [self._best, *near_misses[-1:]], self._zones, max_cost
         ):

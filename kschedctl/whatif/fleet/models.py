@@ -21,7 +21,9 @@ class ShapesOfNodes:
     """
 
     def __init__(self, shapes: Sequence[Shape], world: World) -> None:
-        models = ((shape, _model(shape, world)) for shape in shapes)
+        models = (
+            (shape, find_nodes(world, shape.like)[0] if shape.like else shape.template) for shape in shapes
+        )
         self._known = [
             (shape, {shape.name, model.metadata.first_label(TYPE_KEYS)} - {None}, _resources(model))
             for shape, model in models
@@ -36,10 +38,6 @@ class ShapesOfNodes:
         matches = [shape for shape, types, _ in sold if kind in types]
         matches += [shape for shape, _, offered in sold if offered == resources]
         return matches[0] if matches else None
-
-
-def _model(shape: Shape, world: World) -> Node | None:
-    return find_nodes(world, shape.like)[0] if shape.like else shape.template
 
 
 def _resources(node: Node) -> dict[str, Quantity]:

@@ -45,11 +45,6 @@ class Patterns(Struct, frozen=True):
     worth: Floats
 
 
-class _Pattern(Struct, frozen=True):
-    column: int
-    pods: Ints
-
-
 def least_by_patterns(problem: Problem) -> Patterns | None:
     """Return the pattern bound and node counts near it, or None if the method does not apply.
 
@@ -70,33 +65,28 @@ def least_by_patterns(problem: Problem) -> Patterns | None:
     ]
     for at, knapsack in zip(columns, knapsacks, strict=True):
         for kind in np.flatnonzero(knapsack.most).tolist():
-            pods = np.zeros(len(problem.count), np.int64)
-            pods[kind] = knapsack.most[kind]
-            master.add(_Pattern(at, pods))
+            master.add(at, knapsack.most * (np.arange(len(problem.count)) == kind))
     best, ratio = 0.0, np.zeros(len(problem.price))
     for _ in range(_MAX_ROUNDS):
         solution = master.solve()
         if solution is None:
             return None
-        cost, worth, toll = solution
-        most, wanted = 1.0, list[_Pattern]()
+        cost, worth, limit_prices = solution
+        most, improving = 1.0, dict[int, Ints]()
         for at, knapsack in zip(columns, knapsacks, strict=True):
             price = float(problem.price[at])
             value, at_most, pods = knapsack.best(worth)
-            extra = toll.get(int(problem.shape[at]), 0.0)
+            extra = limit_prices.get(int(problem.shape[at]), 0.0)
             ratio[at] = value / price
             most = max(most, (at_most - extra) / price)
             if value - extra > price * (1 + _CLOSE):
-                wanted.append(_Pattern(at, pods))
+                improving[at] = pods
         best = max(best, cost / most)
-        if not wanted or cost / most > cost * (1 - _CLOSE):
+        if not improving or cost / most > cost * (1 - _CLOSE):
             break
-        for pattern in wanted:
-            master.add(pattern)
-    nodes = np.zeros(len(problem.price), np.int64)
-    for pattern, times in master.whole():
-        nodes[pattern.column] += times
-    return Patterns(nodes, max(best - _ROUNDING, 0.0), ratio)
+        for column, pods in improving.items():
+            master.add(column, pods)
+    return Patterns(master.node_counts(), max(best - _ROUNDING, 0.0), ratio)
 
 
 class _Master:
@@ -104,7 +94,7 @@ class _Master:
 
     def __init__(self, problem: Problem, request: Floats, free: Floats) -> None:
         self._problem = problem
-        self._patterns: list[_Pattern] = []
+        self._columns: list[int] = []  # of each pattern
         self._solver = solver = new_solver()
         classes, resources = request.shape
         for count in problem.count.tolist():
@@ -117,19 +107,22 @@ class _Master:
         self._limits = classes + resources
         self._at_home = np.flatnonzero(problem.at_home).tolist()
         for kind in self._at_home:
-            asked = np.flatnonzero(request[kind])
-            rows, values = [kind, *(classes + asked).tolist()], [1.0, *request[kind, asked].tolist()]
+            resources_used = np.flatnonzero(request[kind])
+            rows, values = (
+                [kind, *(classes + resources_used).tolist()],
+                [1.0, *request[kind, resources_used].tolist()],
+            )
             add_column(solver, 0.0, rows, values, float(problem.at_home[kind]))
 
-    def add(self, pattern: _Pattern) -> None:
-        kinds = np.flatnonzero(pattern.pods)
-        rows, values = kinds.tolist(), pattern.pods[kinds].astype(np.float64).tolist()
-        shape = int(self._problem.shape[pattern.column])
+    def add(self, column: int, pods: Ints) -> None:
+        kinds = np.flatnonzero(pods)
+        rows, values = kinds.tolist(), pods[kinds].astype(np.float64).tolist()
+        shape = int(self._problem.shape[column])
         if shape in self._limited:
             rows.append(self._limits + self._limited.index(shape))
             values.append(1.0)
-        add_column(self._solver, float(self._problem.price[pattern.column]), rows, values)
-        self._patterns.append(pattern)
+        add_column(self._solver, float(self._problem.price[column]), rows, values)
+        self._columns.append(column)
 
     def solve(self) -> tuple[float, Floats, dict[int, float]] | None:
         """Return the cost, the dual value of each pod class, and the shadow price of each node type's limit."""
@@ -138,19 +131,17 @@ class _Master:
             return None
         duals = self._solver.getSolution().row_dual
         worth = np.maximum(np.array(duals[: len(self._problem.count)]), 0)
-        toll = {shape: -duals[self._limits + at] for at, shape in enumerate(self._limited)}
-        return float(self._solver.getInfo().objective_function_value), worth, toll
+        limit_prices = {shape: -duals[self._limits + at] for at, shape in enumerate(self._limited)}
+        return float(self._solver.getInfo().objective_function_value), worth, limit_prices
 
-    def whole(self) -> list[tuple[_Pattern, int]]:
-        """Return near-optimal integer counts of the patterns."""
-        first = len(self._at_home)
-        kinds = [highspy().HighsVarType.kInteger] * len(self._patterns)
-        places = np.arange(first, first + len(self._patterns), dtype=np.int32)
-        self._solver.changeColsIntegrality(len(places), places, np.array(kinds))
+    def node_counts(self) -> Ints:
+        """Return near-optimal integer node counts, int64 (S,)."""
+        first, count = len(self._at_home), len(self._columns)
+        integers = np.array([highspy().HighsVarType.kInteger] * count)
+        self._solver.changeColsIntegrality(count, np.arange(first, first + count, dtype=np.int32), integers)
         self._solver.run()
-        values = self._solver.getSolution().col_value[first:]
-        counts = np.rint(np.array(values)).astype(np.int64).tolist()
-        return [(pattern, count) for pattern, count in zip(self._patterns, counts, strict=True) if count]
+        uses = np.rint(self._solver.getSolution().col_value[first:])
+        return np.bincount(np.array(self._columns, np.int64), uses, len(self._problem.price)).astype(np.int64)
 
 
 class _Knapsack:
@@ -167,9 +158,14 @@ class _Knapsack:
         for amount in room.tolist():
             add_row(solver, -solver.inf, amount)
         for kind in self._kinds.tolist():
-            asked = np.flatnonzero(request[kind])
+            resources_used = np.flatnonzero(request[kind])
             add_column(
-                solver, 0.0, asked.tolist(), request[kind, asked].tolist(), float(most[kind]), whole=True
+                solver,
+                0.0,
+                resources_used.tolist(),
+                request[kind, resources_used].tolist(),
+                float(most[kind]),
+                whole=True,
             )
 
     def best(self, worth: Floats) -> tuple[float, float, Ints]:

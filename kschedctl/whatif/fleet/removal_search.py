@@ -110,12 +110,9 @@ class RemovalSearch:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""
         by_saving = sorted(self._price, key=self._removal_order)
         by_fill = sorted(self._price, key=lambda name: (self._fill(name), name))
-        walks: list[tuple[Collection[str], list[str]]] = []
-        target = self._target()
-        if target:
-            rest = [name for name in by_saving if name not in target]
-            walks.append((target, [*(name for name in by_saving if name in target), *rest]))
-        walks += [((), by_saving), ((), by_fill)]
+        walks: list[tuple[Collection[str], list[str]]] = [((), by_saving), ((), by_fill)]
+        if target := self._target():
+            walks.insert(0, (target, sorted(by_saving, key=lambda name: name not in target)))
         return walks
 
     def _target(self) -> set[str]:
@@ -203,9 +200,7 @@ class RemovalSearch:
 
     def _swapped(self, nodes: list[str]) -> list[str]:
         """Try removing a more expensive node instead of a cheaper one."""
-        moved = True
-        while moved and not self._is_optimal(nodes):
-            moved = False
+        while not self._is_optimal(nodes):
             pairs = sorted(
                 (self._price[back] - self._price[name], back, name)
                 for back in nodes
@@ -220,8 +215,10 @@ class RemovalSearch:
                     continue
                 better = self._better(nodes, self._walk([name, *other], [name, *other]))
                 if better is not nodes:
-                    nodes, moved = sorted(better, key=self._removal_order), True
+                    nodes = sorted(better, key=self._removal_order)
                     break
+            else:
+                break
         return nodes
 
     def _better(self, nodes: list[str], others: list[str]) -> list[str]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
+from itertools import count
 from types import TracebackType
 from typing import Any, Final, Self
 
@@ -166,21 +168,16 @@ class Transaction(NodeChanges):
         """
         self._check_open()
         scope, model = self._rows(nodes), pod_of(pod)
-        placed: list[str] = []
-        by_node: dict[str, int] = {}
-        number = 0
-        while len(placed) < most:
-            number += 1
-            name = f"{model.name}-{number}"
-            if self._find(f"{model.namespace}/{name}") is not None:
-                continue
-            copy = replace(model, metadata=replace(model.metadata, name=name, uid=""))
-            found = self._place(scope, self._pending(copy))
-            if found.node is None:
-                return Filled(tuple(placed), by_node, found)
-            placed.append(found.pod)
-            by_node[found.node] = by_node.get(found.node, 0) + 1
-        return Filled(tuple(placed), by_node)
+        names = (f"{model.name}-{number}" for number in count(1))
+        unused = (name for name in names if self._find(f"{model.namespace}/{name}") is None)
+        placed, stopped_by = dict[str, str](), None
+        while len(placed) < most and stopped_by is None:
+            copy = replace(model, metadata=replace(model.metadata, name=next(unused), uid=""))
+            if (answer := self._place(scope, self._pending(copy))).node is None:
+                stopped_by = answer
+            else:
+                placed[answer.pod] = answer.node
+        return Filled(tuple(placed), dict(Counter(placed.values())), stopped_by)
 
     def diagnose(self, pod: PodLike, *, nodes: Iterable[str] | None = None) -> Diagnosis:
         """Return a pod's feasible nodes and the filter failures of the others, without placing it.
