@@ -32,6 +32,18 @@ class HorizontalPodAutoscaler(TopLevel, frozen=True):
     spec: HorizontalPodAutoscalerSpec = HorizontalPodAutoscalerSpec()
 
 
+class KedaFallback(KubeObject, frozen=True):
+    """`spec.fallback`: the replica count while a trigger fails."""
+
+    replicas: Int32 = 0
+    behavior: str = ""
+
+    @property
+    def can_scale_up(self) -> bool:
+        """Whether it can raise the count to `replicas`."""
+        return self.behavior not in ("currentReplicas", "currentReplicasIfLower", "scalingModifiers")
+
+
 class ScaledObjectSpec(KubeObject, frozen=True):
     """`spec` of a ScaledObject. Triggers can hold credentials and are not read."""
 
@@ -39,6 +51,7 @@ class ScaledObjectSpec(KubeObject, frozen=True):
     min_replica_count: Int32 = 0
     max_replica_count: Int32 | None = None
     idle_replica_count: Int32 | None = None
+    fallback: KedaFallback | None = None
 
     @property
     def maximum(self) -> int:
@@ -94,6 +107,7 @@ class VpaContainerRecommendation(KubeObject, frozen=True):
 
     container_name: str = ""
     target: ResourceList = {}
+    lower_bound: ResourceList = {}
 
 
 class VpaRecommendation(KubeObject, frozen=True):

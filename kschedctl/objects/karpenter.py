@@ -18,6 +18,7 @@ from kschedctl.objects.meta import (
 )
 from kschedctl.objects.node import Taint
 
+CONTROLLER_IMAGE: Final = "karpenter/controller"
 DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 DISRUPTED_TAINT: Final = Taint(key="karpenter.sh/disrupted", effect="NoSchedule")
 

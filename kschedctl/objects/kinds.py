@@ -29,6 +29,10 @@ class Kind(Struct, frozen=True):
         """Whether it is a custom resource, which most clusters do not have."""
         return self.auxiliary and "." in self.group
 
+    def is_in_group_of(self, api_version: str) -> bool:
+        """Return whether a kind of this name in an API version is this kind. Built-in kinds have changed groups."""
+        return api_version.startswith(f"{self.group}/") or is_upstream_group(api_version)
+
     @property
     def api_versions(self) -> tuple[str, ...]:
         """`group/version` for each version, plain `version` for the core group."""

@@ -110,7 +110,8 @@ _NAMES: Final[Mapping[type[KubeObject], str]] = {
     groups.WorkloadSpec: "controllerRef",
     autoscaling.AutoscalerTarget: "apiVersion envSourceContainerName",
     autoscaling.HorizontalPodAutoscalerSpec: "behavior metrics targetCPUUtilizationPercentage",
-    autoscaling.ScaledObjectSpec: "advanced cooldownPeriod fallback initialCooldownPeriod pollingInterval triggers",
+    autoscaling.ScaledObjectSpec: "advanced cooldownPeriod initialCooldownPeriod pollingInterval triggers",
+    autoscaling.KedaFallback: "failureThreshold",
     autoscaling.VpaSpec: "recommenders",
     autoscaling.VpaUpdatePolicy: "evictAfterOOMSeconds evictionRequirements minReplicas",
     autoscaling.VpaContainerPolicy: (

@@ -56,7 +56,7 @@ from kschedctl.reports.caveats.missing_kinds import (
     why_not_judged,
     why_refusal_not_judged,
 )
-from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats
+from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats, vpa_update_caveats
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.caveats.quotas import quota_caveats
 from kschedctl.reports.caveats.recorded_reasons import scheduler_mismatches
@@ -358,6 +358,10 @@ class Cluster(Struct, frozen=True, dict=True):
             caveats.append(self._kubelet_version.caveat(pods, preempts=preempts, rejected=rejected))
         return caveats
 
+    @cached_property
+    def _vpa_caveats(self) -> list[Caveat]:
+        return vpa_update_caveats(self.session)
+
     def kinds_caveats(self, decision: Decision) -> list[Caveat]:
         """Return the caveats for one decision, such as kinds that it depends on and that the input lacks."""
         effects = Effects(preempts=decision.preemption is not None and bool(decision.preemption.candidates))
@@ -367,6 +371,7 @@ class Cluster(Struct, frozen=True, dict=True):
         caveats += self.scheduler_caveats(pods)
         caveats += self.version_caveats(pods, preempts=effects.preempts)
         caveats += quota_caveats(pods, cluster)
+        caveats += self._vpa_caveats
         caveats += [*mutation_caveats(pods), *scheduler_name_caveats(pods, self.session)]
         if decision.selected is not None:
             shared = multi_attach_caveat(decision.pod, decision.selected, cluster)

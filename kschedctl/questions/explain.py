@@ -181,7 +181,7 @@ def _explain(
         caveats = [*cluster.kinds_caveats(found), *made_up_caveats(found)]
         summary = with_caveats(summary, *caveats)
         if found.outcome is Outcome.UNSCHEDULABLE:
-            summary = with_caveats(summary, missing_node_pools_caveat(cluster.session))
+            summary = with_caveats(summary, missing_node_pools_caveat(cluster.session, cluster.gaps))
         head = ReportHead(cluster.scheduler_summary(profile), summary)
         report = explanation_of(
             found, head, question.pod_summary(priority=found.pod.priority, running_on=node)

@@ -12,7 +12,7 @@ from kschedctl.objects.template_digest import ROLLED_KINDS
 from kschedctl.questions.cluster import Cluster
 from kschedctl.reports.caveats.absent_kinds import absent_kinds_caveats
 from kschedctl.reports.caveats.alpha_features import alpha_object_caveats
-from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
+from kschedctl.reports.caveats.autoscalers import autoscaler_caveats, keda_fallback_caveat
 from kschedctl.reports.caveats.cluster import (
     custom_pods_caveat,
     foreign_kinds_caveat,
@@ -31,7 +31,7 @@ from kschedctl.reports.caveats.missing_kinds import (
     why_not_judged,
     why_refusal_not_judged,
 )
-from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats
+from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats, vpa_update_caveats
 from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.caveats.resizes import without_resize_caveat
@@ -97,6 +97,7 @@ def caveats_of_pods(
     caveats += namespace_selector_caveats(pods, session.cluster)
     caveats += cluster.scheduler_caveats(pods)
     caveats += cluster.version_caveats(pods, preempts=effects.preempts)
+    caveats += vpa_update_caveats(session) if pods else []
     caveats += multi_attach_caveats(pods, session.cluster)
     return [*caveats, *mutation_caveats(pods), *scheduler_name_caveats(pods, session)]
 
@@ -145,8 +146,9 @@ def with_caveats_of_run(
             *(caveat for caveat in of_rejected if caveat.may_change_answer),
             *bypassed_budget_caveats(run.world),
             *quota_delay_caveats(run),
+            keda_fallback_caveat(run),
             *autoscaler_caveats(run.world, run.plan.changes, cluster.gaps),
-            missing_node_pools_caveat(run.session) if run.pending else None,
+            missing_node_pools_caveat(run.session, cluster.gaps) if run.pending else None,
             _rollout_caveat(cluster, run),
             unphased_hooks_caveat(run.plan, cluster.objects),
         ),

@@ -76,6 +76,7 @@ def test_the_models_are_found():
     }
     # The client has no models for custom resources.
     assert {cls.__name__ for cls in set(UNREAD) - found} == {
+        "KedaFallback",
         "VpaUpdatePolicy",
         "VpaStartupBoost",
         "VpaSpec",

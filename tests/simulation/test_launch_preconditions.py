@@ -11,7 +11,7 @@ from tests.autoscaling.karpenter.clusters import EC2_TYPES, cluster, new_nodes, 
 from tests.autoscaling.test_instance_types import ec2
 from tests.consistency import cli
 from tests.mutation.clusters import container, counts, manifest, running
-from tests.simulation.files import caveats
+from tests.simulation.files import caveats, scenario
 from tests.whatif.builders import workload
 
 SIMULATE = "simulate -c c.json -f r.json --autoscale"
@@ -20,6 +20,7 @@ UPGRADE = "drain * --replace -c c.json"
 EBS, GPU = "ebs.csi.aws.com", "nvidia.com/gpu"
 NOT_READY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
 KARPENTER = "public.ecr.aws/karpenter/controller:1.15.0"
+STOPPED = workload("Deployment", "karpenter", 0, pod={"containers": [container(image=KARPENTER)]})
 
 
 def warnings(report):
@@ -110,8 +111,10 @@ def test_autoscaler_cannot_add_a_node_for_its_only_pod(ask, image, on, code):
 
 
 def test_karpenter_with_no_replicas_adds_no_node(ask):
-    stopped = workload("Deployment", "karpenter", 0, pod={"containers": [container(image=KARPENTER)]})
-    assert ask(SIMULATE, c=cluster(pool(), stopped), r=[web()])[0] == 1
+    assert ask(SIMULATE, c=cluster(pool(), STOPPED), r=[web()])[0] == 1
+    ask("snapshot convert c.json --redact names -o s.json")
+    assert ask(SIMULATE.replace("c.json", "s.json"))[0] == 1
+    assert "ecr.aws" not in Path("s.json").read_text()
 
 
 def test_applying_a_broken_node_pool_again_may_not_repair_it(ask):
@@ -155,21 +158,62 @@ def test_surge_stays_within_what_the_node_pool_can_launch(ask, node_pool, surge)
     assert ("upgrade-restricted" in caveats(report)) == (surge < 2)
 
 
-@pytest.mark.parametrize(
-    ("node_pool", "annotations", "has_caveat"),
-    [
-        (pool(), {DO_NOT_DISRUPT: "true"}, True),
-        (pool(disruption={"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]}), {}, True),
-        (
-            pool(disruption={"budgets": [{"nodes": "0", "reasons": ["Empty"]}], "consolidateAfter": "Never"}),
-            {},
-            False,
-        ),
-    ],
-)
-def test_upgrade_reports_what_blocks_drift(ask, node_pool, annotations, has_caveat):
-    job = running("a", "job", annotations, {"containers": [container(cpu="10m")]})
-    assert ("upgrade-restricted" in caveats(ask(UPGRADE, c=cluster(node_pool, *job))[1])) == has_caveat
+def protected(value="true", **spec):
+    return running("b", "db", {DO_NOT_DISRUPT: value}, {"containers": [container(cpu="10m")]}, **spec)
+
+
+def with_budget(**budget):
+    return cluster(pool(disruption={"budgets": [budget], "consolidateAfter": "Never"}))
+
+
+def patched(objects, kind, part, **fields):
+    return [obj | {part: obj[part] | fields} if obj["kind"] == kind else obj for obj in objects]
+
+
+GRACE = {"terminationGracePeriod": "1h"}
+DRIFT = {
+    "pod": (cluster(pool(), *protected()), 2, False),
+    "pod without its NodePool": (cluster(*protected()), 2, True),
+    "pod with a duration": (cluster(pool(), *protected("30m")), None, True),
+    "pod that finishes": (cluster(pool(), *protected(restartPolicy="Never")), None, True),
+    "grace period": (patched(cluster(pool(), *protected()), "NodeClaim", "spec", **GRACE), None, True),
+    "grace period for new nodes only": (cluster(pool(template=GRACE), *protected()), 2, False),
+    "node": (patched(cluster(pool()), "Node", "metadata", annotations={DO_NOT_DISRUPT: "true"}), 1, False),
+    "budget": (with_budget(nodes="0%"), 1, False),
+    "drift budget": (with_budget(nodes="0", reasons=["Drifted"]), 1, False),
+    "other budget": (with_budget(nodes="0", reasons=["Empty"]), None, False),
+    "scheduled budget": (with_budget(nodes="0", schedule="@daily", duration="8h"), None, True),
+    "stopped": (cluster(pool(), STOPPED), 1, False),
+}
+
+
+@pytest.mark.parametrize(("objects", "step", "has_caveat"), DRIFT.values(), ids=DRIFT)
+def test_upgrade_fails_if_karpenter_never_replaces_a_node(ask, objects, step, has_caveat):
+    code, report = ask(UPGRADE, c=objects)
+    assert (code, report["upgrade"]["blockedStep"]) == (int(bool(step)), step)
+    assert ("upgrade-restricted" in caveats(report)) == has_caveat
+    assert ask("gate g.json -c c.json", g=scenario({"upgradable": "*"}))[0] == code
+
+
+def test_forced_upgrade_bypasses_karpenter(ask):
+    code, report = ask(f"{UPGRADE} --disable-eviction", c=cluster(pool(), *protected()))
+    assert (code, DO_NOT_DISRUPT in warnings(report)) == (0, True)
+    for output in ("table", "html"):
+        assert "default/db-abc-0" in cli.run(*UPGRADE.split(), "-o", output).stdout
+
+
+@pytest.mark.parametrize("source", ["c.json", "s.json.gz"])
+@pytest.mark.parametrize("verb", ["explain", "simulate -f"])
+@pytest.mark.parametrize("group", ["karpenter.sh", "hypershift.openshift.io"])
+def test_node_pool_in_an_unsupported_version(ask, source, verb, group):
+    ask("snapshot convert c.json -o s.json.gz", c=cluster(pool() | {"apiVersion": f"{group}/v1beta1"}))
+    text = warnings(ask(f"{verb} r.json -c {source} --autoscale", r=[web()])[1])
+    assert ("v1beta1" in text, "has no NodePool" not in text) == (group == "karpenter.sh",) * 2
+
+
+def test_node_pool_manifest_in_an_unsupported_version(ask):
+    _, report = ask(SIMULATE, c=cluster(pool()), r=[pool() | {"apiVersion": "karpenter.sh/v1beta1"}, web()])
+    assert {"version-not-read", "kinds-not-evaluated"} & set(caveats(report)) == {"version-not-read"}
 
 
 def test_preview_does_not_repeat_the_surge_search(ask, monkeypatch):

@@ -90,6 +90,10 @@ class PodMutator:
             return admitted
         return replace(admitted, source=pod, mutations=tuple(draft.notes))
 
+    def vpa_of(self, pod: Pod, store: ObjectStore) -> VerticalPodAutoscaler | None:
+        """Return the active VPA of a pod."""
+        return _vpa_of(owners_of(pod, store), self._current_vpas(store))
+
     def _mutate(
         self, pod: Pod, admission: Admission, store: ObjectStore, profiles: Collection[str], *, existing: bool
     ) -> Draft | Invalid:

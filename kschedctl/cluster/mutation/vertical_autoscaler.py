@@ -8,12 +8,13 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.limit_range import apply_limit_ranges
-from kschedctl.cluster.mutation.draft import Draft, size_text
+from kschedctl.cluster.mutation.draft import Draft, requests_of, size_text
 from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.autoscaling import VerticalPodAutoscaler, VpaContainerPolicy
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import RawQuantity
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.quantity import ZERO, parse
 from kschedctl.workloads import WorkloadKey
@@ -75,6 +76,25 @@ def apply_vpa(draft: Draft, vpa: VerticalPodAutoscaler, ranges: Sequence[LimitRa
         )
     if vpa.spec.startup_boost or any(p.startup_boost for p in vpa.spec.resource_policy.container_policies):
         draft.warn(f"the startupBoost of VerticalPodAutoscaler {vpa.name} is not counted")
+
+
+def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, ranges: Sequence[LimitRange]) -> Iterator[bool]:
+    """For each request of a running pod that the updater may raise, yield whether the update is already due.
+
+    It is due below the lower bound. Within the bounds, the updater needs a difference of 10% and an age of 12 hours.
+    """
+    if vpa.spec.update_policy.update_mode == "Initial":
+        return
+    draft = Draft(pod, "", pod.spec)
+    apply_vpa(draft, vpa, ranges)
+    bounds = {e.container_name: e.lower_bound for e in vpa.status.recommendation.container_recommendations}
+    for old, new in zip(pod.spec.containers, draft.spec.containers, strict=True):
+        for resource, amount in new.resources.requests.items():
+            current, target = parse(requests_of(old).get(resource, "0")).nano, parse(amount).nano
+            lower = bounds.get(old.name, {}).get(resource)
+            is_below = lower is not None and current < parse(lower).nano
+            if current < target and (is_below or current * 11 <= target * 10):
+                yield is_below or lower is None
 
 
 def _policy(vpa: VerticalPodAutoscaler, container: str) -> VpaContainerPolicy:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.versions import Version, is_version, parse_version
-from kschedctl.objects.kinds import may_make_pods
+from kschedctl.objects.kinds import KINDS, may_make_pods
 from kschedctl.objects.phrases import names_text
 from kschedctl.reports.caveats.custom_resources import KINDS_NOT_EVALUATED
 from kschedctl.reports.caveats.dropped_annotations import dropped_annotations_caveats
@@ -126,6 +126,7 @@ def foreign_kinds_caveat(skipped: Mapping[tuple[str, str], int]) -> Caveat | Non
         f"{count} {kind} ({api_version})"
         for (api_version, kind), count in sorted(skipped.items())
         if may_make_pods(api_version, kind) and not makes_no_pods(api_version, kind)
+        if not any(k.is_add_on and k.kind == kind and k.is_in_group_of(api_version) for k in KINDS)
     ]
     if not foreign:
         return None

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.objects.core import PriorityClass, RuntimeClass
-from kschedctl.objects.kinds import KINDS, Kind, is_upstream_group
+from kschedctl.objects.kinds import KINDS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod
@@ -33,12 +33,14 @@ class UnreadKind(Struct, frozen=True):
         reason: A short cause such as `Forbidden`; empty if `text` is set.
         weakens: The effect on results.
         text: A complete message that replaces the standard one.
+        detail: The message in the snapshot's header, such as the served versions.
     """
 
     kind: Kind
     reason: str
     weakens: str = ""
     text: str = ""
+    detail: str = ""
 
 
 Gaps = Mapping[type[TopLevel], UnreadKind]
@@ -53,7 +55,7 @@ def gaps_of(
     for entry in (entry for header in headers for entry in header.missing if entry.weakens):
         kind = by_resource.get(entry.resource)
         if kind is not None:
-            gaps[kind.type] = UnreadKind(kind, entry.reason, entry.weakens)
+            gaps[kind.type] = UnreadKind(kind, entry.reason, entry.weakens, detail=entry.message)
     for kind, text in unread_versions(skipped):
         gaps.setdefault(kind.type, UnreadKind(kind, "", text=text))
     return gaps
@@ -64,8 +66,7 @@ def unread_versions(skipped: Mapping[tuple[str, str], int]) -> Iterator[tuple[Ki
     known = {kind.kind: kind for kind in KINDS}
     for (api_version, name), count in sorted(skipped.items()):
         kind = known.get(name)
-        # Kinds have moved between groups: workloads were in extensions once.
-        if kind is not None and is_upstream_group(api_version):
+        if kind is not None and kind.is_in_group_of(api_version):
             read = ", ".join(kind.api_versions)
             yield kind, f"{count} {name} in version {api_version} ignored; supported: {read}"
 

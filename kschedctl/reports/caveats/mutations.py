@@ -8,8 +8,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.cluster.mutation.vertical_autoscaler import pending_increases
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.framework.configuration import load_configuration
+from kschedctl.objects.autoscaling import VerticalPodAutoscaler
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_OF_SCHEDULER
 from kschedctl.reports.model import Caveat
@@ -38,6 +40,30 @@ def _lines(workloads: dict[str, list[str]], summary: str) -> Iterator[str]:
         yield f"{names_text(names)}: {text}"
     if rest := list(dict.fromkeys(name for _, names in entries[_MAX_LINES:] for name in names)):
         yield f"pods of {names_text(rest)} {summary}; explain a workload for details"
+
+
+def vpa_update_caveats(session: Session) -> list[Caveat]:
+    """Return a caveat if the VPA updater may evict or resize running pods to raise their requests."""
+    cluster, mutator = session.cluster, session.mutator
+    if mutator is None or not cluster.objects.all(VerticalPodAutoscaler):
+        return []
+    running = (
+        r for r in session.loaded_pods if cluster.pods.node[r.id] >= 0 and not cluster.pods.terminating[r.id]
+    )
+    is_due: dict[str, bool] = {}
+    for pod in {record.pod_class.index: record.pod.source for record in running}.values():
+        if pod is not None and (vpa := mutator.vpa_of(pod, cluster.objects)) is not None:
+            for due in pending_increases(
+                pod, vpa, session.admission.context.limit_ranges.get(pod.namespace, ())
+            ):
+                is_due[vpa.full_name] = due or is_due.get(vpa.full_name, False)
+    if not is_due:
+        return []
+    names = names_text(sorted(is_due, key=lambda name: (not is_due[name], name)))
+    text = (
+        f"VerticalPodAutoscaler {names} may raise the requests of running pods; the increase is not counted"
+    )
+    return [Caveat(code="vpa-update-pending", message=text, may_change_answer=any(is_due.values()))]
 
 
 def scheduler_name_caveats(pods: Sequence[PodRecord], session: Session) -> Iterator[Caveat]:

@@ -34,6 +34,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "gate-shown": "A feature gate is assumed to be on, because objects use its fields.",
     "group-field-dropped": "The API server would drop a pod group field whose feature gate is off.",
     "hooks-not-phased": "A queue replay started Helm hooks together with the release.",
+    "keda-fallback": "KEDA's fallback would run more replicas than were simulated.",
     "kind-absent": "The input files have no objects of a kind that the result depends on.",
     "kind-missing": "A kind that the result depends on could not be read from the cluster.",
     "kinds-not-evaluated": "The manifests have custom resources whose pods, if any, are not counted.",
@@ -78,6 +79,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "version-assumed": "The input has no version, and its kubelets run another one than the default.",
     "version-not-read": "Objects in an unsupported API version were ignored.",
     "volume-limits-unknown": "A plan puts pods with PVCs on new nodes whose attachment limits are unknown.",
+    "vpa-update-pending": "A VPA may evict or resize running pods to raise their requests.",
 }
 
 

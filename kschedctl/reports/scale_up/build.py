@@ -54,7 +54,7 @@ def with_counted_nodes(summary: ClusterSummary, outcome: ScaleUpOutcome, session
     if session.has_autoscaler:
         return with_scale_up(summary, outcome, counted=True)
     text = (
-        "no node autoscaler in the input, so no nodes were added; include the NodePools or the "
+        "no node autoscaler in the input, so no nodes were added; include karpenter.sh/v1 NodePools or the "
         "cluster-autoscaler-status ConfigMap, or pass --node-groups"
     )
     return with_caveats(

@@ -42,6 +42,7 @@ def with_upgrade(report: Drain, plan: UpgradePlan, smallest_surge: int | None) -
         consequence=_consequence(plan),
         smallest_surge=smallest_surge,
         other_blocking_pdbs=[] if report.possible else [n for n in plan.exhausted_pdbs if n not in reported],
+        karpenter_blockers=plan.karpenter_blockers,
     )
     return replace(
         report,
@@ -70,6 +71,8 @@ def _nodes(nodes: Sequence[Node]) -> list[UpgradeNode]:
 
 def _consequence(plan: UpgradePlan) -> str:
     step = plan.steps[-1]
+    if plan.karpenter_blockers:
+        return "Karpenter does not replace drifted nodes while this applies. kubectl drain is not affected."
     if plan.held or (plan.returning and step.pool.strategy.needs_empty_node):
         return _IF_BLOCKED.get(step.pool.strategy.name, "The drain keeps retrying the evictions.")
     if plan.unmanaged or plan.returning or not plan.unscheduled:

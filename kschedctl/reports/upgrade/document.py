@@ -45,6 +45,8 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
         "not evaluated": len(report.not_judged),
     }
     problems = ", ".join(f"{plural(count, 'pod')} {text}" for text, count in counts.items() if count)
+    if upgrade.karpenter_blockers:
+        problems = "Karpenter is blocked"
     subject = (
         f"Cannot determine whether {nodes} can be upgraded"
         if report.undecided
@@ -70,9 +72,10 @@ def upgrade_facts(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
         text = f"Drains {listed([node.name for node in step.drained])}{_in_zones(step.drained)}"
         if step.removes_surge:
             text += " to remove the surge"
-        elif surge:
+        elif surge and not upgrade.karpenter_blockers:
             text += f", with {plural(len(surge), 'surge node')}{_in_zones(surge)}"
         yield f"step {upgrade.blocked_step}", text
+        yield from (("blocked", blocker) for blocker in upgrade.karpenter_blockers)
 
 
 def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
@@ -87,6 +90,11 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     if upgrade.blocked_step is None:
         if surge is not None:
             yield "surge", f"The smallest --max-surge that works is {surge}"
+    elif upgrade.karpenter_blockers:
+        yield (
+            "next step",
+            "Lift the block when the workloads can be disrupted, then check the remaining steps",
+        )
     elif surge is None:
         yield "surge", "Found no --max-surge that completes the upgrade"
     else:

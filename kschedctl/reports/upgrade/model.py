@@ -51,3 +51,4 @@ class UpgradeReport(ReportObject, frozen=True, kw_only=True):
     other_blocking_pdbs: Annotated[
         list[str], doc("Other PDBs that refuse an eviction from the pools before a failed upgrade starts.")
     ]
+    karpenter_blockers: Annotated[list[str], doc("What keeps Karpenter from starting the blocked step.")] = []

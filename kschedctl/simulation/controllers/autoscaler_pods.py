@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter import CONTROLLER_IMAGE, NodePool
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.world import World
 from kschedctl.workloads import key_of
@@ -30,9 +30,7 @@ def _deployments(store: Store, autoscaler: AutoscalerName) -> list[Deployment]:
     ):
         return []  # EKS Auto Mode runs its own Karpenter outside the cluster
     return [
-        d
-        for d in deployments
-        if any("karpenter/controller" in c.image for c in d.spec.template.spec.containers)
+        d for d in deployments if any(CONTROLLER_IMAGE in c.image for c in d.spec.template.spec.containers)
     ]
 
 

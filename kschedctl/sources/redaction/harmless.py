@@ -123,6 +123,7 @@ KEPT: Final = MappingProxyType(
         resource.NodeAllocatableMapping: ("capacity_key",),
         resource.DeviceTaintSelector: ("driver", "device"),
         autoscaling.AutoscalerTarget: ("kind",),
+        autoscaling.KedaFallback: ("behavior",),
         autoscaling.VpaUpdatePolicy: ("update_mode",),
         autoscaling.VpaContainerPolicy: ("mode", "controlled_resources", "controlled_values"),
         platforms.OpenShiftSchedulerSpec: ("profile",),

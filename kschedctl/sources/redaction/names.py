@@ -11,6 +11,7 @@ from typing import Final, Protocol
 from msgspec import Struct, field
 
 from kschedctl.objects.injectors import INJECTED_CONTAINERS
+from kschedctl.objects.karpenter import CONTROLLER_IMAGE
 from kschedctl.objects.names import label_value_problems
 from kschedctl.objects.platforms import PLATFORM_OF_SCHEDULER
 from kschedctl.objects.well_known import TOPOLOGY_LABELS, ZONE_SEPARATOR
@@ -255,6 +256,8 @@ class Replacements:
         repository, tag = split_image(name)
         separator = name[len(repository) : len(name) - len(tag)]
         replaced = self._repositories[repository] if repository else ""
+        if CONTROLLER_IMAGE in repository:  # identifies Karpenter's Deployment
+            replaced += f"/{CONTROLLER_IMAGE}"
         return f"{before}{replaced}{separator}{self._tags.get(tag, tag)}{after}"
 
     def text(self, text: str) -> str:

@@ -9,6 +9,7 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.controllers.node_drainer import Drained, DrainOptions, NodeDrainer
@@ -57,6 +58,7 @@ class UpgradePlan(DrainPlan):
         steps: The steps that were simulated.
         recovers: Whether the pods without a node are scheduled once the last step's nodes have been replaced.
         exhausted_pdbs: The PDBs that block an eviction from the pools before the upgrade starts.
+        obstacles: What holds up Karpenter, and whether it blocks the upgrade.
     """
 
     def __init__(
@@ -74,6 +76,7 @@ class UpgradePlan(DrainPlan):
         self.simulator, self.world, self.pools = simulator, simulator.world, pools
         self.tasks, self.evictions = simulator.tasks, simulator.world.evictions
         self.nodes, self.pods, self.waves, self.left = (), [], 0, []
+        self.obstacles: dict[str, bool] = {}
         self.steps: list[UpgradeStep] = []
         self.step_count, self.recovers = sum(pool.step_count for pool in pools), False
         self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.world, pools)
@@ -86,6 +89,16 @@ class UpgradePlan(DrainPlan):
         simulator.explain(self.unscheduled)
         SimulationResult.__init__(self, simulator, plan, loaded)
         self.duration = max(step.seconds for step in self.steps)
+
+    @property
+    def karpenter_blockers(self) -> list[str]:
+        """What keeps Karpenter from starting the last step."""
+        return [text for text, blocks in self.obstacles.items() if blocks]
+
+    @property
+    def possible(self) -> bool:
+        """Whether every step succeeded."""
+        return super().possible and not self.karpenter_blockers
 
     @property
     def unscheduled(self) -> list[Task]:
@@ -111,6 +124,14 @@ class UpgradePlan(DrainPlan):
         strategy = pool.strategy
         surge = _add_copies(self.world, pool.surge_templates(first_zone))
         for index, batch in enumerate(pool.batches(pool.nodes)):
+            if NODE_POOL in batch[0].metadata.labels:
+                from kschedctl.whatif.disruption.upgrade_node_pools import drift_obstacles
+
+                for text, lasts in drift_obstacles(self.world, batch):
+                    self.obstacles[text] = lasts and not self._options.disable_eviction
+                if self.karpenter_blockers:
+                    self.steps.append(UpgradeStep(pool, (), batch, False, (), 0, ()))
+                    return False
             early = 0 if strategy.temporary_surge else pool.max_surge
             added = [*(() if index else surge), *_add_copies(self.world, batch[:early])]
             if strategy.cordons_all and index == (0 if surge else 1):

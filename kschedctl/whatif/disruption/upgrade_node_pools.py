@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.karpenter.batch import has_do_not_disrupt
 from kschedctl.autoscaling.karpenter.usage import NODES, UNIT, Amounts, amounts_of, total
-from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodePool
+from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import names_text, plural
+from kschedctl.simulation.controllers.autoscaler_pods import outage_reason
 from kschedctl.simulation.world import World
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 
 
 def within_node_pool(world: World, pool: UpgradePool) -> UpgradePool:
-    """Lower the surge to what the NodePool can launch, and record what keeps Karpenter from replacing nodes."""
+    """Lower the surge to what the NodePool can launch."""
     node_pool = world.find(NodePool, pool.nodes[0].metadata.labels.get(NODE_POOL, ""))
     if node_pool is None:
         return pool
-    pool = replace(pool, restrictions=tuple(_drift_blockers(world, pool, node_pool)))
     surge, cause = min(_surge_bounds(world, pool, node_pool), default=(pool.max_surge, ""))
     if surge >= pool.max_surge and node_pool.is_ready:
         return pool
@@ -29,7 +30,7 @@ def within_node_pool(world: World, pool: UpgradePool) -> UpgradePool:
         pool,
         max_surge=surge,
         max_unavailable=pool.max_unavailable or (0 if surge else 1),
-        restrictions=(cause, *pool.restrictions),
+        restrictions=(cause,),
     )
 
 
@@ -53,16 +54,28 @@ def _capacity(node: Node) -> Amounts:
     return amounts_of(node.status.capacity or node.status.allocatable) | {NODES: UNIT}
 
 
-def _drift_blockers(world: World, pool: UpgradePool, node_pool: NodePool) -> Iterator[str]:
-    """Describe what stops Karpenter's own upgrade. It does not stop `kubectl drain`."""
+def drift_obstacles(world: World, nodes: Sequence[Node]) -> Iterator[tuple[str, bool]]:
+    """Yield what keeps Karpenter from replacing nodes of one NodePool, and whether it lasts until a user acts."""
     assert world.session is not None
-    now = world.session.cluster.looked_at
-    pods = world.pods_on(node.name for node in pool.nodes)
-    names = [node.name for node in pool.nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"]
-    names += [pod.full_name for pod in pods if not pod.is_terminating and has_do_not_disrupt(pod, now)]
-    if names:
-        yield f"{DO_NOT_DISRUPT} on {names_text(names)} blocks or delays an upgrade by Karpenter"
+    now, names = world.session.cluster.looked_at, [node.name for node in nodes]
+    if reason := outage_reason(world, AutoscalerName.KARPENTER):
+        yield f"Karpenter is stopped: {reason}", True
+    node_pool = world.find(NodePool, nodes[0].metadata.labels[NODE_POOL]) or NodePool()
     for budget in node_pool.spec.disruption.budgets:
-        if budget.nodes in ("0", "0%") and "Drifted" in (budget.reasons or ["Drifted"]):
+        if not budget.nodes.strip("0%") and "Drifted" in (budget.reasons or ["Drifted"]):
             when = f' for {budget.duration} from "{budget.schedule}" UTC' if budget.schedule else ""
-            yield f"a disruption budget of 0 in NodePool {node_pool.name} blocks an upgrade by Karpenter{when}"
+            yield f"NodePool {node_pool.name} has a disruption budget of 0{when}", not when
+    lasting = [node.name for node in nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"]
+    temporary: list[str] = []
+    claims = {claim.status.provider_id: claim.spec for claim in world.all(NodeClaim)}
+    specs = {node.name: claims.get(node.spec.provider_id, node_pool.spec.template.spec) for node in nodes}
+    for pod in world.pods_on(names):
+        if not pod.is_terminating and has_do_not_disrupt(pod, now):
+            ends = (
+                pod.metadata.annotations[DO_NOT_DISRUPT] != "true"
+                or pod.spec.restart_policy in ("Never", "OnFailure")
+                or specs[pod.spec.node_name].termination_grace_period
+            )
+            (temporary if ends else lasting).append(pod.full_name)
+    for annotated in filter(None, (lasting, temporary)):
+        yield f"{DO_NOT_DISRUPT} is set on {names_text(annotated)}", annotated is lasting

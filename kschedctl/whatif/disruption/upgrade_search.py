@@ -132,7 +132,7 @@ def simulate_upgrade(
 
 def _fails_with_any_surge(result: UpgradePlan) -> bool:
     """Return whether an eviction is blocked for a reason other than a lack of nodes."""
-    return bool(result.unmanaged) or any(
+    return bool(result.unmanaged or result.karpenter_blockers) or any(
         deadlock.several or (not deadlock.waiting and deadlock.budget in result.exhausted_pdbs)
         for deadlock in result.deadlocks
     )

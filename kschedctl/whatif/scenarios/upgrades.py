@@ -33,6 +33,7 @@ def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Obs
     plan, findings = trials.run(settings), []
     if not plan.possible:
         blockers = drain_findings(plan, [node.name for node in plan.steps[-1].nodes])
+        blockers += map(Finding, plan.karpenter_blockers)
         surge = trials.smallest_surge(settings, plan)
         fix = "" if surge is None else f"; the smallest maxSurge that works is {surge}"
         step = f"at step {len(plan.steps)} of {plan.step_count}"

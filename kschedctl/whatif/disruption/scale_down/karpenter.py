@@ -54,7 +54,7 @@ class KarpenterRules:
     def assumptions(self, node: Node) -> Iterator[str]:
         """Say so if the NodePools are missing."""
         if not self._pools:
-            yield "no NodePools in the input; their budgets were not checked (kubectl get nodepools)"
+            yield "no v1 NodePools in the input; their budgets were not checked (kubectl get nodepools)"
 
     def node_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
         """Check the node's state and annotation, and its NodePool's policy and budgets."""
