@@ -155,6 +155,7 @@ MOVED: Final = {
     "reports.written_event": "reports.explain.written_event",
     "scheduling.node_search:Search": "scheduling.node_search:NodeSearch",
     "sources.intake:Origin": "sources.provenance:DocumentOrigin",
+    "sources.redaction.rules:KEPT_KINDS": "sources.redaction.values",
     "sources.snapshot:Origin": "sources.snapshot:RecordedOrigin",
     "sources.spark_application": "sources.operators.spark",
     "volumes.binding:Finding": "volumes.binding:ClaimFinding",

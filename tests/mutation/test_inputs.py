@@ -96,10 +96,11 @@ CLUSTERS = {
 
 @pytest.mark.parametrize(("objects", "fit"), CLUSTERS.values(), ids=CLUSTERS)
 def test_snapshots_keep_the_result_but_no_secrets(ask, objects, fit):
+    expected = ["vpa-update-pending" for obj in objects if obj["kind"] == "VerticalPodAutoscaler"]
     ask("snapshot convert c.json -o s.json", c=[*nodes(), *objects, hpa(2, 20)])
     ask("snapshot convert c.json --redact names -o r.json")
     for file in ("c.json", "s.json", "r.json"):
         _, report = ask(f"simulate --replicas max -c {file}")
-        assert (counts(report)[0], caveats(report)) == (fit, [])
+        assert (counts(report)[0], caveats(report)) == (fit, expected)
     assert "hunter2" not in Path("s.json").read_text()
     assert not [name for name in ("web", "zone-c") if name in Path("r.json").read_text()]

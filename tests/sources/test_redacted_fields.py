@@ -14,7 +14,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.redaction.expressions import compared_texts, compares_alone, with_texts
 from kschedctl.sources.redaction.harmless import KEPT, REPLACED, TOP_LEVEL, kept, opaque_fields, texts_of
-from kschedctl.sources.redaction.rules import KEPT_KINDS
+from kschedctl.sources.redaction.values import KEPT_KINDS
 from kschedctl.sources.reduction import reduced
 from kschedctl.sources.snapshot import Header, Snapshot
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any, Final
 
 import msgspec
@@ -27,51 +26,26 @@ from kschedctl.objects import (
 from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
-from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, AutoscalerCommand
-from kschedctl.objects.injectors import INJECTION_LABELS
+from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.kinds import BY_TYPE
-from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP
+from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.well_known import ZONE
-from kschedctl.sources.auxiliary import embedded_configuration
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.names import Sort
 from kschedctl.sources.redaction.rewriting import Rule, Scope, rewrite
+from kschedctl.sources.redaction.scheduler_configuration import redact_aks_scheduler
+from kschedctl.sources.redaction.values import (
+    annotation_value,
+    label_value,
+    labels,
+    node_name,
+    object_name,
+    scheduler_name,
+    uid,
+)
 from kschedctl.sources.shape import ShapeError, decode
 
-KEPT_KINDS: Final = frozenset(
-    {"PriorityClass", "RuntimeClass", "StorageClass", "CSIDriver", "VolumeAttributesClass", "DeviceClass"}
-    | {"Scheduler", "SchedulerConfiguration"}
-)
-"""Kinds that keep their names, because new pods and PVCs refer to them or the name is fixed."""
-
-_SORTS: Final = {
-    "Node": Sort.NODE,
-    "CSINode": Sort.NODE,
-    "PersistentVolume": Sort.VOLUME,
-    "ResourceSlice": Sort.SLICE,
-}
-_KEPT_LABELS: Final = frozenset(
-    {
-        "apps.kubernetes.io/pod-index",
-        "batch.kubernetes.io/job-completion-index",
-        "kubernetes.io/arch",
-        "kubernetes.io/os",
-        platforms.EKS_COMPUTE_TYPE,
-        karpenter_labels.CAPACITY_TYPE,
-        karpenter_labels.INITIALIZED,
-        karpenter_labels.REGISTERED,
-        *INJECTION_LABELS,
-    }
-)
-_LABELS_WITH_NAMES: Final = frozenset(
-    {"batch.kubernetes.io/job-name", "job-name", "statefulset.kubernetes.io/pod-name"}
-)
-_UID_LABELS: Final = frozenset({"batch.kubernetes.io/controller-uid", "controller-uid"})
-_GENERATED_UID: Final = re.compile(r"[-0-9a-f]{32,36}")
-_NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
-_NODE_ANNOTATION: Final = "volume.kubernetes.io/selected-node"
-_POD_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
 _DROPPED_ANNOTATIONS: Final = (
     "scheduler.alpha.kubernetes.io/",
     "argocd.argoproj.io/",
@@ -79,11 +53,6 @@ _DROPPED_ANNOTATIONS: Final = (
     *MACHINE_ANNOTATIONS,
 )
 _COMPARISONS: Final = ("Gt", "Lt")
-_DEFAULT_SCHEDULER: Final = "default-scheduler"
-_KEPT_CONFIGURATION_FIELDS: Final = frozenset(
-    {"apiVersion", "kind", "name", "type", "key", "operator", "ignoredResources", "ignoredResourceGroups"}
-    | {"defaultingType", "topologyKey", "whenUnsatisfiable", "nodeAffinityPolicy", "nodeTaintsPolicy"}
-)
 _DEFAULT_POOL: Final = "rbd"
 _TIME: Final = re.compile(r"[0-9TZ:.+-]*")
 _IQN: Final = "iqn.2001-01.example:"
@@ -99,68 +68,14 @@ def rewrite_object(obj: m.TopLevel, scope: Scope) -> m.TopLevel:
     return replace(obj, metadata=replace(meta, name=name, namespace=namespace, uid=uid(meta.uid, scope)))
 
 
-def object_name(kind: str, name: str, scope: Scope) -> str:
-    """The replacement of the name of an object, or of a reference to it."""
-    if kind in KEPT_KINDS or not name:
-        return name
-    if kind in ("NodePool", "EC2NodeClass"):  # nodes refer to them by label
-        return scope.names.value("", name)
-    if kind == "Namespace":
-        return scope.names.namespace(name)
-    sort = _SORTS.get(kind) or (None if scope.namespace else Sort.OTHER)
-    return scope.names.plain(sort, name) if sort else scope.names.local(scope.namespace, name)
-
-
-def uid(text: str, scope: Scope) -> str:
-    """Keep a generated UID. Replace a handwritten one, which often contains the object's name."""
-    namespace, slash, name = text.partition("/")
-    if not slash:
-        return text if _GENERATED_UID.fullmatch(text) else scope.names.text(text)
-    return f"{scope.names.namespace(namespace)}/{scope.names.local(namespace, name)}"
-
-
-def label_value(key: str, value: str, scope: Scope) -> str:
-    """The replacement of a value of a label."""
-    if key in _KEPT_LABELS or not value:
-        return value
-    if key in _UID_LABELS:
-        return uid(value, scope)
-    if key == _NAMESPACE_LABEL:
-        return scope.names.namespace(value)
-    if key in _LABELS_WITH_NAMES:
-        return scope.names.local(scope.namespace, value)
-    return scope.names.value(key, value)
-
-
-def labels(pairs: Mapping[str, str], scope: Scope) -> dict[str, str]:
-    """Labels, or a selector written as labels."""
-    return {key: label_value(key, value, scope) for key, value in pairs.items()}
-
-
-def _node(name: str, scope: Scope) -> str:
-    return scope.names.plain(Sort.NODE, name)
-
-
 def _metadata(meta: m.ObjectMeta, scope: Scope) -> m.ObjectMeta:
     annotations = {
-        key: _annotation(key, value, scope)
+        key: annotation_value(key, value, scope)
         for key, value in meta.annotations.items()
         if key in NODE_SELECTOR_ANNOTATIONS
         or (key in KEPT_ANNOTATIONS and not key.startswith(_DROPPED_ANNOTATIONS))
     }
     return replace(meta, labels=labels(meta.labels, scope), annotations=annotations)
-
-
-def _annotation(key: str, value: str, scope: Scope) -> str:
-    if key in NODE_SELECTOR_ANNOTATIONS:
-        terms = (term.partition("=") for term in value.split(",") if "=" in term)
-        selector = labels({label.strip(): wanted.strip() for label, _, wanted in terms}, scope)
-        return ",".join(f"{label}={wanted}" for label, wanted in selector.items())
-    if key == SAFE_LOCAL_VOLUMES:
-        return ",".join(map(scope.names.text, value.split(",")))
-    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP):
-        return scope.names.text(value)
-    return _node(value, scope) if key == _NODE_ANNOTATION else value
 
 
 def _owner(owner: m.OwnerReference, scope: Scope) -> m.OwnerReference:
@@ -184,7 +99,7 @@ def _node_selector_term(term: m.NodeSelectorTerm, scope: Scope) -> m.NodeSelecto
         for e in term.match_expressions
     )
     fields = tuple(
-        replace(f, values=tuple(_node(value, scope) for value in f.values)) for f in term.match_fields
+        replace(f, values=tuple(node_name(value, scope) for value in f.values)) for f in term.match_fields
     )
     return replace(term, match_expressions=expressions, match_fields=fields)
 
@@ -213,16 +128,12 @@ def _pod_spec(spec: p.PodSpec, scope: Scope) -> p.PodSpec:
     selector = spec.node_selector
     return replace(
         spec,
-        node_name=_node(spec.node_name, scope),
+        node_name=node_name(spec.node_name, scope),
         node_selector=None if selector is None else labels(selector, scope),
-        scheduler_name=_scheduler(spec.scheduler_name, scope),
+        scheduler_name=scheduler_name(spec.scheduler_name, scope),
         hostname="",
         subdomain="",
     )
-
-
-def _scheduler(name: str, scope: Scope) -> str:
-    return name if name == _DEFAULT_SCHEDULER else scope.names.text(name)
 
 
 def _scheduling_group(group: p.PodSchedulingGroup, scope: Scope) -> p.PodSchedulingGroup:
@@ -320,7 +231,7 @@ def _pool(pool: str, scope: Scope) -> str:
 
 
 def _optional_node(value: Any, scope: Scope) -> Any:
-    return value if value.node_name is None else replace(value, node_name=_node(value.node_name, scope))
+    return value if value.node_name is None else replace(value, node_name=node_name(value.node_name, scope))
 
 
 def _taint_selector(selector: resource.DeviceTaintSelector, scope: Scope) -> resource.DeviceTaintSelector:
@@ -380,30 +291,6 @@ def _stateful_set(spec: apps.StatefulSetSpec, scope: Scope) -> apps.StatefulSetS
     return replace(spec, service_name="", volume_claim_templates=claims)
 
 
-def _aks_scheduler(spec: platforms.AksSchedulerSpec, scope: Scope) -> platforms.AksSchedulerSpec:
-    data = _configuration(embedded_configuration(spec.raw_config), "", scope)
-    return replace(spec, raw_config=json.dumps(data, default=str) if data else "")
-
-
-def _configuration(value: Any, field: str, scope: Scope) -> Any:
-    """Replace the strings in a scheduler configuration, except plugin names, resource names, keys and enums."""
-    match value:
-        case {"key": str(key), "operator": str(operator), "values": list(values)}:
-            replaced = [
-                _node(v, scope) if field == "matchFields" else label_value(key, v, scope)
-                for v in map(str, values)
-            ]
-            return {"key": key, "operator": operator, "values": replaced}
-        case dict():
-            return {key: _configuration(item, key, scope) for key, item in value.items()}
-        case list():
-            return [_configuration(item, field, scope) for item in value]
-        case str() if field not in _KEPT_CONFIGURATION_FIELDS:
-            return _scheduler(value, scope)
-        case _:
-            return value
-
-
 RULES: Final[dict[type, Rule]] = {
     m.ObjectMeta: _metadata,
     m.OwnerReference: _owner,
@@ -414,7 +301,7 @@ RULES: Final[dict[type, Rule]] = {
     n.ContainerImage: lambda image, scope: replace(image, names=_images(image.names, scope)),
     p.PodSpec: _pod_spec,
     p.PodStatus: lambda status, scope: replace(
-        status, nominated_node_name=_node(status.nominated_node_name, scope)
+        status, nominated_node_name=node_name(status.nominated_node_name, scope)
     ),
     containers.Container: lambda container, scope: replace(
         container, image=scope.names.image(container.image)
@@ -462,7 +349,9 @@ RULES: Final[dict[type, Rule]] = {
         requirement,
         values=tuple(label_value(requirement.key, value, scope) for value in requirement.values),
     ),
-    storage.VolumeAttachmentSpec: lambda spec, scope: replace(spec, node_name=_node(spec.node_name, scope)),
+    storage.VolumeAttachmentSpec: lambda spec, scope: replace(
+        spec, node_name=node_name(spec.node_name, scope)
+    ),
     storage.VolumeAttachmentSource: _attachment_source,
     storage.CsiNodeDriver: lambda driver, _: replace(driver, node_id=""),
     resource.ResourceSliceSpec: _optional_node,
@@ -501,12 +390,12 @@ RULES: Final[dict[type, Rule]] = {
     ),
     platforms.OpenShiftSchedulerSpec: lambda spec, scope: replace(
         spec,
-        default_node_selector=_annotation(
+        default_node_selector=annotation_value(
             platforms.OPENSHIFT.selector_annotation, spec.default_node_selector, scope
         ),
     ),
     AutoscalerCommand: redact_command,
-    platforms.AksSchedulerSpec: _aks_scheduler,
+    platforms.AksSchedulerSpec: redact_aks_scheduler,
     karpenter.NodeClaimTemplate: _template,
     karpenter.NodeClaimRequirement: _node_claim_requirement,
     karpenter.NodeClaimStatus: _optional_node,

@@ -1,0 +1,114 @@
+"""How one name, UID, label or annotation is replaced, and which are kept."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from kschedctl.objects import (
+    karpenter_labels,
+    platforms,
+)
+from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
+from kschedctl.objects.injectors import INJECTION_LABELS
+from kschedctl.objects.node_group_members import NODE_GROUP
+from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
+from kschedctl.sources.redaction.names import Sort
+from kschedctl.sources.redaction.rewriting import Scope
+
+KEPT_KINDS: Final = frozenset(
+    {"PriorityClass", "RuntimeClass", "StorageClass", "CSIDriver", "VolumeAttributesClass", "DeviceClass"}
+    | {"Scheduler", "SchedulerConfiguration"}
+)
+"""Kinds that keep their names, because new pods and PVCs refer to them or the name is fixed."""
+
+_SORTS: Final = {
+    "Node": Sort.NODE,
+    "CSINode": Sort.NODE,
+    "PersistentVolume": Sort.VOLUME,
+    "ResourceSlice": Sort.SLICE,
+}
+_KEPT_LABELS: Final = frozenset(
+    {
+        "apps.kubernetes.io/pod-index",
+        "batch.kubernetes.io/job-completion-index",
+        "kubernetes.io/arch",
+        "kubernetes.io/os",
+        platforms.EKS_COMPUTE_TYPE,
+        karpenter_labels.CAPACITY_TYPE,
+        karpenter_labels.INITIALIZED,
+        karpenter_labels.REGISTERED,
+        *INJECTION_LABELS,
+    }
+)
+_LABELS_WITH_NAMES: Final = frozenset(
+    {"batch.kubernetes.io/job-name", "job-name", "statefulset.kubernetes.io/pod-name"}
+)
+_UID_LABELS: Final = frozenset({"batch.kubernetes.io/controller-uid", "controller-uid"})
+_GENERATED_UID: Final = re.compile(r"[-0-9a-f]{32,36}")
+_NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
+_NODE_ANNOTATION: Final = "volume.kubernetes.io/selected-node"
+_POD_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
+_DEFAULT_SCHEDULER: Final = "default-scheduler"
+
+
+def object_name(kind: str, name: str, scope: Scope) -> str:
+    """The replacement of the name of an object, or of a reference to it."""
+    if kind in KEPT_KINDS or not name:
+        return name
+    if kind in ("NodePool", "EC2NodeClass"):  # nodes refer to them by label
+        return scope.names.value("", name)
+    if kind == "Namespace":
+        return scope.names.namespace(name)
+    sort = _SORTS.get(kind) or (None if scope.namespace else Sort.OTHER)
+    return scope.names.plain(sort, name) if sort else scope.names.local(scope.namespace, name)
+
+
+def uid(text: str, scope: Scope) -> str:
+    """Keep a generated UID. Replace a handwritten one, which often contains the object's name."""
+    namespace, slash, name = text.partition("/")
+    if not slash:
+        return text if _GENERATED_UID.fullmatch(text) else scope.names.text(text)
+    return f"{scope.names.namespace(namespace)}/{scope.names.local(namespace, name)}"
+
+
+def label_value(key: str, value: str, scope: Scope) -> str:
+    """The replacement of a value of a label."""
+    if key in _KEPT_LABELS or not value:
+        return value
+    if key in _UID_LABELS:
+        return uid(value, scope)
+    if key == _NAMESPACE_LABEL:
+        return scope.names.namespace(value)
+    if key in _LABELS_WITH_NAMES:
+        return scope.names.local(scope.namespace, value)
+    return scope.names.value(key, value)
+
+
+def labels(pairs: Mapping[str, str], scope: Scope) -> dict[str, str]:
+    """Labels, or a selector written as labels."""
+    return {key: label_value(key, value, scope) for key, value in pairs.items()}
+
+
+def node_name(name: str, scope: Scope) -> str:
+    """Replace a node name."""
+    return scope.names.plain(Sort.NODE, name)
+
+
+def annotation_value(key: str, value: str, scope: Scope) -> str:
+    """Replace the names in the value of a kept annotation."""
+    if key in NODE_SELECTOR_ANNOTATIONS:
+        terms = (term.partition("=") for term in value.split(",") if "=" in term)
+        selector = labels({label.strip(): wanted.strip() for label, _, wanted in terms}, scope)
+        return ",".join(f"{label}={wanted}" for label, wanted in selector.items())
+    if key == SAFE_LOCAL_VOLUMES:
+        return ",".join(map(scope.names.text, value.split(",")))
+    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP):
+        return scope.names.text(value)
+    return node_name(value, scope) if key == _NODE_ANNOTATION else value
+
+
+def scheduler_name(name: str, scope: Scope) -> str:
+    """Replace a scheduler name other than the default one."""
+    return name if name == _DEFAULT_SCHEDULER else scope.names.text(name)
