@@ -307,6 +307,9 @@ MOVED: Final = {
     "whatif.updates.rolling_update:take_away": "_compat.rollouts",
     "whatif.world.world:Created": "_compat.runners",
     # Moved in 0.2.0.
+    "advice.combinations": "advice.costs",
+    "advice.obstacles.member_claims": "advice.obstacles.written_claims",
+    "advice.obstacles.member_claims:given_up": "advice.obstacles.other_claims",
     "advice.obstacles.claim_parts:as_empty_dir": "_compat.advice",
     "advice.obstacles.claim_parts:as_empty_dirs": "_compat.advice",
     "advice.obstacles.claim_parts:echoing": "_compat.advice",
@@ -335,6 +338,7 @@ MOVED: Final = {
     "whatif.disruption.drain_plan:Treatment": "simulation.controllers.node_drainer",
     "whatif.disruption.survival:fatal_losses": "_compat.simulation",
     "whatif.disruption.survival:too_few": "_compat.simulation",
+    "whatif.fleet.demand:most_of": "whatif.fleet.node_fit",
     "whatif.fleet.failures": "whatif.disruption.survival",
     "whatif.fleet.models:check_models": "_compat.fleet",
     "whatif.judgement.candidates": "whatif.evaluation.candidates",

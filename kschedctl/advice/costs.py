@@ -1,8 +1,9 @@
-"""The cost table that ranks fixes."""
+"""Rank fixes and their combinations by cost."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from heapq import heappop, heappush
 from typing import Any, Final
 
 from kschedctl.advice.measure import Measures
@@ -74,3 +75,25 @@ def costs_of(data: Any, origin: str) -> Mapping[str, float]:
         if isinstance(cost, bool) or not isinstance(cost, (int, float)) or not 0 <= cost < float("inf"):
             raise UsageError(f"{origin}: the cost of {kind} is {cost!r}; expected a number of at least 0")
     return {**COSTS, **data}
+
+
+def cheapest_first(parts: Sequence[Sequence[Measures]], costs: Mapping[str, float]) -> Iterator[Measures]:
+    """Lazily yield every combination of one entry from each part, cheapest first."""
+    if not all(parts):
+        return
+    priced = [sorted(((cost_of(changes, costs), at) for at, changes in enumerate(part))) for part in parts]
+    start = (0,) * len(parts)
+    heap = [(sum(prices[0][0] for prices in priced), start)]
+    seen = {start}
+    while heap:
+        total, places = heappop(heap)
+        yield tuple(
+            change
+            for part, prices, place in zip(parts, priced, places, strict=True)
+            for change in part[prices[place][1]]
+        )
+        for i, place in enumerate(places):
+            after = (*places[:i], place + 1, *places[i + 1 :])
+            if place + 1 < len(priced[i]) and after not in seen:
+                seen.add(after)
+                heappush(heap, (total - priced[i][place][0] + priced[i][place + 1][0], after))

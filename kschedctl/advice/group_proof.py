@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -13,12 +13,8 @@ from kschedctl.advice.proof import Proof, Prover
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.gangs.decision import GroupOutcome
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.group_answer import GroupAnswer
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.explain import judging, take_out
-
-if TYPE_CHECKING:
-    from kschedctl.simulation.session import Session
-
 
 _PLACED: Final = (GroupOutcome.SCHEDULED.value, GroupOutcome.WAITING.value)
 
@@ -43,25 +39,27 @@ class GroupProver(Prover):
         replaced: Sequence[PodRecord] = (),
     ) -> None:
         super().__init__(session, pod)
-        self._written = document_of(pod)["spec"]
+        self._original_spec = document_of(pod)["spec"]
         self._members = [(member, document_of(member)) for member in members]
         self._subject = subject
         self._replaced = replaced
         # Preemption stays enabled: in 1.36, a group waits for the victims of its failed pods even if it is
         # large enough without those pods.
-        self._asked = session.with_scheduler(self._scheduler)
+        self._view = session.with_scheduler(self._scheduler)
 
     @property
     def alike(self) -> list[Pod]:
         """The pods that a change applies to."""
-        return [member for member, document in self._members if document["spec"] == self._written]
+        return [member for member, document in self._members if document["spec"] == self._original_spec]
 
     def _place(self, pod: Pod, *, preempting: bool) -> Proof | None:
         for record in self._replaced:
             take_out(self.session, record)
         cluster, members = self.session.cluster, self._members_like(pod)
-        answer = self._answer(members)
-        if answer is None or (node := answer.node_of(self._subject.full_name)) is None:
+        subject = next(member for member in members if member.full_name == self._subject.full_name)
+        with judging(self._view, subject, members) as decision:
+            answer = None if isinstance(decision, Invalid) else decision.group
+        if answer is None or answer.outcome not in _PLACED or not (node := answer.node_of(subject.full_name)):
             return None
         nodes = {member.pod: member.node for member in answer.members if member.node is not None}
         for member in members:
@@ -72,18 +70,11 @@ class GroupProver(Prover):
     def _members_like(self, pod: Pod) -> list[Pod]:
         """Return the group's pods, with the edited spec applied to the equivalent ones."""
         spec = document_of(pod)["spec"]
-        if spec == self._written:
+        if spec == self._original_spec:
             return [member for member, _ in self._members]
         return [
-            msgspec.convert({**document, "spec": spec}, Pod) if document["spec"] == self._written else member
+            msgspec.convert({**document, "spec": spec}, Pod)
+            if document["spec"] == self._original_spec
+            else member
             for member, document in self._members
         ]
-
-    def _answer(self, members: Sequence[Pod]) -> GroupAnswer | None:
-        """Return the group's result, or None if it is unschedulable or a pod is rejected."""
-        subject = next(member for member in members if member.full_name == self._subject.full_name)
-        with judging(self._asked, subject, members) as decision:
-            if isinstance(decision, Invalid) or decision.group is None:
-                return None
-            found = decision.group
-            return found if found.outcome in _PLACED else None

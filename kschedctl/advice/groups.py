@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 import numpy as np
@@ -33,10 +34,12 @@ from kschedctl.simulation.group_cycle import waiting_members
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.explain import judging, take_out
 
-_HELPED: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED.value)
-_MOST_NODES: Final = 8
-_LEFT_OUT: Final = ("priority", "new-node")
+_FIXABLE: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED.value)
+_MAX_NODES: Final = 8
+_EXCLUDED_KINDS: Final = ("priority", "new-node")
 """Priority is set on the group, and new nodes are counted for the whole group."""
+_Candidates = tuple[list[Measures], list[list[Measure]]]
+"""Independent fixes, and ladders of ever larger changes to bisect."""
 
 
 class GroupAdvice(Struct, frozen=True):
@@ -59,127 +62,89 @@ def group_suggestions(
 
     `others` are the new pods that are evaluated with it. See `suggestions` for the remaining arguments.
     """
-    start = session.cluster.mark()
-    try:
+    with session.cluster.fork():
         # Replace the pending pods with unbound copies that can be patched.
         waiting = [] if isinstance(pod, Pod) else waiting_members(session, pod)
         for record in waiting:
             take_out(session, record)
-        members = list(others) if isinstance(pod, Pod) else _anew(waiting)
+        members = list(others) if isinstance(pod, Pod) else [placed_anew(r) for r in waiting if r.pod.source]
         subject = placed_anew(pod)
         if all(member.full_name != subject.full_name for member in members):
             members.append(subject)
         with judging(session, subject, members) as decision:
             answer = None if isinstance(decision, Invalid) else decision.group
-        if answer is None or not answer.exists or answer.outcome not in _HELPED:
+        if answer is None or not answer.exists or answer.outcome not in _FIXABLE:
             return GroupAdvice([])
-        search = _GroupSearch(session, answer, members, subject, waiting, costs, frozenset(closed))
-        return search.run(limits)
-    finally:
-        session.cluster.undo_to(start)
-
-
-def _anew(records: Sequence[PodRecord]) -> list[Pod]:
-    return [placed_anew(record) for record in records if record.pod.source is not None]
-
-
-class _Worth(Struct):
-    """Candidates for a group: independent `changes`, and `ladders` of ever larger changes to bisect."""
-
-    changes: list[Measures]
-    ladders: list[list[Measure]]
-
-
-class _GroupSearch:
-    def __init__(
-        self,
-        session: Session,
-        answer: GroupAnswer,
-        members: Sequence[Pod],
-        subject: Pod,
-        replaced: Sequence[PodRecord],
-        costs: Mapping[str, float],
-        closed: frozenset[str],
-    ) -> None:
-        self._session, self._answer, self._costs, self._closed = session, answer, costs, closed
-        self._members, self._most = members, 0
-        failing = next((one.pod for one in answer.members if one.tried and one.node is None), None)
-        gated = next((one for one in members if one.spec.scheduling_gates), None)
-        self._failing = next((one for one in members if one.full_name == failing), gated)
-        self._prover = GroupProver(session, self._failing or subject, members, subject, replaced)
-
-    def run(self, limits: Limits) -> GroupAdvice:
-        """Search within the limits."""
-        cluster, answer, prover = self._session.cluster, self._answer, self._prover
-        placements = max(1, len(answer.placements))
-        self._most = limits.for_group(len(self._members), cluster.nodes.count, placements)
-        if not self._most:
+        trials = limits.for_group(len(members), session.cluster.nodes.count, max(1, len(answer.placements)))
+        if not trials:
             return GroupAdvice([])
-        worth = self._worth(limits) or _Worth([], [])
-        enough = [self._smaller_minimum()]
-        enough += [self._first_that_helps(len(ladder), ladder.__getitem__) for ladder in worth.ladders]
-        changes = [*worth.changes, *((change,) for change in other_keys(cluster, answer))]
-        changes += [(found,) for found in enough if found is not None]
-        limits = replace(limits, trials=self._most)
-        return GroupAdvice(Search(prover, limits, self._costs).run(changes), prover.alike)
+        name = next((member.pod for member in answer.members if member.tried and member.node is None), None)
+        gated = next((member for member in members if member.spec.scheduling_gates), None)
+        failing = next((member for member in members if member.full_name == name), gated)
+        prover = GroupProver(session, failing or subject, members, subject, waiting)
+        remedies = partial(Remedies, costs=costs, closed=frozenset(closed), disruptive=limits.disruptive)
+        candidates = _candidates(prover, answer, members, remedies) if failing else ([], [])
+        fixes = _verified_fixes(prover, answer, candidates, replace(limits, trials=trials), costs)
+        return GroupAdvice(fixes, prover.alike)
 
-    def _smaller_minimum(self) -> Measure | None:
-        """Bisect for the largest minCount that fits."""
-        cluster, answer = self._session.cluster, self._answer
-        below = (answer.minimum or 1) - 1
-        if below < 1 or smaller_minimum(cluster, answer, below) is None:
-            return None
 
-        def rung(at: int) -> Measure:
-            change = smaller_minimum(cluster, answer, below - at)
-            assert change is not None
-            return change
+def _verified_fixes(
+    prover: GroupProver,
+    group: GroupAnswer,
+    candidates: _Candidates,
+    limits: Limits,
+    costs: Mapping[str, float],
+) -> list[Suggestion]:
+    """Search the candidates, the other topology keys, and the first step of each ladder that works."""
+    cluster, (changes, ladders) = prover.session.cluster, candidates
+    changes = [*changes, *((change,) for change in other_keys(cluster, group))]
 
-        return self._first_that_helps(below, rung)
-
-    def _first_that_helps(self, length: int, rung: Callable[[int], Measure]) -> Measure | None:
-        """Bisect a ladder for the smallest change that works."""
-        low, high = 0, length
+    def bisect(length: int, step: Callable[[int], Measure | None]) -> None:
+        low, high, best = 0, length, None
         while low < high:
-            if self._prover.trials >= self._most:
-                return None
-            middle = (low + high) // 2
-            if self._prover.prove((rung(middle),)) is None:
+            if prover.trials >= limits.trials or (change := step(middle := (low + high) // 2)) is None:
+                return
+            if prover.prove((change,)) is None:
                 low = middle + 1
             else:
-                high = middle
-        return rung(low) if low < length else None
+                high, best = middle, change
+        if best is not None:
+            changes.append((best,))
 
-    def _worth(self, limits: Limits) -> _Worth | None:
-        """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
-        session, asked = self._session, self._members
-        if self._failing is None:
-            return None
-        before = self._placed()
-        with judging(session, self._failing, asked) as decision:
-            if isinstance(decision, Invalid) or decision.framework is None:
-                return None
-            situation = Situation(session, self._failing, decision, self._placed() - before)
-            found = list(
-                Remedies(situation, self._costs, self._closed, disruptive=limits.disruptive).anywhere()
-            )
-            worth = _Worth([one for one in found if not any(change.kind in _LEFT_OUT for change in one)], [])
-            worth.changes += _on_several_nodes(worth.changes)
-            for domain, rows in domains_of(situation, self._answer):
-                worth.changes += _one_by_one(leaving_in(situation, rows))
-                worth.ladders.append(smaller_requests(situation, rows, len(asked)))
-                worth.ladders.append(nodes_in(situation, rows, domain, _MOST_NODES))
-        each = len(self._prover.alike)
-        worth.changes = [tuple(_of_each(change, each) for change in one) for one in worth.changes]
-        worth.ladders = [[_of_each(change, each) for change in ladder] for ladder in worth.ladders]
-        return worth
-
-    def _placed(self) -> frozenset[int]:
-        """Return the IDs of the bound pods."""
-        return frozenset(np.flatnonzero(self._session.cluster.pods.node >= 0).tolist())
+    below = (group.minimum or 1) - 1
+    bisect(below, lambda index: smaller_minimum(cluster, group, below - index))
+    for ladder in ladders:
+        bisect(len(ladder), ladder.__getitem__)
+    return Search(prover, limits, costs).run(changes)
 
 
-def _one_by_one(changes: Sequence[Measure]) -> list[Measures]:
+def _candidates(
+    prover: GroupProver, group: GroupAnswer, members: Sequence[Pod], remedies: Callable[[Situation], Remedies]
+) -> _Candidates:
+    """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
+    session, ladders = prover.session, list[list[Measure]]()
+    before = _bound_pod_ids(session)
+    with judging(session, prover.pod, members) as decision:
+        if isinstance(decision, Invalid) or decision.framework is None:
+            return [], []
+        situation = Situation(session, prover.pod, decision, _bound_pod_ids(session) - before)
+        fixes = [
+            fix for fix in remedies(situation).anywhere() if all(c.kind not in _EXCLUDED_KINDS for c in fix)
+        ]
+        fixes += _on_several_nodes(fixes)
+        for domain, rows in domains_of(situation, group):
+            fixes += _prefixes(leaving_in(situation, rows))
+            ladders.append(smaller_requests(situation, rows, len(members)))
+            ladders.append(nodes_in(situation, rows, domain, _MAX_NODES))
+    reword = partial(_for_each_member, members=len(prover.alike))
+    return [tuple(map(reword, fix)) for fix in fixes], [list(map(reword, ladder)) for ladder in ladders]
+
+
+def _bound_pod_ids(session: Session) -> frozenset[int]:
+    return frozenset(np.flatnonzero(session.cluster.pods.node >= 0).tolist())
+
+
+def _prefixes(changes: Sequence[Measure]) -> list[Measures]:
     """Return every nonempty prefix."""
     return [tuple(changes[: count + 1]) for count in range(len(changes))]
 
@@ -190,10 +155,10 @@ def _on_several_nodes(found: Sequence[Measures]) -> list[Measures]:
     for changes in found:
         if len(changes) == 1 and changes[0].row is not None and not changes[0].topic:
             kinds.setdefault(changes[0].kind, []).append(changes[0])
-    return [several for alike in kinds.values() for several in _one_by_one(alike)[1:]]
+    return [several for alike in kinds.values() for several in _prefixes(alike)[1:]]
 
 
-def _of_each(change: Measure, members: int) -> Measure:
+def _for_each_member(change: Measure, members: int) -> Measure:
     """Reword a pod patch to cover all equivalent pods."""
     if members < 2 or not any(isinstance(edit, PodPatch) for edit in change.edits):
         return change

@@ -35,19 +35,14 @@ def put(value: Any, *tokens: str | int) -> Operation:
 
 def in_words(operation: Operation) -> str:
     """Describe an operation, as in `remove spec.nodeSelector.disk`."""
-    *way, last = tokens_of(operation["path"])
+    *parents, last = tokens_of(operation["path"])
     end = operation["op"] == "add" and last == "-"
-    place = "".join(map(_step, way if end else (*way, last))).lstrip(".")
+    tokens = parents if end else (*parents, last)
+    place = "".join(f".{token}" if token.isidentifier() else f"[{token}]" for token in tokens).lstrip(".")
     if operation["op"] == "remove":
         return f"remove {place}"
     value = json.dumps(operation["value"])
     return f"{place}: append {value}" if end else f"{place}: {value}"
-
-
-def _step(token: str) -> str:
-    if token.isdecimal():
-        return f"[{token}]"
-    return f".{token}" if token.isidentifier() else f"[{token}]"
 
 
 def remove(*tokens: str | int) -> Operation:
@@ -72,6 +67,11 @@ def add_within(data: Any, value: Any, *tokens: str | int) -> Operation:
     return add(value, *tokens)
 
 
+def add_labels(obj: KubeObject, labels: Mapping[str, str]) -> tuple[Operation, ...]:
+    """Return the operations that set some labels of an object."""
+    return tuple(fitted(document_of(obj), add(dict(labels), "metadata", "labels")))
+
+
 def _nested(value: Any, tokens: Sequence[str | int]) -> Any:
     for token in reversed(tokens):
         value = [value] if token in (0, "-") else {token: value}
@@ -81,10 +81,10 @@ def _nested(value: Any, tokens: Sequence[str | int]) -> Any:
 def fitted(data: Any, operation: Operation) -> Iterator[Operation]:
     """Rewrite an `add` of an object or list that now exists so that it merges instead."""
     value, path = operation.get("value"), operation["path"]
-    there = _at(data, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
-    if isinstance(value, list) and isinstance(there, list):
+    existing = _at(data, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
+    if isinstance(value, list) and isinstance(existing, list):
         yield from ({"op": "add", "path": f"{path}/-", "value": entry} for entry in value)
-    elif isinstance(value, dict) and isinstance(there, dict):
+    elif isinstance(value, dict) and isinstance(existing, dict):
         for key, inner in value.items():
             yield from fitted(data, {"op": "add", "path": path + pointer(key), "value": inner})
     else:
@@ -116,9 +116,9 @@ def patched(data: Any, operations: Iterable[Operation]) -> Any:
 
 def do(data: Any, operation: Operation) -> None:
     """Apply an operation in place. Raise LookupError if its path does not exist."""
-    *way, last = tokens_of(operation["path"])
+    *parents, last = tokens_of(operation["path"])
     at = data
-    for token in way:
+    for token in parents:
         at = at[int(token)] if isinstance(at, list) else at[token]
     if operation["op"] == "remove":
         del at[int(last) if isinstance(at, list) else last]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from msgspec import Struct
@@ -27,15 +27,12 @@ from kschedctl.objects.kinds import BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.cycle import Scheduler
-from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.placement import run_cycle
 from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import Deletion, PodOrigin
 from kschedctl.simulation.world import Shutdown
-
-if TYPE_CHECKING:
-    from kschedctl.simulation.session import Session
 
 
 class Displacement(Struct, frozen=True):
@@ -89,8 +86,9 @@ class Prover:
         self.trials = 0
         self._known: dict[object, Proof | None] = {}
         options = replace(session.scheduler.options, every_failure=False)
-        self._scheduler = self._like(options)
-        self._without_preemption = self._like(replace(options, preemption=False))
+        configuration, transport = session.scheduler.configuration, session.scheduler.transport
+        self._scheduler = Scheduler(configuration, options, transport)
+        self._without_preemption = Scheduler(configuration, replace(options, preemption=False), transport)
         self._simulator = Simulator.attach(self.view(preempting=False))
 
     def view(self, *, preempting: bool) -> Session:
@@ -98,10 +96,6 @@ class Prover:
         # An autoscaler would make any change look like a fix.
         scheduler = self._scheduler if preempting else self._without_preemption
         return self.session.with_scheduler(scheduler).with_autoscaling(None)
-
-    def _like(self, options: SchedulingOptions) -> Scheduler:
-        known = self.session.scheduler
-        return Scheduler(known.configuration, options, known.transport)
 
     def prove(self, changes: Sequence[Measure], *, preempting: bool = False) -> Proof | None:
         """Return the pod's result after the changes, or None if it is unschedulable or rejected.
@@ -183,26 +177,26 @@ class Prover:
         return composed(changes, self._document).changes
 
     def _document(self, target: Reference | None) -> Any:
-        return document_of(self.pod if target is None else self._found(target))
+        return document_of(self.pod if target is None else self._object(target))
 
-    def _found(self, target: Reference) -> TopLevel:
+    def _object(self, target: Reference) -> TopLevel:
         cluster = self.session.cluster
         if target.kind == "Node":
             return cluster.nodes.objects[cluster.nodes.row_of[target.name]]
         kind = next(kind for kind in BY_TYPE.values() if kind.kind == target.kind)
-        found = cluster.objects.find(kind.type, target.name, target.namespace)
-        assert found is not None
-        return found
+        obj = cluster.objects.find(kind.type, target.name, target.namespace)
+        assert obj is not None
+        return obj
 
     def apply(self, fork: Simulator, changes: Sequence[Measure]) -> Pod:
         """Apply all edits other than evictions, settle the fork, and return the edited candidate."""
-        made, pod, world = composed(changes, self._document), self.pod, fork.world
-        for target, document in made.documents.items():
+        composition, pod, world = composed(changes, self._document), self.pod, fork.world
+        for target, document in composition.documents.items():
             if target is None:
                 pod = msgspec.convert(document, Pod)
             else:
-                world.put(msgspec.convert(document, type(self._found(target))))
-        for edit in (edit for change in made.changes for edit in change.edits):
+                world.put(msgspec.convert(document, type(self._object(target))))
+        for edit in (edit for change in composition.changes for edit in change.edits):
             match edit:
                 case Addition(objects) | Consequence(Addition(objects)):
                     for obj in objects:

@@ -8,8 +8,7 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.advice.combinations import cheapest_first
-from kschedctl.advice.costs import COSTS
+from kschedctl.advice.costs import COSTS, cheapest_first
 from kschedctl.advice.measure import Measure, Measures, ObjectPatch, PodPatch, risk_of
 from kschedctl.advice.obstacles.attach_limits import attach_limits
 from kschedctl.advice.obstacles.claims import claims

@@ -48,8 +48,9 @@ class Situation:
         assert framework is not None
         self.session, self.pod, self.record, self.framework = session, pod, decision.pod, framework
         self.cluster, self.spared = session.cluster, spared
-        self.phase, self.refusals = self._asked(self.record, None)
-        self._merge_cordons()
+        self.phase, self.refusals = self._run_plugins(self.record, None)
+        if _CORDONED in self.refusals and _TAINTS in self.refusals:  # a cordon and its taint are one cause
+            self.refusals[_TAINTS] &= ~self.refusals[_CORDONED] | self._carries_other_taints()
 
     @property
     def spec(self) -> PodSpec:
@@ -83,13 +84,13 @@ class Situation:
 
     def refused(self, record: PodRecord, plugins: Collection[str]) -> Mask:
         """Return the mask of nodes that any of the plugins rejects for another pod."""
-        _, refusals = self._asked(record, plugins)
+        _, refusals = self._run_plugins(record, plugins)
         found = np.zeros(self.cluster.nodes.count, bool)
         for mask in refusals.values():
             found |= mask
         return found
 
-    def _asked(
+    def _run_plugins(
         self, record: PodRecord, plugins: Collection[str] | None
     ) -> tuple[PreFilterPhase, dict[str, Mask]]:
         """Run each of the plugins independently. None selects all."""
@@ -112,12 +113,6 @@ class Situation:
             refused = np.asarray(verdicts.codes) != 0
             refusals[plugin.name] = refusals.get(plugin.name, np.zeros(count, bool)) | refused
         return phase, refusals
-
-    def _merge_cordons(self) -> None:
-        """Count a cordon and its taint as one cause."""
-        cordoned, tainted = self.refusals.get(_CORDONED), self.refusals.get(_TAINTS)
-        if cordoned is not None and tainted is not None:
-            self.refusals[_TAINTS] = tainted & ~(cordoned & ~self._carries_other_taints())
 
     def _carries_other_taints(self) -> Mask:
         """Return the mask of nodes with an untolerated hard taint other than the cordon's."""

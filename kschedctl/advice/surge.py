@@ -98,11 +98,8 @@ def _narrowed(blocked: BlockedPod, old: list[PodRecord], node: str) -> tuple[lis
 
 def _node_without(blocked: BlockedPod, records: Sequence[PodRecord]) -> str | None:
     session = blocked.session
-    start = session.cluster.mark()
-    try:
+    with session.cluster.fork():
         for record in records:
             take_out(session, record)
         with judging(session, blocked.pod, blocked.others) as decision:
             return decision.selected_node if isinstance(decision, Decision) else None
-    finally:
-        session.cluster.undo_to(start)

@@ -7,11 +7,11 @@ from copy import deepcopy
 from typing import Any
 
 from kschedctl.advice.json_patch import Operation, add_within, do, document_of, pointer, tokens_of
-from kschedctl.objects.apps import CronJob
 from kschedctl.objects.pod import Pod
 from kschedctl.workloads import Workload
+from kschedctl.workloads.workload import pod_template
 
-_OF_THE_PRIORITY_CLASS = frozenset({"/spec/priority", "/spec/preemptionPolicy"})
+_SET_BY_ADMISSION = frozenset({"/spec/priority", "/spec/preemptionPolicy"})
 """Fields that admission sets, so that a template may not have them."""
 
 
@@ -22,52 +22,44 @@ def transferred(
 
     Admission and controllers add tolerations and volumes to a pod, so list indexes can differ.
     """
-    here, there = deepcopy(pod), deepcopy(template)
-    found: list[list[Operation]] = []
+    source, target = deepcopy(pod), deepcopy(template)
+    translated: list[list[Operation]] = []
     try:
         for patch in patches:
-            found.append([])
+            translated.append([])
             for operation in patch:
-                if not (operation["path"] in _OF_THE_PRIORITY_CLASS and _lacks(there, operation)):
-                    one = _written(operation, here, there)
-                    do(there, one)
-                    found[-1].append(one)
-                do(here, operation)
+                optional = operation["op"] == "remove" and operation["path"] in _SET_BY_ADMISSION
+                if not optional or tokens_of(operation["path"])[-1] in target.get("spec", ()):
+                    translated[-1].append(_translated(operation, source, target))
+                    do(target, translated[-1][-1])
+                do(source, operation)
     except LookupError:
         return None
-    return found
+    return translated
 
 
-def _lacks(template: Any, operation: Operation) -> bool:
-    """Return whether an operation removes a field that the template lacks."""
-    *way, last = tokens_of(operation["path"])
-    for token in way:
-        template = _inside(template, token)
-    return operation["op"] == "remove" and last not in (template or {})
-
-
-def _written(operation: Operation, pod: Any, template: Any) -> Operation:
+def _translated(operation: Operation, pod: Any, template: Any) -> Operation:
     """Translate one operation. Raise LookupError if the template lacks its target."""
     tokens: list[str | int] = []
-    here, there = pod, template
-    *way, last = tokens_of(operation["path"])
-    for token in way:
-        tokens.append(_place(token, here, there))
-        here, there = _inside(here, token), _inside(there, tokens[-1])
-    if operation["op"] != "remove" and (last == "-" or not isinstance(here, list)):
+    source, target = pod, template
+    *parents, last = tokens_of(operation["path"])
+    for token in parents:
+        tokens.append(_index_in_template(token, source, target))
+        source, target = _inside(source, token), _inside(target, tokens[-1])
+    if operation["op"] != "remove" and (last == "-" or not isinstance(source, list)):
         return add_within(template, operation["value"], *tokens, last)
-    return {**operation, "path": pointer(*tokens, _place(last, here, there))}
+    return {**operation, "path": pointer(*tokens, _index_in_template(last, source, target))}
 
 
-def _place(token: str, here: Any, there: Any) -> str | int:
+def _index_in_template(token: str, source: Any, target: Any) -> str | int:
     """Map a list index from the pod to the template. Keys are unchanged."""
-    if not isinstance(here, list):
+    if not isinstance(source, list):
         return token
-    if there is None:
+    if target is None:
         raise LookupError(token)
-    entry = here[int(token)]
+    entry = source[int(token)]
     name = entry.get("name") if isinstance(entry, dict) else None
-    for at, other in enumerate(there):
+    for at, other in enumerate(target):
         if other == entry or (name is not None and isinstance(other, dict) and other.get("name") == name):
             return at
     raise LookupError(token)
@@ -81,7 +73,5 @@ def _inside(data: Any, token: str | int) -> Any:
 
 def template_document(workload: Workload) -> Any:
     """Return a workload's pod template as JSON-like data."""
-    template = (
-        workload.spec.job_template.spec.template if isinstance(workload, CronJob) else workload.spec.template
-    )
-    return document_of(Pod(metadata=template.metadata, spec=template.spec)) if template else {"spec": {}}
+    template = pod_template(workload)
+    return document_of(Pod(metadata=template.metadata, spec=template.spec))

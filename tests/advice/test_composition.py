@@ -6,9 +6,8 @@ from copy import deepcopy
 
 import pytest
 
-from kschedctl.advice.combinations import cheapest_first
 from kschedctl.advice.composition import composed
-from kschedctl.advice.costs import COSTS, cost_of
+from kschedctl.advice.costs import COSTS, cheapest_first, cost_of
 from kschedctl.advice.json_patch import add, patched, remove
 from kschedctl.advice.measure import Measure, ObjectPatch, PodPatch, Reference
 

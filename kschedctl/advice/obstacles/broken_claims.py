@@ -18,7 +18,7 @@ from kschedctl.advice.obstacles.claim_parts import (
     provisioned,
     provisioning_classes,
 )
-from kschedctl.advice.obstacles.member_claims import claim_of_set, is_named_by_set
+from kschedctl.advice.obstacles.written_claims import claim_of_set, is_named_by_set
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.situation import Situation
 from kschedctl.advice.typos import intended
@@ -33,13 +33,7 @@ def missing(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Ite
     """Create a missing PVC, or correct its name."""
     named_by_set = is_named_by_set(situation, use.key.name)
     if named_by_set and (written := claim_of_set(situation, use.key.name)) is not None:
-        yield Measure(
-            "wait",
-            f"Wait for PVC {written.name}",
-            (Addition((written,)),),
-            note="the StatefulSet controller creates it",
-            topic=f"claim {written.name}",
-        )
+        yield _wait_for(written, "StatefulSet")
     for storage_class in provisioning_classes(catalog):
         made = new_claim(use.key.namespace, use.key.name, storage_class.name, None)
         yield Measure(
@@ -71,23 +65,9 @@ def missing(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Ite
 
 def ephemeral_missing(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Iterator[Measure]:
     """Wait for an ephemeral volume's PVC, or change its StorageClass."""
-    made = _from_template(situation, use)
-    if made is None:
+    if (claim := _from_template(situation, use)) is None:
         return
-    yield Measure(
-        "wait",
-        f"Wait for PVC {made.name}",
-        (Addition((made,)),),
-        note="the ephemeral volume controller creates it",
-        topic=f"claim {made.name}",
-    )
-    yield from _templates(situation, use, made, catalog)
-
-
-def _templates(
-    situation: Situation, use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog
-) -> Iterator[Measure]:
-    """Change the StorageClass in an ephemeral volume's template."""
+    yield _wait_for(claim, "ephemeral volume")
     at = place_of(situation, use)
     for storage_class in provisioning_classes(catalog):
         if storage_class.name == class_of_claim(claim):
@@ -99,8 +79,13 @@ def _templates(
         yield Measure("storage-class", text, edits, topic=f"class of {use.volume}")
 
 
+def _wait_for(claim: PersistentVolumeClaim, controller: str) -> Measure:
+    note, topic = f"the {controller} controller creates it", f"claim {claim.name}"
+    return Measure("wait", f"Wait for PVC {claim.name}", (Addition((claim,)),), note=note, topic=topic)
+
+
 def _from_template(situation: Situation, use: ClaimUse) -> PersistentVolumeClaim | None:
-    source = next(volume.ephemeral for volume in situation.pod.spec.volumes if volume.name == use.volume)
+    source = situation.pod.spec.volumes[place_of(situation, use)].ephemeral
     assert source is not None
     try:
         return ephemeral_claim(situation.pod, use.volume, source.volume_claim_template)

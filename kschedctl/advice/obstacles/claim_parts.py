@@ -18,14 +18,13 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeResourceRequirements,
 )
-from kschedctl.simulation.claims import admit_claim
+from kschedctl.simulation.claims import DEFAULT_CLASS, admit_claim
 from kschedctl.simulation.store import Store
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.claims import ClaimUse
 from kschedctl.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
+from kschedctl.volumes.provisioning import NO_PROVISIONER
 
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
-_DEFAULT: Final = "storageclass.kubernetes.io/is-default-class"
 _MOST_CLASSES: Final = 3
 
 
@@ -37,7 +36,7 @@ def provisioning_classes(catalog: StorageCatalog, first: str = "") -> list[Stora
         key=lambda c: (
             c.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER,
             c.name != first,
-            c.metadata.annotations.get(_DEFAULT) != "true",
+            c.metadata.annotations.get(DEFAULT_CLASS) != "true",
             c.name,
         ),
     )[:_MOST_CLASSES]

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.json_patch import Operation, add, add_within, document_of, remove
+from kschedctl.advice.json_patch import add, add_labels, add_within, document_of, remove
 from kschedctl.advice.measure import Addition, Consequence, Measure, ObjectPatch, Reference
-from kschedctl.advice.obstacles.claim_parts import NO_PROVISIONER
 from kschedctl.advice.obstacles.written_claims import WrittenClaim
 from kschedctl.advice.risk import Risk, risk_of_cut
 from kschedctl.advice.situation import Ints, Situation
@@ -32,6 +31,7 @@ from kschedctl.objects.storage import (
 )
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.volumes.claims import class_of_claim
+from kschedctl.volumes.provisioning import NO_PROVISIONER
 
 _MOST_SIZES: Final = 2
 _MOST_NODES: Final = 2
@@ -47,20 +47,20 @@ def matching(
         for volume in situation.cluster.objects.all(PersistentVolume).values()
         if volume.spec.storage_class_name == name
     ]
+    labels = claim.spec.selector.match_labels if claim.spec.selector else {}
     for volume in own:
-        if _is_left(situation, volume):
-            yield _released(volume, claim)
-        labels = claim.spec.selector.match_labels if claim.spec.selector else {}
+        if _is_released(situation, volume):
+            yield _clear_claim_ref(volume, claim)
         lacking = {k: v for k, v in labels.items() if volume.metadata.labels.get(k) != v}
         if lacking and volume.spec.claim_ref is None:
-            yield _labelled(volume, lacking)
+            yield _label_volume(volume, lacking)
     yield from _smaller(situation, claim, written, own)
     found = situation.cluster.objects.find(StorageClass, name, "")
     if found is not None and found.provisioner == NO_PROVISIONER:
-        yield from _local(situation, claim, rows)
+        yield from _local(situation, claim, labels, rows)
 
 
-def _is_left(situation: Situation, volume: PersistentVolume) -> bool:
+def _is_released(situation: Situation, volume: PersistentVolume) -> bool:
     """Return whether the volume's PVC no longer exists."""
     claim = volume.spec.claim_ref
     if claim is None:
@@ -69,7 +69,7 @@ def _is_left(situation: Situation, volume: PersistentVolume) -> bool:
     return found is None or bool(claim.uid and found.metadata.uid and claim.uid != found.metadata.uid)
 
 
-def _released(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Measure:
+def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Measure:
     target, operation = Reference("PersistentVolume", "", volume.name), remove("spec", "claimRef")
     available = add_within(document_of(volume), "Available", "status", "phase")
     previous = volume.spec.claim_ref
@@ -84,10 +84,8 @@ def _released(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Measure
     )
 
 
-def _labelled(volume: PersistentVolume, lacking: Mapping[str, str]) -> Measure:
-    edit = ObjectPatch(
-        Reference("PersistentVolume", "", volume.name), tuple(_add_labels(document_of(volume), lacking))
-    )
+def _label_volume(volume: PersistentVolume, lacking: Mapping[str, str]) -> Measure:
+    edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, lacking))
     pairs = [f"{key}={value}" for key, value in lacking.items()]
     over = ["--overwrite"] if any(key in volume.metadata.labels for key in lacking) else []
     command = kubectl.kubectl("label", "pv", volume.name, *pairs, *over)
@@ -101,12 +99,6 @@ def _labelled(volume: PersistentVolume, lacking: Mapping[str, str]) -> Measure:
         risk=Risk.DISRUPTIVE,
         note="the pod gets a volume that may be meant for another workload",
     )
-
-
-def _add_labels(document: Any, labels: Mapping[str, str]) -> list[Operation]:
-    if document["metadata"].get("labels"):
-        return [add(value, "metadata", "labels", key) for key, value in labels.items()]
-    return [add_within(document, dict(labels), "metadata", "labels")]
 
 
 def _smaller(
@@ -134,7 +126,9 @@ def _smaller(
         )
 
 
-def _local(situation: Situation, claim: PersistentVolumeClaim, rows: Ints) -> Iterator[Measure]:
+def _local(
+    situation: Situation, claim: PersistentVolumeClaim, labels: dict[str, str], rows: Ints
+) -> Iterator[Measure]:
     """Create a local PersistentVolume on one of the closest nodes."""
     for row in situation.nearest(rows, _MOST_NODES).tolist():
         node = situation.cluster.nodes.objects[row]
@@ -142,36 +136,30 @@ def _local(situation: Situation, claim: PersistentVolumeClaim, rows: Ints) -> It
         size = claim.spec.resources.requests.get("storage")
         if host is None or size is None:
             continue
-        there = NodeSelectorTerm((NodeSelectorRequirement(HOSTNAME, "In", (host,)),))
+        term = NodeSelectorTerm((NodeSelectorRequirement(HOSTNAME, "In", (host,)),))
         volume = PersistentVolume(
             api_version="v1",
             kind="PersistentVolume",
-            metadata=ObjectMeta(
-                name=f"{claim.name}-{node.name}", labels=_selected(claim) if claim.spec.selector else {}
-            ),
+            metadata=ObjectMeta(name=f"{claim.name}-{node.name}", labels=labels),
             spec=PersistentVolumeSpec(
                 capacity={"storage": size},
                 access_modes=claim.spec.access_modes,
                 storage_class_name=class_of_claim(claim),
                 volume_mode=claim.spec.volume_mode,
-                node_affinity=VolumeNodeAffinity(NodeSelector((there,))),
+                node_affinity=VolumeNodeAffinity(NodeSelector((term,))),
                 local=LocalVolumeSource(path=f"/mnt/{claim.name}"),
             ),
             status=PersistentVolumeStatus(phase="Available"),
         )
-        labels = "".join(f" and label {key}={value}" for key, value in _selected(claim).items())
+        suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
         yield Measure(
             "new-volume",
             f"Create a {size} local PersistentVolume on {node.name} with StorageClass {class_of_claim(claim)}"
-            + labels,
+            + suffix,
             (Addition((volume,)),),
             row=row,
             topic=f"volume for {claim.name}",
         )
-
-
-def _selected(claim: PersistentVolumeClaim) -> dict[str, str]:
-    return dict(claim.spec.selector.match_labels) if claim.spec.selector else {}
 
 
 def size_of(resources: ResourceList) -> int:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.json_patch import add, add_within, document_of, put, remove
+from kschedctl.advice.json_patch import add, add_labels, put, remove
 from kschedctl.advice.measure import Measure, Measures, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.situation import Ints, Situation
@@ -22,8 +22,8 @@ from kschedctl.objects.selectors import Requirement, lenient_node_terms
 from kschedctl.plugins.node_affinity import required_node_mask
 from kschedctl.workloads.controllers import is_daemon
 
-_MOST_KINDS: Final = 24
-_MOST_LABELLED: Final = 3
+_MAX_NODES: Final = 24
+_MAX_LABELED: Final = 3
 _MANAGED: Final = re.compile(
     r"(?!node-role\.|node-restriction\.)([^/]*\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|karpenter\.sh|k8s\.aws|amazonaws\.com|aws\.com|eksctl\.io"
     r"|google\.com|gke\.io|azure\.com|openshift\.io|nvidia\.com|digitalocean\.com|oraclecloud\.com)/"
@@ -51,17 +51,18 @@ def node_affinity(situation: Situation, rows: Ints) -> Iterator[Measures]:
     has_pool = satisfiable and selects_pool(situation.spec)
     seen: set[str] = set()
     labels = 0
-    for row in situation.nearest(rows, _MOST_KINDS).tolist():
+    for row in situation.nearest(rows, _MAX_NODES).tolist():
         node = situation.cluster.nodes.objects[row]
-        for changes in _of_pod(situation, node):
+        for changes in _pod_fixes(situation, node):
             text = " and ".join(change.text for change in changes)
             if text not in seen:
                 seen.add(text)
                 yield changes
-        made = None if typos else _labelling(situation, node, row)
-        if made and labels < _MOST_LABELLED:
+        missing = {} if typos else _missing_labels(situation.spec, node)
+        if missing and labels < _MAX_LABELED and not any(map(is_managed_label, missing)):
             labels += 1
-            yield tuple(replace(change, risk=Risk.DISRUPTIVE) for change in made) if has_pool else made
+            change = labelled(node, row, missing)
+            yield (replace(change, risk=Risk.DISRUPTIVE) if has_pool else change,)
 
 
 def is_managed_label(key: str) -> bool:
@@ -78,10 +79,8 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str], tuple[
     """Yield each required label's key, values and affinity path. The path is empty for a nodeSelector."""
     for key, value in (spec.node_selector or {}).items():
         yield key, (value,), ()
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    for at, term in enumerate(
-        affinity.required.node_selector_terms if affinity and affinity.required else ()
-    ):
+    required = _required_affinity(spec)
+    for at, term in enumerate(required.node_selector_terms if required else ()):
         for index, entry in enumerate(term.match_expressions):
             if entry.operator in ("In", "Exists"):
                 yield entry.key, entry.values, ("spec", *_TERMS, at, "matchExpressions", index)
@@ -107,11 +106,10 @@ def _typos(situation: Situation) -> Iterator[Measure]:
                 )
 
 
-def _of_pod(situation: Situation, node: Node) -> Iterator[Measures]:
+def _pod_fixes(situation: Situation, node: Node) -> Iterator[Measures]:
     """Relax or remove the requirements that a node does not meet."""
-    selector = tuple(_of_selector(situation, node))
-    affinity = situation.spec.affinity
-    required = affinity.node_affinity.required if affinity and affinity.node_affinity else None
+    selector = tuple(_selector_fixes(situation, node))
+    required = _required_affinity(situation.spec)
     if required is None or _matches(required, node):
         if selector:
             yield selector
@@ -119,7 +117,7 @@ def _of_pod(situation: Situation, node: Node) -> Iterator[Measures]:
     if is_daemon(situation.record.pod):
         return  # the DaemonSet controller pins the pod to its node
     for at, term in enumerate(required.node_selector_terms):
-        for changes in _of_term(required, at, term, node):
+        for changes in _term_fixes(required, at, term, node):
             yield (*selector, *changes)
     terms = required.node_selector_terms
     if len(terms) > 1 or not any(term.match_expressions or term.match_fields for term in terms):
@@ -129,39 +127,43 @@ def _of_pod(situation: Situation, node: Node) -> Iterator[Measures]:
         yield (*selector, Measure("selector-drop", text, (patch,), size=max(1.0, len(terms) / 2)))
 
 
-def _of_selector(situation: Situation, node: Node) -> Iterator[Measure]:
+def _selector_fixes(situation: Situation, node: Node) -> Iterator[Measure]:
     """Remove unmatched nodeSelector entries, except those that admission added."""
     written = situation.document["spec"].get("nodeSelector", {})
-    wrong = [k for k, v in (situation.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v]
-    for key in filter(written.__contains__, wrong):
+    unmatched = [
+        k for k, v in (situation.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v
+    ]
+    for key in filter(written.__contains__, unmatched):
         patch = PodPatch((remove("spec", "nodeSelector", key),))
         yield Measure("selector-drop", f"Remove nodeSelector {key}={written[key]}", (patch,))
 
 
-def _of_term(required: NodeSelector, at: int, term: NodeSelectorTerm, node: Node) -> Iterator[Measures]:
+def _term_fixes(required: NodeSelector, at: int, term: NodeSelectorTerm, node: Node) -> Iterator[Measures]:
     """Remove or relax the unmatched expressions of one term."""
     groups = ("matchExpressions", term.match_expressions), ("matchFields", term.match_fields)
-    wrong = [
+    unmatched = [
         (group, i, entry)
         for group, entries in groups
         for i, entry in enumerate(entries)
         if not _accepts(entry, node, of_field=group == "matchFields")
     ]
     count = len(term.match_expressions) + len(term.match_fields)
-    if wrong and len(wrong) < count:
+    if unmatched and len(unmatched) < count:
         yield tuple(
             Measure(
                 "selector-drop",
                 f"Remove node affinity {_expression(entry)}",
                 (PodPatch((remove("spec", *_TERMS, at, group, i),)),),
             )
-            for group, i, entry in reversed(wrong)
+            for group, i, entry in reversed(unmatched)
         )
     elif len(required.node_selector_terms) == 1:
         patch = PodPatch((remove("spec", *_TERMS[:3]),))
-        yield (Measure("selector-drop", f"Remove {_affinity_text(term)}", (patch,), size=max(1, len(wrong))),)
-    relaxed = tuple(filter(None, (_relaxed(at, group, i, entry, node) for group, i, entry in wrong)))
-    if relaxed and len(relaxed) == len(wrong):
+        yield (
+            Measure("selector-drop", f"Remove {_affinity_text(term)}", (patch,), size=max(1, len(unmatched))),
+        )
+    relaxed = tuple(filter(None, (_relaxed(at, group, i, entry, node) for group, i, entry in unmatched)))
+    if relaxed and len(relaxed) == len(unmatched):
         yield relaxed
 
 
@@ -229,50 +231,37 @@ def _accepts(entry: NodeSelectorRequirement, node: Node, *, of_field: bool) -> b
     return Requirement(entry.key, entry.operator, entry.values).accepts(value)
 
 
-def _labelling(situation: Situation, node: Node, row: int) -> Measures | None:
-    """Add the missing labels to a node, unless one is managed."""
-    spec, labels = situation.spec, node.metadata.labels
-    wanted = {k: v for k, v in (spec.node_selector or {}).items() if labels.get(k) != v}
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    if affinity and affinity.required and not _matches(affinity.required, node):
-        found = _labels_for(affinity.required.node_selector_terms, node)
-        if found is None:
-            return None
-        wanted |= found
-    if not wanted or any(map(is_managed_label, wanted)):
-        return None
-    return (labelled(node, row, wanted),)
-
-
-def _labels_for(terms: Sequence[NodeSelectorTerm], node: Node) -> dict[str, str] | None:
-    """Return labels that make the node match a term, if any."""
-    for term in terms:
+def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
+    """Return the labels that would make a node match, or none if labels are not enough."""
+    missing = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
+    if (required := _required_affinity(spec)) is None or _matches(required, node):
+        return missing
+    for term in required.node_selector_terms:
         if not all(_accepts(field, node, of_field=True) for field in term.match_fields):
             continue
-        wrong = [e for e in term.match_expressions if not _accepts(e, node, of_field=False)]
-        found = {
+        unmatched = [e for e in term.match_expressions if not _accepts(e, node, of_field=False)]
+        labels = {
             e.key: e.values[0] if e.operator == "In" else "true"
-            for e in wrong
+            for e in unmatched
             if e.operator in ("In", "Exists")
         }
-        if wrong and len(found) == len(wrong) and all(found.values()):
-            return found
-    return None
+        if unmatched and len(labels) == len(unmatched) and all(labels.values()):
+            return missing | labels
+    return {}
+
+
+def _required_affinity(spec: PodSpec) -> NodeSelector | None:
+    return spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
 
 
 def labelled(node: Node, row: int | None, wanted: dict[str, str]) -> Measure:
     """Set labels on a node. Overwriting a value is disruptive."""
-    document: Any = document_of(node)
-    if document["metadata"].get("labels"):
-        operations = [add(value, "metadata", "labels", key) for key, value in wanted.items()]
-    else:
-        operations = [add_within(document, wanted, "metadata", "labels")]
     pairs = [f"{key}={value}" for key, value in wanted.items()]
     over = ["--overwrite"] if any(key in node.metadata.labels for key in wanted) else []
     return Measure(
         "label-node",
         f"Label {node.name} with {' and '.join(pairs)}",
-        (ObjectPatch(Reference("Node", "", node.name), tuple(operations)),),
+        (ObjectPatch(Reference("Node", "", node.name), add_labels(node, wanted)),),
         size=len(wanted),
         row=row,
         command=kubectl.kubectl("label", "nodes", node.name, *pairs, *over),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -59,33 +59,25 @@ def uncordoning(situation: Situation, rows: Ints) -> Iterator[Measures]:
     """Uncordon one of the closest nodes."""
     for row in situation.nearest(rows, _MOST_NODES).tolist():
         node = situation.cluster.nodes.objects[row]
-        operations: list[Operation] = [remove("spec", "unschedulable")]
-        operations += [remove("spec", "taints", at) for at in _places(node, lambda t: t.key == CORDON_TAINT)]
-        yield (
-            Measure(
-                "uncordon",
-                f"Uncordon {node.name}",
-                (ObjectPatch(_reference(node), tuple(operations)),),
-                row=row,
-                command=kubectl.kubectl("uncordon", node.name),
-            ),
-        )
+        operations = (remove("spec", "unschedulable"), *_taint_removals(node, CORDON_TAINT))
+        edit, command = ObjectPatch(_reference(node), operations), kubectl.kubectl("uncordon", node.name)
+        yield (Measure("uncordon", f"Uncordon {node.name}", (edit,), row=row, command=command),)
 
 
 def taints(situation: Situation, rows: Ints) -> Iterator[Measures]:
     """Tolerate or remove taints, or repair the faults that they signal."""
     by_taints: dict[tuple[Taint, ...], list[int]] = {}
     for row in rows.tolist():
-        wrong = untolerated(situation, situation.cluster.nodes.objects[row])
-        if not any(taint.key.startswith(_RETIRING) for taint in wrong):
-            by_taints.setdefault(wrong, []).append(row)
-    for wrong, alike in sorted(by_taints.items(), key=lambda item: (len(item[0]), -len(item[1])))[
+        blocking = untolerated(situation, situation.cluster.nodes.objects[row])
+        if not any(taint.key.startswith(_RETIRING) for taint in blocking):
+            by_taints.setdefault(blocking, []).append(row)
+    for blocking, group in sorted(by_taints.items(), key=lambda item: (len(item[0]), -len(item[1])))[
         :_MOST_TAINTS
     ]:
-        if not any(taint.key in _FAULTS for taint in wrong):
-            yield tuple(_tolerating(situation, wrong))
-        for row in situation.nearest(np.array(alike, np.int64), 2).tolist():
-            yield tuple(_removing(situation.cluster.nodes.objects[row], wrong, row))
+        if not any(taint.key in _FAULTS for taint in blocking):
+            yield tuple(_tolerating(situation, blocking))
+        for row in situation.nearest(np.array(group, np.int64), 2).tolist():
+            yield tuple(_removing(situation.cluster.nodes.objects[row], blocking, row))
 
 
 def untolerated(situation: Situation, node: Node) -> tuple[Taint, ...]:
@@ -100,15 +92,17 @@ def untolerated(situation: Situation, node: Node) -> tuple[Taint, ...]:
     )
 
 
-def _tolerating(situation: Situation, wrong: tuple[Taint, ...]) -> Iterator[Measure]:
-    for taint in wrong:
-        made = Toleration(
+def _tolerating(situation: Situation, blocking: tuple[Taint, ...]) -> Iterator[Measure]:
+    for taint in blocking:
+        toleration = Toleration(
             key=taint.key,
             operator="Equal" if taint.value else "Exists",
             value=taint.value,
             effect=taint.effect,
         )
-        operation = add_within(situation.document, msgspec.to_builtins(made), "spec", "tolerations", "-")
+        operation = add_within(
+            situation.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-"
+        )
         change = Measure("toleration", f"Tolerate {taint}", (PodPatch((operation,)),))
         if not _is_own_pool(situation, taint):
             change = msgspec.structs.replace(
@@ -134,23 +128,23 @@ def _is_own_pool(situation: Situation, taint: Taint) -> bool:
     return taint.key in devices or (bool(wanted.any()) and all(tainted))
 
 
-def _removing(node: Node, wrong: tuple[Taint, ...], row: int) -> Iterator[Measure]:
-    for key in dict.fromkeys(taint.key for taint in wrong if taint.key in _FAULTS):
+def _removing(node: Node, blocking: tuple[Taint, ...], row: int) -> Iterator[Measure]:
+    for key in dict.fromkeys(taint.key for taint in blocking if taint.key in _FAULTS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
-        places = [at for at, taint in enumerate(node.spec.taints) if taint.key == key]
-        edit = ObjectPatch(_reference(node), tuple(remove("spec", "taints", at) for at in reversed(places)))
+        edit = ObjectPatch(_reference(node), _taint_removals(node, key))
         yield Measure("node-repair", f"{_FAULTS[key]} {node.name}", (edit,), row=row, topic=key)
     for at, taint in reversed(list(enumerate(node.spec.taints))):
-        if taint not in wrong or taint.key in _FAULTS:
+        if taint not in blocking or taint.key in _FAULTS:
             continue
         edit = ObjectPatch(_reference(node), (remove("spec", "taints", at),))
         command = kubectl.kubectl("taint", "nodes", node.name, f"{taint}-")
         yield Measure("taint", f"Remove taint {taint} from {node.name}", (edit,), row=row, command=command)
 
 
-def _places(node: Node, chosen: Callable[[Taint], bool]) -> list[int]:
-    """Return taint indexes in descending order, so that removals do not shift them."""
-    return [at for at, taint in reversed(list(enumerate(node.spec.taints))) if chosen(taint)]
+def _taint_removals(node: Node, key: str) -> tuple[Operation, ...]:
+    """Remove all taints with a key, last first, so that the indexes stay valid."""
+    indexes = [index for index, taint in enumerate(node.spec.taints) if taint.key == key]
+    return tuple(remove("spec", "taints", index) for index in reversed(indexes))
 
 
 def _reference(node: Node) -> Reference:

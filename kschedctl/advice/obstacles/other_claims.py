@@ -7,10 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice import kubectl
 from kschedctl.advice.json_patch import add_within, document_of
-from kschedctl.advice.measure import Addition, Measure
+from kschedctl.advice.measure import Addition, Measure, Reference, Replacement
 from kschedctl.advice.obstacles.claim_parts import (
     applied,
+    deleting,
     mounting,
     new_claim,
     new_class,
@@ -18,11 +20,16 @@ from kschedctl.advice.obstacles.claim_parts import (
     provisioning_classes,
 )
 from kschedctl.advice.obstacles.matching_volumes import matching
-from kschedctl.advice.obstacles.member_claims import given_up, is_named_by_set
-from kschedctl.advice.obstacles.written_claims import WrittenClaim, written_volume_claim
+from kschedctl.advice.obstacles.written_claims import (
+    WrittenClaim,
+    claim_of_set,
+    is_named_by_set,
+    written_volume_claim,
+)
 from kschedctl.advice.situation import Ints, Situation
 from kschedctl.advice.typos import intended
-from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.claims import ClaimUse, class_of_claim
 from kschedctl.volumes.cluster_storage import ClusterStorage
@@ -36,28 +43,23 @@ def otherwise(
     """Change a PVC's class or size, provide a volume for it, or replace it."""
     written = written_volume_claim(situation, use, found)
     if not found.spec.volume_name:
-        yield from _missing_class(found, written, catalog)
+        name = class_of_claim(found)
+        if right := intended(name, catalog.classes):
+            yield replace(_change_class(found, written, catalog.classes[right]), kind="typo")
+        elif name and name not in catalog.classes:
+            yield new_class(name, catalog)
         yield from matching(situation, found, written, rows)
         for storage_class in provisioning_classes(catalog):
-            if storage_class.name != class_of_claim(found):
-                yield _reclassed(found, written, storage_class)
-    if is_named_by_set(situation, found.name) and written.template is None:
-        if found.spec.volume_name and not _used_by_others(situation, use):
-            yield given_up(situation, found)
-        return
-    if written.template is None and found.spec.volume_name:
+            if storage_class.name != name:
+                yield _change_class(found, written, storage_class)
+    elif written.template is None and not is_named_by_set(situation, found.name):
         for storage_class in provisioning_classes(catalog):
-            yield _renewed(situation, use, found, storage_class)
-
-
-def _missing_class(
-    claim: PersistentVolumeClaim, written: WrittenClaim, catalog: StorageCatalog
-) -> Iterator[Measure]:
-    name = class_of_claim(claim)
-    if right := intended(name, catalog.classes):
-        yield replace(_reclassed(claim, written, catalog.classes[right]), kind="typo")
-    elif name and name not in catalog.classes:
-        yield new_class(name, catalog)
+            empty = new_claim(found.namespace, f"{found.name}-new", storage_class.name, found)
+            text = f"Replace PVC {found.name} with an empty one of StorageClass {storage_class.name}"
+            edits = Addition((empty,)), mounting(situation, use, empty.name)
+            yield Measure("new-claim", text, edits, command=applied(empty))
+    elif written.template is None and not _used_by_others(situation, use):
+        yield given_up(situation, found)
 
 
 def _used_by_others(situation: Situation, use: ClaimUse) -> bool:
@@ -65,7 +67,9 @@ def _used_by_others(situation: Situation, use: ClaimUse) -> bool:
     return any(situation.cluster.pods.records[user].full_name != situation.record.full_name for user in users)
 
 
-def _reclassed(found: PersistentVolumeClaim, written: WrittenClaim, storage_class: StorageClass) -> Measure:
+def _change_class(
+    found: PersistentVolumeClaim, written: WrittenClaim, storage_class: StorageClass
+) -> Measure:
     operation = add_within(document_of(found), storage_class.name, "spec", "storageClassName")
     return Measure(
         "storage-class",
@@ -76,13 +80,20 @@ def _reclassed(found: PersistentVolumeClaim, written: WrittenClaim, storage_clas
     )
 
 
-def _renewed(
-    situation: Situation, use: ClaimUse, found: PersistentVolumeClaim, storage_class: StorageClass
-) -> Measure:
-    made = new_claim(found.namespace, f"{found.name}-new", storage_class.name, found)
+def given_up(situation: Situation, claim: PersistentVolumeClaim) -> Measure:
+    """Delete a bound PVC and its pending pod, so that the StatefulSet recreates both."""
+    pod = Reference("Pod", claim.namespace, situation.pod.name)
+    recreated = claim_of_set(situation, claim.name) or replace(
+        claim,
+        metadata=ObjectMeta(name=claim.name, namespace=claim.namespace, labels=claim.metadata.labels),
+        spec=replace(claim.spec, volume_name=""),
+        status=PersistentVolumeClaimStatus(phase="Pending"),
+    )
     return Measure(
-        "new-claim",
-        f"Replace PVC {found.name} with an empty one of StorageClass {storage_class.name}",
-        (Addition((made,)), mounting(situation, use, made.name)),
-        command=applied(made),
+        "data-loss",
+        f"Delete PVC {claim.name} and its data",
+        (Replacement(recreated),),
+        command=f"{deleting(claim)} --wait=false && {kubectl.delete_pending(pod)}",
+        note=f"the replica starts empty, and {claim.spec.volume_name} is deleted unless its reclaim policy is Retain",
+        topic=f"claim {claim.name}",
     )

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from itertools import combinations, islice
 from typing import Final
 
-from kschedctl.advice.combinations import cheapest_first
-from kschedctl.advice.costs import COSTS
+from kschedctl.advice.costs import COSTS, cheapest_first
 from kschedctl.advice.json_patch import add, add_within, remove
 from kschedctl.advice.measure import Measure, Measures, PodPatch
 from kschedctl.advice.situation import Ints, Situation

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import numpy as np
@@ -12,10 +12,10 @@ from kschedctl.advice.json_patch import Operation, add, add_within, patched
 from kschedctl.advice.measure import Measure, Measures, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.risk import Risk, risk_of_cut
 from kschedctl.advice.situation import Ints, Situation
-from kschedctl.objects.containers import Container, ResourceRequirements
+from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
-from kschedctl.objects.quantity import Quantity, parse
+from kschedctl.objects.quantity import ZERO, parse
 
 _UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _COUNTED = ("hugepages-",)
@@ -113,11 +113,8 @@ def _best_rows(situation: Situation, rows: Ints) -> Iterator[tuple[tuple[str, ..
     lack = (np.array(shares) * short).sum(axis=0)
     best: dict[tuple[str, ...], int] = {}
     for at in range(len(rows)):
-        lacking = tuple(name for name, one in zip(names, short, strict=True) if one[at])
-        if not lacking:
-            continue
-        known = best.get(lacking)
-        if known is None or lack[at] < lack[known]:
+        lacking = tuple(name for name, mask in zip(names, short, strict=True) if mask[at])
+        if lacking and lack[at] < lack[best.setdefault(lacking, at)]:
             best[lacking] = at
     for lacking, at in sorted(best.items(), key=lambda item: (len(item[0]), lack[item[1]])):
         yield lacking, int(rows[at])
@@ -126,68 +123,36 @@ def _best_rows(situation: Situation, rows: Ints) -> Iterator[tuple[tuple[str, ..
 def _lower(spec: PodSpec, name: str, limit: int) -> PodSpec | None:
     """Lower a request by cutting the largest of the containers that run together."""
     if spec.resources is not None and name in spec.resources.requests and is_pod_level_resource(name):
-        over = _units(name, pod_requests(spec)) - limit
-        own = _amount(name, spec.resources)
-        if own < over:
-            return None
-        spec = replace(spec, resources=_with(spec.resources, name, own - over))
-        inner = replace(spec, resources=None, overhead={})
-        lowered_inner = _lower(inner, name, own - over)
-        if lowered_inner is None:
-            return None
+        left = _amount(name, spec.resources) - (_total(name, spec) - limit)
+        inner = _lower(replace(spec, resources=None, overhead={}), name, left) if left >= 0 else None
+        return inner and replace(inner, resources=_with(spec.resources, name, left), overhead=spec.overhead)
+    containers, count = [*spec.init_containers, *spec.containers], len(spec.init_containers)
+
+    def with_only(indexes: Collection[int]) -> PodSpec:
+        init = tuple(containers[i] for i in range(count) if i in indexes)
         return replace(
-            spec, containers=lowered_inner.containers, init_containers=lowered_inner.init_containers
+            spec, init_containers=init, containers=tuple(containers[i] for i in indexes if i >= count)
         )
-    for members in _phases(spec):
-        while (over := _units(name, pod_requests(_only(spec, members))) - limit) > 0:
-            group, at = max(members, key=lambda member: _own(spec, name, member))
-            own = _own(spec, name, (group, at))
-            if own <= 0:
+
+    # Each init container runs with the sidecars before it, and the app containers run with all sidecars.
+    sidecars = [i for i in range(count) if containers[i].is_sidecar]
+    phases = [[i, *(s for s in sidecars if s < i)] for i in range(count) if i not in sidecars]
+    for running in (*phases, [*range(count, len(containers)), *sidecars]):
+        while (excess := _total(name, with_only(running)) - limit) > 0:
+            largest = max(running, key=lambda i: _amount(name, containers[i].resources))
+            if (amount := _amount(name, containers[largest].resources)) <= 0:
                 return None
-            listed: tuple[Container, ...] = getattr(spec, group)
-            container = listed[at]
-            smaller = replace(container, resources=_with(container.resources, name, max(own - over, 0)))
-            spec = replace(spec, **{group: (*listed[:at], smaller, *listed[at + 1 :])})
-    return spec
+            resources = _with(containers[largest].resources, name, max(amount - excess, 0))
+            containers[largest] = replace(containers[largest], resources=resources)
+    return with_only(range(len(containers)))
 
 
-_Member = tuple[str, int]
-"""A container's list name and index."""
-
-
-def _phases(spec: PodSpec) -> Iterator[list[_Member]]:
-    """Yield the sets of containers that run together: each init container with earlier sidecars, then the rest."""
-    sidecars: list[_Member] = []
-    for at, container in enumerate(spec.init_containers):
-        if container.is_sidecar:
-            sidecars.append(("init_containers", at))
-        else:
-            yield [("init_containers", at), *sidecars]
-    yield [*(("containers", at) for at in range(len(spec.containers))), *sidecars]
-
-
-def _only(spec: PodSpec, members: Collection[_Member]) -> PodSpec:
-    """Return the spec with only these containers."""
-    kept = {
-        group: tuple(one for at, one in enumerate(getattr(spec, group)) if (group, at) in members)
-        for group in ("containers", "init_containers")
-    }
-    return replace(spec, **kept)
-
-
-def _own(spec: PodSpec, name: str, member: _Member) -> int:
-    group, at = member
-    return _amount(name, getattr(spec, group)[at].resources)
+def _total(name: str, spec: PodSpec) -> int:
+    return to_resource_units(name, pod_requests(spec).get(name, ZERO))
 
 
 def _amount(name: str, resources: ResourceRequirements) -> int:
-    raw = resources.requests.get(name)
-    return 0 if raw is None else to_resource_units(name, parse(raw))
-
-
-def _units(name: str, found: Mapping[str, Quantity]) -> int:
-    quantity = found.get(name)
-    return 0 if quantity is None else to_resource_units(name, quantity)
+    return to_resource_units(name, parse(resources.requests.get(name, 0)))
 
 
 def _with(resources: ResourceRequirements, name: str, amount: int) -> ResourceRequirements:

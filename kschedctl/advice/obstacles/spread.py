@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 import numpy as np
@@ -29,18 +29,20 @@ def spread(situation: Situation, rows: Ints) -> Iterator[Measure]:
         return
     own = situation.spec.topology_spread_constraints
     if not own:
-        yield from _of_defaults(situation)
+        yield from _override_defaults(situation)
         return
     places = [at for at, constraint in enumerate(own) if constraint.when_unsatisfiable == HARD]
-    refusing = [(at, hard) for at, hard in zip(places, state, strict=True) if _refuses(hard, situation, rows)]
-    for at, hard in refusing:
+    rejecting = [
+        (at, hard) for at, hard in zip(places, state, strict=True) if _rejects(hard, situation, rows)
+    ]
+    for at, hard in rejecting:
         yield from _relaxed(situation, own[at], at, hard, rows)
-    if len(refusing) > 1:
-        yield _wished(situation, [at for at, _ in refusing])
-    yield from _labels(situation, [hard for _, hard in refusing], rows)
+    if len(rejecting) > 1:
+        yield _schedule_anyway(situation, [at for at, _ in rejecting])
+    yield from _labels(situation, [hard for _, hard in rejecting], rows)
 
 
-def _refuses(hard: HardCounts, situation: Situation, rows: Ints) -> bool:
+def _rejects(hard: HardCounts, situation: Situation, rows: Ints) -> bool:
     codes = hard.constraint.column.codes[rows]
     skew = hard.skew(situation.rows, None)[rows]
     return bool(((codes < 0) | (skew > hard.constraint.max_skew)).any())
@@ -72,9 +74,9 @@ def _relaxed(
         yield Measure("spread-relax", text, (patch,), note=note)
     for field, value in (
         ("nodeTaintsPolicy", constraint.node_taints_policy),
-        ("nodeAffinityPolicy", constraint.node_affinity_policy),
+        ("nodeAffinityPolicy", constraint.node_affinity_policy or "Honor"),
     ):
-        if value != "Honor" and not (field == "nodeAffinityPolicy" and value is None):
+        if value != "Honor":
             text = f"Set {field}: Honor for {over}"
             yield Measure("spread-relax", text, (PodPatch((add("Honor", *place, field),)),))
     hashed = HASH_LABEL in situation.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
@@ -82,10 +84,10 @@ def _relaxed(
         text = f"Set matchLabelKeys: [{HASH_LABEL}] for {over}"
         op = add_within(situation.document, HASH_LABEL, *place, "matchLabelKeys", "-")
         yield Measure("spread-relax", text, (PodPatch((op,)),))
-    yield _wished(situation, [at])
+    yield _schedule_anyway(situation, [at])
 
 
-def _wished(situation: Situation, places: list[int]) -> Measure:
+def _schedule_anyway(situation: Situation, places: list[int]) -> Measure:
     own = situation.spec.topology_spread_constraints
     ops: list[Operation] = []
     for at in places:
@@ -97,13 +99,12 @@ def _wished(situation: Situation, places: list[int]) -> Measure:
     return Measure("spread-drop", text, (PodPatch(tuple(ops)),), size=len(places))
 
 
-def _of_defaults(situation: Situation) -> Iterator[Measure]:
+def _override_defaults(situation: Situation) -> Iterator[Measure]:
     """Override the scheduler's default constraints, which apply only to pods that have none."""
-    wanted = situation.framework.profile.args(PLUGIN)
-    defaults = getattr(wanted, "default_constraints", ())
-    own: list[Any] = [
-        msgspec.to_builtins(replace(c, when_unsatisfiable=SOFT, label_selector=_own_labels(situation)))
-        for c in defaults
+    defaults = getattr(situation.framework.profile.args(PLUGIN), "default_constraints", ())
+    selector = LabelSelector(match_labels=dict(situation.record.pod.labels))
+    own = [
+        msgspec.to_builtins(replace(c, when_unsatisfiable=SOFT, label_selector=selector)) for c in defaults
     ]
     if own:
         op = add_within(situation.document, own, "spec", _FIELD)
@@ -111,13 +112,9 @@ def _of_defaults(situation: Situation) -> Iterator[Measure]:
         yield Measure("spread-drop", text, (PodPatch((op,)),))
 
 
-def _own_labels(situation: Situation) -> LabelSelector:
-    return LabelSelector(match_labels=dict(situation.record.pod.labels))
-
-
-def _labels(situation: Situation, refusing: list[HardCounts], rows: Ints) -> Iterator[Measure]:
+def _labels(situation: Situation, rejecting: list[HardCounts], rows: Ints) -> Iterator[Measure]:
     """Label a node that lacks the topology key."""
-    for hard in refusing:
+    for hard in rejecting:
         constraint = hard.constraint
         if is_managed_label(constraint.key):
             continue

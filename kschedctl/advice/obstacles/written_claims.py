@@ -6,12 +6,14 @@ from msgspec import Struct
 
 from kschedctl.advice.json_patch import Operation, pointer
 from kschedctl.advice.measure import Consequence, Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.obstacles.member_claims import stateful_set_of
+from kschedctl.advice.obstacles.claim_parts import place_of
 from kschedctl.advice.situation import Situation
+from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.pod import PodResourceClaim
 from kschedctl.objects.resource import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.volumes.claims import ClaimUse
+from kschedctl.workloads.stateful_set import expand_stateful_set, ordinal_of
 
 
 class WrittenClaim(Struct, frozen=True):
@@ -48,15 +50,13 @@ def written_volume_claim(situation: Situation, use: ClaimUse, claim: PersistentV
     """Trace a PVC to itself, an ephemeral volume or a volumeClaimTemplate."""
     reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
     if use.ephemeral:
-        at = next(i for i, volume in enumerate(situation.pod.spec.volumes) if volume.name == use.volume)
-        prefix = pointer("spec", "volumes", at, "ephemeral", "volumeClaimTemplate")
+        prefix = pointer("spec", "volumes", place_of(situation, use), "ephemeral", "volumeClaimTemplate")
         return WrittenClaim(reference, f"volume {use.volume}", _POD, prefix)
-    if claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound":
-        return WrittenClaim(reference, f"PVC {claim.name}")
-    found = stateful_set_of(situation)
-    for at, template in enumerate(found.spec.volume_claim_templates if found else ()):
-        if found is not None and claim.name == f"{template.name}-{situation.pod.name}":
-            target = Reference("StatefulSet", found.namespace, found.name)
+    exists = claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
+    stateful_set = None if exists else stateful_set_of(situation)
+    for at, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
+        if stateful_set is not None and claim.name == f"{template.name}-{situation.pod.name}":
+            target = Reference("StatefulSet", stateful_set.namespace, stateful_set.name)
             note = "an existing StatefulSet must be recreated"
             label = f"volumeClaimTemplate {template.name}"
             return WrittenClaim(reference, label, target, pointer("spec", "volumeClaimTemplates", at), note)
@@ -71,3 +71,30 @@ def written_device_claim(situation: Situation, entry: PodResourceClaim, claim: R
         return WrittenClaim(reference, f"ResourceClaim {claim.name}")
     target = Reference("ResourceClaimTemplate", claim.namespace, name)
     return WrittenClaim(reference, f"ResourceClaimTemplate {name}", target, pointer("spec"))
+
+
+def is_named_by_set(situation: Situation, claim: str) -> bool:
+    """Return whether a PVC comes from a volumeClaimTemplate of the pod's StatefulSet."""
+    owner = situation.pod.metadata.controller
+    return owner is not None and owner.kind == "StatefulSet" and claim.endswith(f"-{situation.pod.name}")
+
+
+def stateful_set_of(situation: Situation) -> StatefulSet | None:
+    """Return the pod's StatefulSet, if it is in the input."""
+    owner = situation.pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet":
+        return None
+    return situation.cluster.objects.find(StatefulSet, owner.name, situation.record.namespace)
+
+
+def claim_of_set(situation: Situation, claim: str) -> PersistentVolumeClaim | None:
+    """Build a PVC from its volumeClaimTemplate, if that is in the input."""
+    stateful_set = stateful_set_of(situation)
+    claims = (
+        expand_stateful_set(stateful_set, [ordinal_of(situation.pod.name)]).others
+        if stateful_set is not None
+        else ()
+    )
+    return next(
+        (other for other in claims if isinstance(other, PersistentVolumeClaim) and other.name == claim), None
+    )

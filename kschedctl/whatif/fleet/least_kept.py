@@ -10,8 +10,8 @@ from msgspec import Struct
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.simulation.session import Session, placed_anew
-from kschedctl.whatif.fleet.demand import pods_per_node, requests_of, usable_capacity, usable_nodes
 from kschedctl.whatif.fleet.lower_bound import Floats, Problem, least_cost
+from kschedctl.whatif.fleet.node_fit import pods_per_node, requests_of, usable_capacity, usable_nodes
 from kschedctl.workloads.controllers import is_recreated
 
 

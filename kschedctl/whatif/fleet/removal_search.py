@@ -17,10 +17,10 @@ from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.disruption.survival import FatalFailure, Survival, stranded_without
-from kschedctl.whatif.fleet.demand import free_room, requests_of
 from kschedctl.whatif.fleet.fixed_nodes import Held, Hold
 from kschedctl.whatif.fleet.least_kept import LeastKept, least_kept
 from kschedctl.whatif.fleet.lower_bound import covers
+from kschedctl.whatif.fleet.node_fit import free_room, requests_of
 from kschedctl.workloads.controllers import is_recreated
 
 _ROUNDING: Final = 1e-9

@@ -45,7 +45,7 @@ def counts_as_daemon(pod: Pod | AdmittedPod) -> bool:
 
 
 class ClusterAutoscalerRules:
-    """Implements `AutoscalerRules`."""
+    """The scale-down rules for one state of a cluster."""
 
     name = AutoscalerName.CLUSTER_AUTOSCALER
 

@@ -35,7 +35,7 @@ _SCHEDULES: Final = {
 
 
 class KarpenterRules:
-    """Implements `AutoscalerRules`. `now` is the snapshot time in nanoseconds, if known."""
+    """The consolidation rules for one state of a cluster. `now` is the snapshot time in nanoseconds, if known."""
 
     name = AutoscalerName.KARPENTER
 
@@ -118,15 +118,11 @@ class KarpenterRules:
             tolerates(toleration, DISRUPTED_TAINT) for toleration in pod.spec.tolerations
         ):
             return
-        match self._budgets.of(pod):
-            case [only] if only.allowed > 0:
-                pass
-            case [only] if only.source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow" and not is_healthy(
-                pod
-            ):
-                pass
-            case budgets:
-                yield from pdb_blockers(budgets)
+        if len(budgets := self._budgets.of(pod)) == 1:
+            always_allows = budgets[0].source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
+            if budgets[0].allowed > 0 or (always_allows and not is_healthy(pod)):
+                return
+        yield from pdb_blockers(budgets)
 
 
 def _is_disrupted(node: Node) -> bool:

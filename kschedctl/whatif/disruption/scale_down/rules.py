@@ -26,9 +26,9 @@ from kschedctl.whatif.disruption.scale_down.blockers import (
 )
 from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import ClusterAutoscalerRules, counts_as_daemon
 from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules
-from kschedctl.whatif.disruption.scale_down.protocol import AutoscalerRules
 from kschedctl.workloads.controllers import is_static
 
+AutoscalerRules = KarpenterRules | ClusterAutoscalerRules
 _TRIGGERS: Final = (BlockerCode.DISABLED, BlockerCode.UTILIZATION, BlockerCode.NOT_INITIALIZED)
 """These decide when an autoscaler looks at a node. They protect nothing from a planned removal."""
 
@@ -88,7 +88,7 @@ class ScaleDownRules:
         return not any(rules.minimum_blockers(node, removed))
 
     def _rules_for(self, node: Node) -> AutoscalerRules | None:
-        both: tuple[AutoscalerRules | None, ...] = self._karpenter, self._cluster_autoscaler
+        both = self._karpenter, self._cluster_autoscaler
         return next((rules for rules in both if rules and rules.pool_of(node) is not None), None)
 
     def _blockers(self, rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
