@@ -50,12 +50,12 @@ _REMEDIES: Final[Mapping[str, _Remedy]] = {
 }
 """The candidate generator for each filter plugin, apart from evictions."""
 
-_MOST_KINDS_OF_NODES: Final = 6
-_MOST_REMEDIES: Final = 48
+_MAX_NODE_GROUPS: Final = 6
+_MAX_CANDIDATES: Final = 48
 """Candidates per filter."""
-_MOST_TOGETHER: Final = 60
+_MAX_COMBINATIONS: Final = 60
 """Combinations per group of nodes that fail the same filters."""
-_MOST_COMBINED: Final = 4 * _MOST_TOGETHER
+_MAX_RAW_COMBINATIONS: Final = 4 * _MAX_COMBINATIONS
 """The same limit before inconsistent combinations are dropped."""
 
 
@@ -78,43 +78,35 @@ class Remedies:
         if self._situation.record.pod.spec.scheduling_gates:
             yield from ((change,) for change in gates(self._situation))
             return
-        yield from self._open(self._anywhere())
+        yield from self._distinct_allowed(self._anywhere())
 
     def on(self, row: int) -> Iterator[Measures]:
         """Yield candidates for one node."""
         refusing = [name for name, mask in self._situation.refusals.items() if mask[row]]
-        found = islice(self._for_nodes(frozenset(refusing), np.array([row])), _MOST_TOGETHER)
-        yield from self._open(found)
+        candidates = islice(self._for_nodes(frozenset(refusing), np.array([row])), _MAX_COMBINATIONS)
+        yield from self._distinct_allowed(candidates)
 
-    def _open(self, found: Iterator[Measures]) -> Iterator[Measures]:
+    def _distinct_allowed(self, candidates: Iterator[Measures]) -> Iterator[Measures]:
         """Drop duplicates, and candidates that reopen a closed node."""
         seen: set[tuple[str, ...]] = set()
-        for changes in found:
+        for changes in candidates:
             key = tuple(change.text for change in changes)
-            if key not in seen and not any(self._opens(change) for change in changes):
+            targets = (e.target for change in changes for e in change.edits if isinstance(e, ObjectPatch))
+            if key not in seen and not any(t.kind == "Node" and t.name in self._closed for t in targets):
                 seen.add(key)
                 yield changes
-
-    def _opens(self, change: Measure) -> bool:
-        return any(
-            isinstance(edit, ObjectPatch) and edit.target.kind == "Node" and edit.target.name in self._closed
-            for edit in change.edits
-        )
 
     def _anywhere(self) -> Iterator[Measures]:
         situation = self._situation
         kinds = list(islice(situation.obstacles(), 64))
-        for plugins, rows in kinds[:_MOST_KINDS_OF_NODES]:
-            yield from islice(self._for_nodes(plugins, rows), _MOST_TOGETHER)
-        for plugins, rows in kinds[_MOST_KINDS_OF_NODES:]:
+        for plugins, rows in kinds[:_MAX_NODE_GROUPS]:
+            yield from islice(self._for_nodes(plugins, rows), _MAX_COMBINATIONS)
+        for plugins, rows in kinds[_MAX_NODE_GROUPS:]:
             if plugins <= situation.refusing_for_pods:
-                yield from (
-                    (change,)
-                    for change in islice(departures(situation, rows, plugins, scaling=self._disruptive), 6)
-                )
+                yield from self._evictions(plugins, rows, 6)
                 break
-        for found in (new_nodes(situation, self._closed), priorities(situation), profiles(situation)):
-            yield from ((change,) for change in found)
+        for candidates in (new_nodes(situation, self._closed), priorities(situation), profiles(situation)):
+            yield from ((change,) for change in candidates)
 
     def _for_nodes(self, plugins: frozenset[str], rows: Ints) -> Iterator[Measures]:
         """Yield candidates for nodes that fail exactly these filters, cheapest first."""
@@ -123,19 +115,19 @@ class Remedies:
         more = [remedy for remedy in _remedies(by_pods) if remedy not in others]
         ways = [self._parts([*more, *others], rows)]
         if by_pods:
-            leaving: list[Measures] = [
-                (change,)
-                for change in islice(departures(self._situation, rows, by_pods, scaling=self._disruptive), 10)
-            ]
-            ways.append([leaving, *self._parts(others, rows)])
+            ways.append([self._evictions(by_pods, rows, 10), *self._parts(others, rows)])
         for way in ways:
-            for changes in islice(cheapest_first(way, self._costs), _MOST_COMBINED):
+            for changes in islice(cheapest_first(way, self._costs), _MAX_RAW_COMBINATIONS):
                 if (together := _consistent(changes)) is not None:
                     yield together
 
+    def _evictions(self, plugins: Collection[str], rows: Ints, limit: int) -> list[Measures]:
+        changes = departures(self._situation, rows, plugins, scaling=self._disruptive)
+        return [(change,) for change in islice(changes, limit)]
+
     def _parts(self, remedies: Collection[_Remedy], rows: Ints) -> list[list[Measures]]:
         """List the candidates per filter. A PVC change may also resolve an attach limit."""
-        parts = {remedy: list(islice(remedy(self._situation, rows), _MOST_REMEDIES)) for remedy in remedies}
+        parts = {remedy: list(islice(remedy(self._situation, rows), _MAX_CANDIDATES)) for remedy in remedies}
         if not self._disruptive:
             parts = {
                 remedy: [c for c in part if c and risk_of(c) < Risk.DISRUPTIVE]

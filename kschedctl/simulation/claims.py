@@ -30,13 +30,18 @@ from kschedctl.objects.storage import (
 )
 from kschedctl.objects.well_known import BETA_ZONE, ZONE
 from kschedctl.simulation.store import Store
-from kschedctl.volumes.claims import capacity_of, class_of_claim, class_of_volume, requested_storage
+from kschedctl.volumes.claims import (
+    CLASS_ANNOTATION,
+    capacity_of,
+    class_of_claim,
+    class_of_volume,
+    requested_storage,
+)
 from kschedctl.volumes.cluster_storage import ClusterStorage
+from kschedctl.volumes.provisioning import NO_PROVISIONER
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 BOUND: Final = "pv.kubernetes.io/bind-completed"
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
-_CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 
 
 def admit_claim(
@@ -50,7 +55,7 @@ def admit_claim(
     storage_class = _class_of(store, claim)
     if storage_class is None:
         return claim, None
-    if claim.spec.storage_class_name is None and _CLASS_ANNOTATION not in claim.metadata.annotations:
+    if claim.spec.storage_class_name is None and CLASS_ANNOTATION not in claim.metadata.annotations:
         claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
     immediate = (storage_class.volume_binding_mode or "Immediate") == "Immediate"
     if not immediate or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
@@ -131,7 +136,7 @@ def bound_volumes(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
 
 
 def _class_of(store: Store, claim: PersistentVolumeClaim) -> StorageClass | None:
-    name = claim.metadata.annotations.get(_CLASS_ANNOTATION, claim.spec.storage_class_name)
+    name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
     if name is not None:
         return store.find(StorageClass, name)
     defaults = [c for c in store.all(StorageClass) if c.metadata.annotations.get(DEFAULT_CLASS) == "true"]

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -72,11 +73,9 @@ class Release(Struct, frozen=True):
 
     def template_of(self, pod: Pod) -> TopLevel | None:
         """Return the stand-in for a pod's template, if the pod comes from a custom resource."""
-        owner = pod.metadata.controller
-        for made in self.held_templates if owner is not None else ():
-            if owner is not None and (made.namespace, made.name) == (pod.namespace, owner.name):
-                return made
-        return None
+        if (owner := pod.metadata.controller) is None:
+            return None
+        return next((t for t in self.held_templates if object_key(t) == (pod.namespace, owner.name)), None)
 
 
 def load_release(

@@ -34,15 +34,11 @@ def smaller_minimum(cluster: ClusterState, group: GroupAnswer, minimum: int) -> 
     if kind == "CompositePodGroup":
         field = "minGroupCount"
     elif kind == "Workload":
-        found = cluster.objects.find(Workload, name, namespace)
-        at = (
-            next((i for i, g in enumerate(found.spec.pod_groups) if g.name == rest[0]), None)
-            if found
-            else None
-        )
-        if at is None:
+        workload = cluster.objects.find(Workload, name, namespace)
+        names = [entry.name for entry in workload.spec.pod_groups] if workload else []
+        if not names or rest[0] not in names:
             return None
-        where = ("spec", "podGroups", at, "policy", "gang")
+        where = ("spec", "podGroups", names.index(rest[0]), "policy", "gang")
     assert group.minimum is not None
     target, operation = Reference(kind, namespace, name), put(minimum, *where, field)
     # The minimum of a PodGroup is mutable from the API versions of Kubernetes 1.37 on.

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kschedctl.sources.unknown_fields import UnknownField
 
 
-_ASKED_ABOUT = {BY_TYPE[type_].kind: BY_TYPE[type_] for type_ in (Pod, *WORKLOADS)}
+_POD_KINDS = {BY_TYPE[type_].kind: BY_TYPE[type_] for type_ in (Pod, *WORKLOADS)}
 
 
 class PodCandidate(Struct, frozen=True):
@@ -104,13 +104,15 @@ def candidates_of(release: Release, objects: Sequence[TopLevel], paths: Sequence
     placed = [
         (o, place) for o, place in zip(release.objects, release.at, strict=True) if id(o) not in ignored
     ]
-    beside = [(obj, place.file or "") for obj, place in placed if not isinstance(obj, Pod)]
-    companions = tuple(obj for obj, _ in beside)
+    others = [(obj, place.file or "") for obj, place in placed if not isinstance(obj, Pod)]
+    companions = tuple(obj for obj, _ in others)
     found = made_of([(o, p) for o, p in placed if isinstance(o, (Pod, *WORKLOADS))], [*objects, *companions])
     if not found.candidates:
-        raise InputError(f"contains no pods{_instead(release)}", place=Place(file=", ".join(paths)))
+        kinds = sorted({obj.kind for obj in release.objects} | {kind for _, kind in release.skipped})
+        only = f", only {', '.join(kinds)}" if kinds else ""
+        raise InputError(f"contains no pods{only}", place=Place(file=", ".join(paths)))
     candidates = _with_unknown(found.candidates, release) if release.unknown else found.candidates
-    files = tuple(file for _, file in beside)
+    files = tuple(file for _, file in others)
     return replace(found, candidates=candidates, companions=companions, files=files)
 
 
@@ -173,7 +175,7 @@ def no_matches(release: Release) -> list[KschedError]:
     """Return kubectl's error for wrong or removed apiVersions, so that those objects are not silently skipped."""
     problems: list[KschedError] = []
     for unread in release.unread:
-        kind, older = _ASKED_ABOUT.get(unread.kind), OLDER.get((unread.api_version, unread.kind))
+        kind, older = _POD_KINDS.get(unread.kind), OLDER.get((unread.api_version, unread.kind))
         if older is not None:
             right, since = older.today, f" Kubernetes {older.until} removed {unread.api_version}."
         elif kind is not None and is_upstream_group(unread.api_version):
@@ -188,8 +190,3 @@ def no_matches(release: Release) -> list[KschedError]:
             )
         )
     return problems
-
-
-def _instead(release: Release) -> str:
-    kinds = sorted({obj.kind for obj in release.objects} | {kind for _, kind in release.skipped})
-    return f", only {', '.join(kinds)}" if kinds else ""

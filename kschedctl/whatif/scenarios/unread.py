@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from kschedctl.objects.kinds import KINDS, is_upstream_group
 from kschedctl.objects.phrases import either
 from kschedctl.sources.gone_versions import GONE
-from kschedctl.sources.provenance import UnreadObject
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.workloads import WORKLOADS, key_of
@@ -29,19 +28,14 @@ def check_served(release: Release) -> Check:
 
 def _versions(release: Release) -> Iterator[Finding]:
     for unread in release.unread:
-        text = _why_not_taken(unread)
-        if text:
-            yield Finding(f"{unread.kind} in version {unread.api_version} {text}", place=unread.place)
-
-
-def _why_not_taken(unread: UnreadObject) -> str:
-    gone = GONE.get((unread.api_version, unread.kind))
-    if gone is not None:
-        instead = f": use {gone.today}" if gone.today else ""
-        return f"was removed in Kubernetes {gone.until}{instead}"
-    if unread.kind in _READ and is_upstream_group(unread.api_version):
-        return f"is not supported: use {either(list(_READ[unread.kind].api_versions))}"
-    return ""
+        if (removed := GONE.get((unread.api_version, unread.kind))) is not None:
+            instead = f": use {removed.today}" if removed.today else ""
+            text = f"was removed in Kubernetes {removed.until}{instead}"
+        elif unread.kind in _READ and is_upstream_group(unread.api_version):
+            text = f"is not supported: use {either(_READ[unread.kind].api_versions)}"
+        else:
+            continue
+        yield Finding(f"{unread.kind} in version {unread.api_version} {text}", place=unread.place)
 
 
 def _fields(release: Release) -> Iterator[Finding]:

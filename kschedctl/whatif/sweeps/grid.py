@@ -120,7 +120,7 @@ class SweepFile(Struct, frozen=True):
         axes: list[Axis] = []
         problems: list[KschedError] = []
         for at, data in enumerate(self.document.data["axes"]):
-            kind = _kind(data)
+            kind = next(kind for kind in AxisKind if kind in data)
             try:
                 settings = list(self._settings(kind, data[kind], world))
             except UsageError as error:
@@ -252,10 +252,6 @@ def _problems(document: Document) -> Iterator[KschedError]:
             got = f', got {" and ".join(given)}; start each with "- "' if given else ""
             text = f"expected one of {either(list(AxisKind))} per axis{got}"
             yield InputError(text, place=document.place("axes", at))
-
-
-def _kind(data: Mapping[str, Any]) -> AxisKind:
-    return next(kind for kind in AxisKind if kind in data)
 
 
 def _name(kind: AxisKind, data: Any) -> str:
