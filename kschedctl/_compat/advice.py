@@ -1,4 +1,4 @@
-"""Released builders of PVC fixes. Reports do not suggest these fixes, because the pod loses its data."""
+"""Released builders of fixes. Reports do not suggest the PVC fixes, because the pod loses its data."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ import json
 import shlex
 from collections.abc import Iterator
 
-from kschedctl.advice.json_patch import document_of, patched, put, remove
+from kschedctl.advice import kubectl
+from kschedctl.advice.commands import PodHome
+from kschedctl.advice.json_patch import Operation, document_of, patched, put, remove
 from kschedctl.advice.measure import Measure, PodPatch
 from kschedctl.advice.obstacles.claim_parts import mounting, place_of
+from kschedctl.advice.search import Suggestion
 from kschedctl.advice.situation import Situation
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.volumes.catalog import StorageCatalog
@@ -49,3 +52,13 @@ def free_claims(situation: Situation, use: ClaimUse, catalog: StorageCatalog) ->
     for name in unused[:2]:
         text, topic = f"Mount PVC {name} instead of {use.key.name}", f"another claim for {use.volume}"
         yield Measure("new-claim", text, (mounting(situation, use, name),), topic=topic)
+
+
+def pod_commands(self: PodHome, suggestion: Suggestion) -> Iterator[str]:
+    """Yield the commands that apply a fix to every target."""
+    for target in self.targets:
+        operations: list[Operation] = [op for patch in self.patches(suggestion, target) or () for op in patch]
+        if self.file is None:
+            yield from self.commands(suggestion, target, operations)
+        elif operations:
+            yield kubectl.patch_file(self.file, operations)

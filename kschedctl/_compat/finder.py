@@ -15,7 +15,9 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any, Final, cast
 
-from kschedctl._compat.moved import MOVED, RENAMED_MEMBERS
+from kschedctl._compat.moved import MOVED
+from kschedctl._compat.patches import patch_module
+from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS
 
 _ROOT: Final = "kschedctl"
 _SHADOWED: Final = ("explain", "preempt")
@@ -27,7 +29,7 @@ def _parents(module: str) -> Iterator[str]:
         yield module
 
 
-_MODULES: Final = {old.partition(":")[0] for old in (*MOVED, *RENAMED_MEMBERS)}
+_MODULES: Final = {old.partition(":")[0] for old in (*MOVED, *OLD_MEMBERS, *OLD_CALLS)}
 _PACKAGES: Final = {parent for module in _MODULES for parent in _parents(module)}
 
 
@@ -133,22 +135,7 @@ class _ForwardingLoader:
         module.__spec__.loader = module.__loader__ = self._loader
         self._loader.exec_module(module)
         vars(module).setdefault("__getattr__", partial(_old_attribute, module))
-        for old, new in RENAMED_MEMBERS.get(module.__name__.removeprefix(f"{_ROOT}."), {}).items():
-            owner, _, name = old.partition(".")
-            setattr(getattr(module, owner), name, _RenamedMember(f"{module.__name__}.{old}", new))
-
-
-class _RenamedMember:
-    """Deprecated alias of another member."""
-
-    def __init__(self, old: str, new: str) -> None:
-        self._old, self._new = old, new
-
-    def __get__(self, instance: object, owner: type) -> Any:
-        if instance is None:  # help() and other introspection must not warn
-            return getattr(owner, self._new)
-        warnings.warn(f"{self._old} is deprecated; use {self._new}", DeprecationWarning, stacklevel=2)
-        return getattr(instance, self._new)
+        patch_module(module)
 
 
 class _RootPackage(ModuleType):

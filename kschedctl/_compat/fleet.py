@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from kschedctl.errors import InputError, KschedError, UsageError
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.world import World
 from kschedctl.sources.document import raise_all
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.fleet.catalogue import Catalogue
+from kschedctl.whatif.fleet.removal_search import RemovalSearch
 
 
 def check_models(catalogue: Catalogue, world: World) -> None:
@@ -24,3 +29,10 @@ def check_models(catalogue: Catalogue, world: World) -> None:
         except UsageError as error:
             problems.append(InputError(error.message, place=place, hint=error.hint))
     raise_all(problems)
+
+
+def init_removal_search(
+    self: RemovalSearch, session: Session, workload_of: object, *args: Any, **kwargs: Any
+) -> None:
+    """Search in a simulation of the session."""
+    RemovalSearch.__init__(self, Simulator.attach(session), *args, **kwargs)

@@ -5,13 +5,11 @@
     "old.module:Name": "new.module:NewName"  one name that was renamed
 
 The old module and its packages may or may not still exist. A successor may itself have an entry, so a second move
-only adds lines. If a signature changed, point the name at a function in `_compat.adapters`.
+only adds lines. If a signature changed, point the name at a function in `_compat.adapters`. For members of classes,
+and for functions that keep their path, see `signatures.py`.
 """
 
 from typing import Final
-
-RENAMED_MEMBERS: Final = {"questions.cluster": {"Cluster.absent_kinds": "kinds_caveats"}}
-"""Current module -> old method or property of one of its classes -> the new name."""
 
 MOVED: Final = {
     "api": "questions.cluster",
@@ -306,6 +304,31 @@ MOVED: Final = {
     "whatif.updates.rolling_update:stuck_text": "_compat.rollouts",
     "whatif.updates.rolling_update:take_away": "_compat.rollouts",
     "whatif.world.world:Created": "_compat.runners",
+    # Replaced by field validators, the plugin registry and the controllers.
+    "admission.validation.labels:validate_label_key": "_compat.validation",
+    "admission.validation.labels:validate_label_values": "_compat.validation",
+    "admission.validation.metadata:validate_metadata": "_compat.validation",
+    "admission.validation.pod_spec:validate_pod_spec": "_compat.validation",
+    "admission.validation.problems": "_compat.validation",
+    "framework.default_plugins:default_plugins": "_compat.framework",
+    "framework.default_plugins:points_of": "_compat.framework",
+    "live.trouble:Status": "live.decoders:ApiStatus",
+    "objects.selectors:parse_int64": "objects.go:parse_int",
+    "plugins.registry:PLUGINS": "plugins.registry:IN_TREE",
+    "reports.sentences:verdict": "reports.explain.sentences",
+    "whatif.candidates:load_manifests": "_compat.manifests",
+    "whatif.disruption.waves:Waves": "_compat.stepping",
+    "whatif.expectations:check_all": "_compat.manifests",
+    "whatif.rolling:roll": "_compat.stepping",
+    "whatif.rolling_deployment:roll_deployment": "_compat.stepping:roll",
+    "whatif.rolling_members:roll_members": "_compat.stepping:roll",
+    "whatif.scale:resize": "_compat.simulation",
+    "whatif.updates.rolling:roll_of": "_compat.stepping:Roll",
+    "whatif.updates.rolling_daemons:DaemonRoll": "_compat.stepping:Roll",
+    "whatif.updates.rolling_deployment:DeploymentRoll": "_compat.stepping:Roll",
+    "whatif.updates.rolling_members:MembersRoll": "_compat.stepping:Roll",
+    "whatif.updates.rolling_update:Roll": "_compat.stepping:Roll",
+    "whatif.waves:Waves": "_compat.stepping",
     # Moved in 0.2.0.
     "advice.combinations": "advice.costs",
     "advice.obstacles.member_claims": "advice.obstacles.written_claims",

@@ -24,6 +24,7 @@ from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.replicas import add_missing, take_superfluous
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import PodOrigin, Task
@@ -31,6 +32,7 @@ from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
+from kschedctl.workloads import Workload
 from kschedctl.workloads.daemon_set import daemon_spec, is_eligible
 
 
@@ -156,3 +158,9 @@ def place_of_coming_pod(world: World, reference: str) -> int | None:
     keys = [task.key for task in world.tasks if task.origin in (PodOrigin.NEW, PodOrigin.DAEMON)]
     key = (namespace or "default", name)
     return keys.index(key) if key in keys and kind_named(kind) == kind_named("pod") else None
+
+
+def resize(world: World, workload: Workload) -> None:
+    """Delete or request pods to match a workload's replica count."""
+    take_superfluous(world, workload)
+    add_missing(world, workload, None)

@@ -45,12 +45,19 @@ class Connection:
     """
 
     def __init__(
-        self, client: Any, context: str = "", *, as_user: str | None = None, as_groups: Sequence[str] = ()
+        self,
+        client: Any,
+        context: str = "",
+        headers: Sequence[tuple[str, str]] = (),
+        *,
+        as_user: str | None = None,
+        as_groups: Sequence[str] = (),
     ) -> None:
         self._client, self._lock = client, threading.Lock()
         cluster = ClusterEntry(server=client.configuration.host, proxy_url=client.configuration.proxy or "")
         user = UserEntry(as_user=as_user or "", as_groups=tuple(as_groups))
         self._configure(SelectedContext(context, "", cluster, user), {}, SecretMask())
+        self._headers += headers
         self._pool = client.rest_client.pool_manager
 
     def _configure(self, context: SelectedContext, environment: Mapping[str, str], mask: SecretMask) -> None:

@@ -52,10 +52,10 @@ def missing_members(owner: StatefulSet, there: Iterable[int] = (), most: int | N
     return Expansion(found.pods, found.others, counted)
 
 
-def expand_stateful_set(owner: StatefulSet, ordinals: Iterable[int]) -> Expansion:
+def expand_stateful_set(owner: StatefulSet, ordinals: Iterable[int] | None = None) -> Expansion:
     """Create the replicas with these ordinals, in the order given, and their PVCs."""
     revision = f"{owner.name}-{template_hash(owner.spec.template)}"
-    wanted = list(ordinals)
+    wanted = list(ordinals_of(owner) if ordinals is None else ordinals)
     pods = tuple(_pod(owner, ordinal, revision) for ordinal in wanted)
     claims = tuple(
         _claim(owner, template, ordinal)

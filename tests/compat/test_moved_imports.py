@@ -108,3 +108,21 @@ def test_every_export_is_listed():
 def test_help_works_for_public_names(name):
     value = getattr(kschedctl, name)
     assert value.__doc__.splitlines()[0] in pydoc.render_doc(value)
+
+
+def test_current_calls_load_no_adapter():
+    run_python("""
+import sys, kschedctl
+cluster = kschedctl.Cluster.load("fixtures/in-flight/cluster.yaml")
+kschedctl.simulate(cluster, kschedctl.SimulationQuestion(manifests=["fixtures/in-flight/release.yaml"]))
+loaded = {name.rpartition(".")[2] for name in sys.modules if name.startswith("kschedctl._compat.")}
+assert loaded == {"finder", "moved", "patches", "signatures"}, loaded
+""")
+
+
+def test_old_arguments_warn_at_the_caller():
+    from kschedctl.admission.context import AdmissionContext
+
+    with pytest.deprecated_call() as caught:
+        AdmissionContext.of()
+    assert [warning.filename for warning in caught] == [__file__]

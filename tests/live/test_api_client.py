@@ -83,3 +83,8 @@ def test_plugin_errors_omit_credentials(tmp_path, args):
             {"apiVersion": VERSION, "command": "sh", "args": args}, {}, str(tmp_path), 10
         )
     assert SECRET not in "".join(traceback.format_exception(caught.value))
+
+
+def test_extra_headers_are_sent(configure, server):
+    Connection(ApiClient(load(configure())), "admin", [("Impersonate-User", "jo")]).get("/version", {}, 10)
+    assert server.seen[-1].headers["impersonate-user"] == "jo"

@@ -89,7 +89,7 @@ def evicted_pod(
     )
 
 
-def displaced(evicted: Evicted, facts: PodFacts, profiles: Collection[str]) -> Displaced:
+def displaced(evicted: Evicted, facts: PodFacts, profiles: Collection[str] = ()) -> Displaced:
     """Build the entry for a victim and, recursively, the pods that its replacement preempts."""
     record = evicted.pod
     scheduler = record.pod.spec.scheduler_name

@@ -1,0 +1,67 @@
+"""Add released members and signatures to a module that has just loaded. Adapters are imported on first use."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable
+from functools import wraps
+from importlib import import_module
+from operator import attrgetter
+from types import ModuleType
+from typing import Any
+
+from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, IsOldCall
+
+
+def patch_module(module: ModuleType) -> None:
+    """Apply the module's entries in `OLD_MEMBERS` and `OLD_CALLS`."""
+    key = module.__name__.partition(".")[2]
+    for old, new in OLD_MEMBERS.get(key, {}).items():
+        setattr(*_owner_and_name(module, old), _OldMember(f"{module.__name__}.{old}", new))
+    for path, (is_old, target) in OLD_CALLS.get(key, {}).items():
+        owner, name = _owner_and_name(module, path)
+        current = vars(owner)[name]
+        wrapper = _accepting_old_calls(getattr(current, "__func__", current), is_old, target)
+        setattr(owner, name, classmethod(wrapper) if isinstance(current, classmethod) else wrapper)
+
+
+def _owner_and_name(module: ModuleType, path: str) -> tuple[object, str]:
+    owner, _, name = path.rpartition(".")
+    return getattr(module, owner) if owner else module, name
+
+
+def _adapter(target: str) -> Any:
+    module, _, name = target.partition(":")
+    return getattr(import_module(f"{__package__}.{module}"), name)
+
+
+def _accepting_old_calls(function: Callable[..., Any], is_old: IsOldCall, target: str) -> Callable[..., Any]:
+    @wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        if not is_old(args, kwargs):
+            return function(*args, **kwargs)
+        name = f"{function.__module__}.{function.__qualname__}"
+        warnings.warn(f"{name} with these arguments is deprecated", DeprecationWarning, stacklevel=2)
+        old, is_renamed, new = target.partition("=")
+        if is_renamed:
+            return function(*args, **{new: kwargs.pop(old)}, **kwargs)
+        return _adapter(target)(*args, **kwargs)
+
+    return call
+
+
+class _OldMember:
+    """Deprecated member of an earlier release."""
+
+    def __init__(self, old: str, new: str) -> None:
+        self._old, self._new = old, new
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        is_adapter = ":" in self._new
+        if instance is not None:  # help() and other introspection must not warn
+            hint = "" if is_adapter or self._new.startswith("_") else f"; use {self._new}"
+            warnings.warn(f"{self._old} is deprecated{hint}", DeprecationWarning, stacklevel=2)
+        if is_adapter:
+            member = _adapter(self._new)
+            return member.__get__(instance, owner) if hasattr(member, "__get__") else member
+        return getattr(owner, self._new, self) if instance is None else attrgetter(self._new)(instance)

@@ -1,0 +1,137 @@
+"""Released members and signatures of classes and functions that still exist.
+
+When its module loads, a function in `OLD_CALLS` gets a wrapper that sends old calls to an adapter. That costs a check
+per call, so do not list functions of the scheduling cycle. Prefer an optional parameter if the layers allow one.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+OLD_MEMBERS: Final = {
+    "advice.obstacles.written_claims": {"WrittenClaim.told": "label"},
+    "cluster.pods": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
+    "framework.configuration.args": {"PluginArgs.plugin": "framework:plugin_of_args"},
+    "framework.plugin": {"PluginContext.version": "gates.version"},
+    "framework.versions.version": {
+        "Version.V1_34": "framework:V1_34",
+        "Version.V1_36": "framework:V1_36",
+        "Version.value": "minor",
+    },
+    "questions.cluster": {"Cluster.absent_kinds": "kinds_caveats"},
+    "run.run": {"Run.start": "members:start"},
+    "scheduling.cycle": {
+        "Scheduler.candidate_limits": "_policy.candidate_limits",
+        "Scheduler.choose": "framework:choose",
+        "Scheduler.sampling_target": "_policy.target",
+    },
+    "simulation.disruption_budgets": {
+        "Budget.charge": "members:charge",
+        "Budget.credit": "members:credit",
+        "Budget.rule": "members:rule",
+        "DisruptionBudgets.lose": "members:lose",
+        "DisruptionBudgets.recover": "members:recover",
+    },
+    "simulation.session": {"Session.numbered": "members:numbered"},
+    "simulation.world": {
+        "World.displace": "evict_pod",
+        "World.is_replaced_once_gone": "members:is_replaced_once_gone",
+        "World.recreate": "members:recreate",
+        "World.renew_volume_claims": "members:renew_volume_claims",
+    },
+    "whatif.capacity.capacity": {"FillingQuestion.asks": "wanted"},
+    "whatif.disruption.survival": {"Survival.fatal": "members:fatal"},
+    "whatif.scenarios.scenario": {"Scenario.told": "change_texts"},
+}
+"""Module -> old member of one of its classes -> an attribute path from the instance, or `module:adapter`."""
+
+IsOldCall = Callable[[tuple[Any, ...], dict[str, Any]], bool]
+
+
+def _lacks(position: int, name: str) -> IsOldCall:
+    return lambda args, kwargs: len(args) <= position and name not in kwargs
+
+
+def _passes(name: str, position: int = 0, types: tuple[type, ...] = ()) -> IsOldCall:
+    """Match a call with an old keyword, or with an argument of an old type at a position."""
+    return lambda args, kwargs: name in kwargs or (len(args) > position and isinstance(args[position], types))
+
+
+def _passes_object_with(attribute: str, position: int, name: str) -> IsOldCall:
+    return lambda args, kwargs: (
+        name in kwargs or (len(args) > position and hasattr(args[position], attribute))
+    )
+
+
+def _has_old_plugins(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+    return "factories" in kwargs or (
+        len(args) > 2
+        and not hasattr(args[2], "with_plugins")
+        and not all(hasattr(plugin, "spec") for plugin in args[2].values())
+    )
+
+
+def _validators(*names: str) -> dict[str, tuple[IsOldCall, str]]:
+    return {f"validate_{name}": (_passes("path", 0, (str,)), f"validation:validate_{name}") for name in names}
+
+
+def _renamed(old: str, new: str) -> tuple[IsOldCall, str]:
+    return _passes(old), f"{old}={new}"
+
+
+OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
+    "admission.context": {
+        "AdmissionContext.of": (
+            lambda args, kwargs: not (args[1:] or kwargs.get("gates")),
+            "validation:context_of",
+        )
+    },
+    "admission.validation.affinity": _validators("affinity"),
+    "admission.validation.containers": {
+        "validate_containers": (
+            _passes_object_with("containers", 0, "spec"),
+            "validation:validate_containers",
+        )
+    },
+    "admission.validation.labels": _validators("labels", "label_selector", "value_count"),
+    "admission.validation.resource_claims": _validators("resource_claims"),
+    "admission.validation.resources": _validators("container_resources", "overhead", "pod_resources"),
+    "admission.validation.tolerations": _validators("tolerations"),
+    "admission.validation.topology_spread": _validators("spread_constraints"),
+    "admission.validation.volumes": _validators("volumes"),
+    "advice.commands": {"PodHome.commands": (_lacks(2, "target"), "advice:pod_commands")},
+    "framework.configuration.args_validation": {
+        "validate_fit_args": (_passes_object_with("facts", 1, "version"), "framework:validate_fit_args")
+    },
+    "framework.configuration.decode": {
+        "decode_configuration": (_lacks(2, "args_types"), "framework:decode_configuration")
+    },
+    "framework.configuration.inconsistencies": {
+        "inconsistencies": (_lacks(1, "registry"), "framework:inconsistencies")
+    },
+    "framework.configuration.load": {
+        "load_configuration": (_lacks(3, "registry"), "framework:load_configuration")
+    },
+    "framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
+    "live.trouble": {"tls_trouble": _renamed("error", "reason")},
+    "objects.pod_requests": {
+        name: (_passes("in_place_pod_level"), f"framework:{name}")
+        for name in ("pod_requests_with_status", "pod_non_zero_requests")
+    },
+    "questions.ask": {"overview_of": _renamed("asked", "question")},
+    "reports.caveats.candidates": {"candidate_caveats": _renamed("manifests", "found")},
+    "scheduling.cycle": {
+        "Scheduler.__init__": (_passes("plugins", 3, (Mapping,)), "framework:init_scheduler")
+    },
+    "simulation.world": {"World.create": (_passes_object_with("__iter__", 1, "pods"), "members:create_pods")},
+    "sources.redaction.names": {
+        f"{owner}.derived": (_passes("prefix", 3, (str,)), "members:derived")
+        for owner in ("Collected", "Replacements")
+    },
+    "whatif.fleet.removal_search": {
+        "RemovalSearch.__init__": (
+            _passes_object_with("scheduler", 1, "session"),
+            "fleet:init_removal_search",
+        )
+    },
+}
+"""Module -> function or method -> the test for an old call, and `module:adapter` or `old_keyword=new_keyword`."""
