@@ -102,6 +102,12 @@ def test_custom_change_writes_pods():
     assert tasks == {"web-0": (True, "a"), "web-1": (True, "a"), "extra": (False, "")}
 
 
+def test_apply_manifests():
+    world, mode = start()[1], old("whatif.world.change_forms:RolloutMode").ROLLING
+    old("whatif.world.release:apply_manifests")(world, objects(node("c")), mode)
+    assert [added.name for added in world.nodes] == ["a", "b", "c"]
+
+
 def test_renewed_claim_is_unbound():
     volume = {"name": "tmp", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "controller": True, "uid": "default/p"}

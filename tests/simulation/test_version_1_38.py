@@ -7,7 +7,7 @@ import yaml
 
 from kschedctl.framework.versions import DEFAULT, NEWEST
 from tests.consistency import cli
-from tests.simulation.files import caveats
+from tests.simulation.files import caveats, scenario
 from tests.whatif.builders import controlled, node, pod, workload
 
 FIXTURE = Path(__file__).parents[2] / "fixtures/upgrade-1.38/cluster.yaml"
@@ -120,3 +120,14 @@ def test_another_kubelet_version_counts_where_rules_differ(ask, command, kubelet
     assert report["scheduler"]["version"] == "1.37"
     found = [one for one in report["cluster"]["caveats"] if one["code"] == "version-assumed"]
     assert [one["mayChangeAnswer"] for one in found] == counts
+
+
+@pytest.mark.parametrize("source", ["c.json", "s.json"])
+@pytest.mark.parametrize(
+    "command", ["preempt p.json", "capacity p.json", "drain a", "gate g.json", "plan --shrink"]
+)
+def test_every_command_reports_another_kubelet_version(ask, command, source):
+    cluster = [node(name, nodeInfo={"kubeletVersion": "v1.33.4-eks-3025e55"}) for name in "ab"]
+    ask("snapshot convert c.json -o s.json", c=cluster)
+    gate = scenario({"schedulable": "all"}, manifests=["p.json"])
+    assert "version-assumed" in str(ask(f"{command} -c {source}", p=pod("p"), g=gate)[1])
