@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
@@ -160,3 +162,9 @@ def _with_live_state(workload: Workload, old: Workload | None) -> Workload:
     replicas = old.spec.replicas if workload.spec.replicas is None else workload.spec.replicas
     template = old.spec.template if is_paused(workload) else workload.spec.template
     return replace(workload, spec=replace(workload.spec, replicas=replicas, template=template))
+
+
+def apply_manifests(world: World, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:
+    """Apply objects in their order."""
+    for obj in objects:
+        release(world, obj, rollout)

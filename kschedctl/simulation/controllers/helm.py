@@ -11,7 +11,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.apply import delete_old_pods, delete_workload, release
+from kschedctl.simulation.apply import apply_manifests, delete_old_pods, delete_workload, release
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.task import PodOrigin, Task
@@ -47,8 +47,7 @@ def install(
         main = [*late, *_with_pods(helm.main)]
         world.release_steps = [*([hook] for hook in pre), main, *([hook] for hook in post)]
         objects = [obj for obj in objects if not isinstance(obj, Pod) and obj not in late]
-    for obj in objects:
-        release(world, obj, rollout)
+    apply_manifests(world, objects, rollout)
 
 
 def _with_pods(objects: Sequence[TopLevel]) -> list[TopLevel]:
