@@ -404,7 +404,6 @@ MOVED: Final = {
     "whatif.world.provisioning": "simulation.claims",
     "whatif.world.provisioning:ready_claim": "_compat.simulation",
     "whatif.world.release": "simulation.apply",
-    "whatif.world.release:apply_manifests": "_compat.simulation",
     "whatif.world.release:create_deployed": "_compat.simulation",
     "whatif.world.removal": "_compat.simulation",
     "whatif.world.removal:remove_nodes": "simulation.nodes",

@@ -18,12 +18,11 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers
-from kschedctl.simulation.apply import release
 from kschedctl.simulation.claims import admit_claim
 from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.modes import FailMode, RolloutMode
+from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.replicas import add_missing, take_superfluous
 from kschedctl.simulation.session import Session
@@ -42,12 +41,6 @@ def apply_changes(world: World, changes: Iterable[Change]) -> None:
     for change in changes:
         change.apply(world)
     follow_nodes(world)
-
-
-def apply_manifests(world: World, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:
-    """Apply objects in order."""
-    for obj in objects:
-        release(world, obj, rollout)
 
 
 def follow_nodes(world: World) -> None:
