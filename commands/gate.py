@@ -112,7 +112,7 @@ def gate(
             workers=Workers(jobs, folder=os.environ.get(FOLDER_VARIABLE, "")),
         )
     for to_file, path in outputs:
-        _write(path, to_file([answer], Look(width=120)))
+        _write(path, to_file([answer], Look(width=120, allowed_caveats=look_of(report).allowed_caveats)))
     emit_pieces(write([answer], look_of(report)), report)
     clusters = [
         allowing(s.simulation.cluster, s.allowed_caveats)

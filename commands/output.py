@@ -66,6 +66,9 @@ def look_of(options: DataOptions) -> Look:
         or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
         now=datetime.now(UTC),
+        allowed_caveats=tuple(options.allow_caveat or ())
+        if isinstance(options, ReportOptions) and options.strict_caveats
+        else None,
     )
 
 

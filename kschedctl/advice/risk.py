@@ -21,11 +21,11 @@ class Risk(IntEnum):
 EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
     "wait": (Risk.SAFE, "no change is needed"),
     "autoscale": (Risk.SAFE, "no change is needed; use --autoscale to count them"),
-    "pool-limit": (Risk.TRADE_OFF, "node costs rise"),
+    "pool-limit": (Risk.TRADE_OFF, "adds cost"),
     "uncordon": (Risk.TRADE_OFF, "may interrupt its maintenance"),
     "node-repair": (Risk.SAFE, "the taint is removed once that is resolved"),
     "gate": (Risk.SAFE, "scheduling then starts; the controller's status or logs show what it waits for"),
-    "new-node": (Risk.SAFE, "node costs rise"),
+    "new-node": (Risk.SAFE, "adds cost"),
     "new-volume": (Risk.SAFE, "needs a disk on that node"),
     "device-plugin": (Risk.SAFE, "needs a node with that hardware"),
     "typo": (Risk.TRADE_OFF, "changes the placement if it was not a typo"),

@@ -50,7 +50,10 @@ def shortage(
         total = sum(use.get(offer.name, 0) for use in used) + consumed[offer.name]
         if total > offer.value.nano:
             free = nano_text(max(0, offer.value.nano - total + consumed[offer.name]))
-            return f"requests {nano_text(consumed[offer.name])} {offer.name}, {free} of {offer.value} free"
+            taken = total - consumed[offer.name]
+            state = f" ({'partly' if taken < offer.value.nano else 'fully'} allocated)" if taken else ""
+            request = f"{nano_text(consumed[offer.name])} device {offer.name}"
+            return f"requests {request}, {free} of {offer.value} free{state}"
     return ""
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 
 from msgspec import Struct
 
@@ -11,7 +12,7 @@ from kschedctl.dra.pod_claims import NodeFit, NodeMisfit, PodClaims
 from kschedctl.dra.requests import Ask
 from kschedctl.dra.trace import IN_USE, RefusedDevices, RequestTrace
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import names_text, plural
+from kschedctl.objects.phrases import devices_text, names_text, plural
 from kschedctl.objects.resource import AllocationResult, ResourceClaim
 from kschedctl.objects.selectors import NodeTerm
 
@@ -57,7 +58,7 @@ def explain(claims: PodClaims, node: Node, answer: NodeMisfit, held: Holders) ->
     sentences = tuple(
         ClaimSentence(
             request_text(trace, _counted, _in_use),
-            request_text(trace, _names, _holding(held)),
+            request_text(trace, partial(_quoted, node), _holding(held)),
             _blocking(trace),
         )
         for trace in (answer.cycle.explain(node) if answer.cycle is not None else ())
@@ -117,7 +118,7 @@ def request_text(
         users = {
             user: None for device, user in trace.blocked_by if user != device and device in refusal.devices
         }
-        used_by = f" (used by {named(list(users))})" if users else ""
+        used_by = f" (taken by {named(list(users))}, already allocated)" if users else ""
         sentences.append(f"Cannot use {_refusal(refusal, named, in_use)}{used_by}")
     return ". ".join(sentences)
 
@@ -146,6 +147,10 @@ def _counted(devices: Sequence[DeviceId]) -> str:
 
 def _names(devices: Sequence[DeviceId]) -> str:
     return names_text([f"{device.pool}/{device.device}" for device in devices], _SHOWN)
+
+
+def _quoted(node: Node, devices: Sequence[DeviceId]) -> str:
+    return devices_text([f"{device.pool}/{device.device}" for device in devices], (node.name,))
 
 
 def _in_use(devices: Sequence[DeviceId]) -> str:

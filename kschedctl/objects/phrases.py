@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 _MOST_NAMES: Final = 5
@@ -32,3 +32,12 @@ def either(options: Sequence[str]) -> str:
 def missing_text(kind: str, name: str) -> str:
     """Return the hint for an object that is missing from the input but may exist in the cluster."""
     return f"{kind} {name} is not in the input; add its manifest, or take the snapshot with that kind"
+
+
+def devices_text(devices: Sequence[str], nodes: Collection[str]) -> str:
+    """Name DRA devices given as `pool/name`: `device "full" on n1`. Most pools are named after their node."""
+    pool, where = devices[0].rpartition("/")[0] if devices else "", ""
+    if pool in nodes and all(device.rpartition("/")[0] == pool for device in devices):
+        devices, where = [device.rpartition("/")[2] for device in devices], f" on {pool}"
+    names = names_text([f'"{device}"' for device in devices], 4)
+    return f"{'devices' if devices[1:] else 'device'} {names}{where}"

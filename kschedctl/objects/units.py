@@ -45,6 +45,14 @@ def amount_texts(resource: str, amounts: Iterable[int]) -> list[str]:
             finer[amount] += 1
 
 
+def subtraction_texts(resource: str, larger: int, smaller: int) -> list[str]:
+    """Format two amounts so that their difference adds up: `2312Mi` and `2048Mi`, not `2.3Gi` and `2Gi`."""
+    amounts, unit = (larger, smaller), _usual_step(larger - smaller)
+    if all(amount * 10 % 1024 ** _usual_step(amount) == 0 for amount in amounts):  # nothing is rounded
+        return amount_texts(resource, amounts)
+    return [_text(resource, amount, max(0, _usual_step(amount) - unit)) for amount in amounts]
+
+
 def amount_phrase(resource: str, amount: int, *, more: bool = False) -> str:
     """Name an amount and its resource: `2 cpu`, `7Gi more memory`, `1 byte of memory`."""
     gap = " more " if more else " "

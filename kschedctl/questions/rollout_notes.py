@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import Deployment, DeploymentStrategy, RollingUpdateDeployment
 from kschedctl.objects.meta import TopLevel
 from kschedctl.questions.cluster import Cluster
+from kschedctl.reports.next_steps import SURGE_ADVICE
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.controllers.deployment import surge_and_unavailable
 from kschedctl.whatif.rollout_spread import SpreadAtEnd, broken_spreads, by_revision, spreads_at_end
@@ -97,8 +98,7 @@ def _of_surge(cluster: Cluster, options: SchedulingOptions, plan: Plan, found: S
         if new is not old and isinstance(new, Deployment)
     }
     return [
-        f"{key} is blocked by its own old pods. Set maxSurge: 0 and maxUnavailable: 1 to complete the rollout "
-        f"(trade-off: {consequence})"
+        f"{key} is blocked by its own old pods. {SURGE_ADVICE} (verified; trade-off: {consequence})"
         for key, consequence in downtime.items()
         if key not in left
     ]

@@ -5,13 +5,14 @@ Each kind of report builds its document in its own `document.py`, and `kschedctl
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from datetime import datetime
+from itertools import groupby
 from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
-from kschedctl.reports.medium import UNLIMITED, Limits, Medium
+from kschedctl.reports.medium import BRIEF, FULL, UNLIMITED, Limits, Medium
 from kschedctl.reports.node_names import LocatedNode
 from kschedctl.reports.table import Table
 from kschedctl.reports.tone import Tone
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from kschedctl.framework.registry import Registry
     from kschedctl.reports.figures import Figure
 
+_MAX_FACTS: Final = 5
 CAVEAT: Final = "caveat"
 """Label of a caveat. The terminal prints each caveat once across several reports."""
 
@@ -256,6 +258,17 @@ class ReportDocument(Struct, frozen=True):
     node_suffix: str = ""
     nodes: Sequence[LocatedNode] = ()
     key_figures: Sequence[KeyFigure] = ()
+
+
+def capped_facts(rows: Iterable[tuple[str, str]], labels: Collection[str]) -> list[Block]:
+    """Lay out facts. Brief media show only the first few that have one of these labels."""
+    rows, brief = list(rows), []
+    for label, group in groupby(rows, key=lambda row: row[0]):
+        entries = list(group)
+        if label in labels and len(entries) > _MAX_FACTS + 1:
+            entries[_MAX_FACTS:] = [(label, f"{len(entries) - _MAX_FACTS:,} more, see -o wide")]
+        brief += entries
+    return [Only(BRIEF, lambda: FactList.of(brief)), Only(FULL, lambda: FactList.of(rows))]
 
 
 def wanted(blocks: Iterable[Block], medium: Medium) -> Iterator[Shown]:

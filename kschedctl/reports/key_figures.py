@@ -72,7 +72,7 @@ def drain_key_figures(report: Drain) -> list[KeyFigure]:
         *_problem("Pods blocked by PDBs", len({pod for held in report.deadlocks for pod in held.pods})),
         *_pod_problems(report),
         _count("Eviction waves", report.waves),
-        *_utilization(report.load),
+        *(() if report.blocked else _utilization(report.load)),
     ]
 
 

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from types import MappingProxyType
 from typing import Final
 
-FAILURE_ADVICE: Final = (
-    "Check the spare capacity, spread constraints and volumes of the pods that cannot be rescheduled. "
+from kschedctl.reports.caveats.quotas import REFUSED_BY_QUOTA
+from kschedctl.reports.model import Caveat
+
+FAILURE_COMMAND: Final = (
     "For verified fixes, use the same inputs and --fail-mode with: "
     "kschedctl simulate --fail-domain topology.kubernetes.io/zone=ZONE (or kubernetes.io/hostname=NODE)"
+)
+FAILURE_ADVICE: Final = (
+    "Check the spare capacity, spread constraints and volumes of the pods that cannot be rescheduled. "
+    + FAILURE_COMMAND
 )
 
 ADVICE_BY_RULE: Final = MappingProxyType(
@@ -21,9 +28,30 @@ ADVICE_BY_RULE: Final = MappingProxyType(
         "spread": "Check the workload's topologySpreadConstraints, and that each domain has free capacity",
         "nodes-needed": "Check the release's replicas and requests, or allow more nodes in the scenario",
         "cost": "Check the release's replicas and requests, or allow a higher cost in the scenario",
-        "no-unread": "Describe the pod templates of these kinds with --pod-templates",
+        "no-unread": "Correct these fields and API versions in the manifests",
         "served": "Move the manifests to an API version that the cluster serves",
         "upgradable": "To see the steps and fixes: kschedctl drain -l POOL --replace",
     }
 )
 """Next steps for failed gate expectations."""
+
+SURGE_ADVICE: Final = "Set maxSurge: 0 and maxUnavailable: 1 to complete the rollout"
+"""A simulation's note that has this text is shown as a next step."""
+QUOTA_ADVICE: Final = (
+    "Raise the ResourceQuota, or adjust the pods' requests and limits to satisfy it "
+    "(kubectl describe resourcequota -A shows its usage)"
+)
+_ADVICE_BY_CAVEAT: Final = {
+    REFUSED_BY_QUOTA: QUOTA_ADVICE,
+    "multi-attach": "Give each pod its own PVC, use a ReadWriteMany volume, "
+    "or keep the pods that share it on one node",
+    "namespace-node-selector": "Check whether the cluster applies the namespace's node selector "
+    "(kubectl create --dry-run=server -o yaml -f FILE), and that suitable nodes have its labels",
+    "scheduler-differs": "Pass the cluster's KubeSchedulerConfiguration with --scheduler-config FILE",
+}
+
+
+def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:
+    """Say what to do about the caveats that may keep a schedulable pod from running."""
+    codes = {caveat.code for caveat in caveats}
+    return [text for code, text in _ADVICE_BY_CAVEAT.items() if code in codes]

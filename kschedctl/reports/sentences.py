@@ -25,8 +25,8 @@ UNTRIED: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProxyType(
         ),
         "Invalid": ("would be rejected by the API server",) * 2,
         "NoProfile": (
-            "uses another scheduler and was not evaluated",
-            "use another scheduler and were not evaluated",
+            "is not scheduled: it uses another scheduler",
+            "are not scheduled: they use another scheduler",
         ),
         "Terminating": (
             "is being deleted and will not be scheduled",

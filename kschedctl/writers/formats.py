@@ -37,6 +37,7 @@ class Look(Struct, frozen=True):
         quiet: Whether to print only the verdict.
         now: The current time, used to print ages. None prints timestamps.
         registry: Supplies plugin titles. None means the built-in plugins.
+        allowed_caveats: In strict mode, the ids of the accepted caveats. None turns strict mode off.
     """
 
     width: int = 80
@@ -45,3 +46,4 @@ class Look(Struct, frozen=True):
     quiet: bool = False
     now: datetime | None = None
     registry: Registry | None = None
+    allowed_caveats: tuple[str, ...] | None = None

@@ -82,7 +82,7 @@ def _for_people(documents_at: str, place: str) -> Writer[Any]:
     def write(reports: Iterable[Any], look: Look, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
         def all_documents() -> Iterator[ReportDocument]:
             yield from above
-            yield from documents(reports, Context(look.now, look.registry))
+            yield from _laid_out(documents, reports, look)
 
         return cast("Iterator[str]", pieces(all_documents(), look))
 
@@ -102,11 +102,22 @@ def _as_page(documents_at: str, place: str) -> Writer[Any]:
 
         def all_documents() -> Iterator[ReportDocument]:
             yield from above
-            yield from documents(noted(), Context(look.now, look.registry))
+            yield from _laid_out(documents, noted(), look)
 
         return cast("Iterator[str]", pieces(all_documents(), look, passed))
 
     return write
+
+
+def _laid_out(
+    documents: Callable[..., Iterable[ReportDocument]], reports: Iterable[Any], look: Look
+) -> Iterable[ReportDocument]:
+    context = Context(look.now, look.registry)
+    if look.allowed_caveats is None:
+        return documents(reports, context)
+    from kschedctl.reports.strict import strict_documents
+
+    return strict_documents(reports, lambda watched: documents(watched, context), look.allowed_caveats)
 
 
 def _direct(place: str) -> Writer[Any]:

@@ -314,7 +314,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
         (
             [m.node("a"), *deployed("db", 100, "a")],
             m.pod_spec(100, **ZONE_APART),
-            f"differ in the label {m.ZONE}",
+            f'other values of the label "{m.ZONE}"',
         ),
         ([m.node("a")], m.pod_spec(5000), "Add a node type with more allocatable cpu"),
         ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), "other pods on a can move"),
@@ -323,7 +323,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
 )
 def test_next_step_replaces_a_reckless_fix(shown, command, cluster, spec, step):
     output = shown(command, cluster, m.pod("p", spec))
-    assert "Fix:" not in output
+    assert "verified" not in output
     assert step in output.partition("Next step:")[2]
 
 
@@ -334,7 +334,9 @@ def test_every_cause_has_a_next_step():
 def test_gpu_node_is_not_the_first_choice(shown):
     cluster = [with_gpu(m.node("a")), pod("busy", "a", more={GPU: "1"})]
     output = shown("explain", cluster, pod("p", more={GPU: "1"}))
-    assert f"to free {GPU} Fix: If that is not an option, add 1 node to pool general (trade-off" in output
+    assert (
+        f"to free {GPU} If that is not an option, add 1 node to pool general (verified; trade-off" in output
+    )
 
 
 def test_no_node_is_added_in_an_evacuated_zone(fixes):
@@ -354,7 +356,7 @@ def test_pdb_without_a_fix_has_a_next_step(shown, pdbs, step):
     output = shown(
         "drain a", [m.node("a"), m.node("b"), *deployed("db", 100, "a", kind="StatefulSet"), *pdbs]
     )
-    assert "Fix:" not in output
+    assert "verified" not in output
     assert step in output.partition("Next step:")[2]
 
 

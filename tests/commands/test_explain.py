@@ -116,8 +116,8 @@ def test_devices_are_told_in_json(run):
     refused = json.loads(run(*of("dra", "-o", "json")).out)
     (failure,) = next(n for n in refused["nodes"] if n["name"] == "gpu-1")["allFailures"]
     assert failure["details"][0]["text"].endswith(
-        "needs 2 devices of class gpu; can allocate gpu-1/gpu1. "
-        "Cannot use gpu-1/gpu0: in use by claim train/running-gpu (pod running)"
+        'needs 2 devices of class gpu; can allocate device "gpu1" on gpu-1. '
+        'Cannot use device "gpu0" on gpu-1: in use by claim train/running-gpu (pod running)'
     )
     found = json.loads(run("explain", "fixtures/dra/one.yaml", *of("dra", "-o", "json")[2:]).out)
     devices = next(b for b in found["background"] if b["plugin"] == "DynamicResources")

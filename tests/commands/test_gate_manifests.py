@@ -139,7 +139,9 @@ def test_what_comes_by_a_stream_is_annotated_at_the_expectation(run, scenario, o
     assert done.code == 1
     line = Path(path).read_text().splitlines().index("  schedulable: all") + 1
     assert f"file=one.yaml,line={line}" in told(done.out)
-    assert told(done.out).endswith(f"(Insufficient cpu: requests 8, only 4 allocatable), at {WHERE}")
+    assert told(done.out).endswith(
+        f"only 4 allocatable. Event: 0/1 nodes are available: 1 Insufficient cpu, at {WHERE}"
+    )
 
 
 def test_every_scenario_reads_the_same_stream(run, scenario):

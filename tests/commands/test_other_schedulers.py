@@ -27,7 +27,7 @@ _CASE = "fixtures/cases/11-victim-of-other-scheduler"
         pytest.param(("drain", "n1", "-o", "wide"), ["<unknown>"], id="the same, pod by pod"),
         pytest.param(
             ("explain", "pod/batch-r1-2"),
-            ["uses another scheduler and was not evaluated"],
+            ["it uses another scheduler", "has no configuration for", "--scheduler-config FILE"],
             id="a candidate",
         ),
         pytest.param(

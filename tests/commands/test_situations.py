@@ -14,7 +14,7 @@ _EXPLAINED = {
     ],
     "04-affinity-only-node-is-pod-full": ["is at its limit of", "maxPods on n1 to at least 5"],
     "06-affinity-to-lower-priority-victim": [
-        "Blocked by: default/filler-0",
+        "Blocked by: default/filler-0 requests 3 cpu (priority 0, no controller) Preemption:",
         "matches default/cache-0 on n1",
         "the pod that the affinity needs",
     ],
@@ -81,7 +81,8 @@ _EXPLAINED = {
     ],
     "17-released-or-wrong-local-pv": ["and label role=slave", "pv1 Released", "pv3 too small"],
     "19-dra-shared-counters": [
-        "Blocked by: pod default/user holds n1/half-a (ResourceClaim default/held)",
+        'Blocked by: pod default/user uses device "half-a" on n1 (ResourceClaim default/held)',
+        "10Gi device memory, 6Gi of 10Gi free (partly allocated)",
         "Next step: Check whether pod default/user",
         "p-share can be scheduled on n1",
     ],
@@ -103,7 +104,7 @@ _OTHERS = {
     ),
     "05-drain-unready-budget": (
         ("drain", "n1"),
-        ["Set unhealthyPodEvictionPolicy: AlwaysAllow"],
+        ["Set unhealthyPodEvictionPolicy: AlwaysAllow", "only while they are unready"],
     ),
     "07-descheduler-zone-vs-host-loop": (
         ("explain", "pod/api-r1-4"),

@@ -162,9 +162,9 @@ def test_explanation_names_taint_and_counter_and_omits_unselected_devices() -> N
     (found,) = explain(claims, node("n1"), answer, holders(book.claims.values()))
     assert found.text.split(". Cannot use ") == [
         "ResourceClaim d/C, request r: needs 1 device of class any",
-        "p1/held: in use by claim d/used",
-        "p1/tainted: untolerated taint k:NoSchedule",
-        "p1/hungry: needs 3Gi of shared counter set/mem, 1Gi free",
+        'device "p1/held": in use by claim d/used',
+        'device "p1/tainted": untolerated taint k:NoSchedule',
+        'device "p1/hungry": needs 3Gi of shared counter set/mem, 1Gi free',
     ]
     assert found.subject.split(". Cannot use ")[1:] == [
         "1 device: in use by another claim",
@@ -183,8 +183,8 @@ def test_explanation_of_devices_that_do_not_go_together() -> None:
     assert isinstance(answer, NodeMisfit)
     (found,) = explain(claims, node("n1"), answer, {})
     assert found.text == (
-        "ResourceClaim d/C, request r: needs 2 devices of class any; can allocate p1/a, p1/b; but not "
-        "together: p1/b: drv/numa is 1, but the devices already chosen have 0"
+        'ResourceClaim d/C, request r: needs 2 devices of class any; can allocate devices "p1/a", "p1/b"; but not '
+        'together: device "p1/b": drv/numa is 1, but the devices already chosen have 0'
     )
 
 

@@ -287,11 +287,11 @@ def test_details_are_about_the_row() -> None:
         for row, name in enumerate(names)
     }
     assert texts == {
-        "n1": ["ResourceClaim d/c, request r: needs 2 devices of class any; can allocate n1/a"],
+        "n1": ['ResourceClaim d/c, request r: needs 2 devices of class any; can allocate device "a" on n1'],
         "n2": [
             (
-                "ResourceClaim d/c, request r: needs 2 devices of class any. Cannot use n2/a: untolerated taint "
-                "k:NoSchedule"
+                'ResourceClaim d/c, request r: needs 2 devices of class any. Cannot use device "a" on n2: '
+                "untolerated taint k:NoSchedule"
             )
         ],
         "n3": ["cannot allocate all claims: no device is reachable from the node"],
@@ -357,9 +357,9 @@ def test_equal_nodes_are_searched_once_for_people_and_told_their_own_devices(
     texts = [detail.text for row in range(2) for detail in decision.details_of(row)]
     assert texts == [
         "ResourceClaim d/c, request r: needs 1 device of class any. Cannot use "
-        f"b-{on}/x: pool drv/b-{on}: 1 of 2 slices of generation 1. Cannot use "
-        f"{on}/a: selector #0 of claim d/c is false for serial={on}-a ({selector}). Cannot use "
-        f"{on}/b: selector #0 of claim d/c is false for serial={on}-b ({selector})"
+        f'device "b-{on}/x": pool drv/b-{on}: 1 of 2 slices of generation 1. Cannot use '
+        f'device "a" on {on}: selector #0 of claim d/c is false for serial={on}-a ({selector}). Cannot use '
+        f'device "b" on {on}: selector #0 of claim d/c is false for serial={on}-b ({selector})'
         for on in ("n1", "n2")
     ]
     assert searched == ["n1"]

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from builders import node, pod
 
+from kschedctl.reports.document import capped_facts, wanted
+from kschedctl.reports.medium import Medium
 from tests.consistency import cli
 from tests.simulation.files import catalogue, scenario
 
@@ -121,3 +123,37 @@ def test_compare_omits_a_fully_cordoned_zone_from_the_balance(report):
     _, changed = report("compare", "-o", "json", cpu="2").report["sides"]
 
     assert changed["balance"][0]["zones"] == [0.875, 0.875]
+
+
+def test_blocked_drain_has_no_utilization(report):
+    assert "AFTER" in report("drain").stdout
+    assert "AFTER" not in report("drain", objects=[pod("bare", NODES[0], cpu="100m")]).stdout
+
+
+def test_karpenter_nodes_are_not_added_by_hand(report):
+    large = node("large", cpu="16", labels={"karpenter.sh/nodepool": "batch"})
+
+    out = " ".join(report("simulate", objects=[large], cpu="10", replicas=2).stdout.split())
+
+    assert "NodePool batch let Karpenter add 1 node" in out
+    assert "Add 1 node" not in out
+
+
+def test_gate_explains_a_fatal_failure(report):
+    report("gate", cpu="2")
+    Path("gate.json").write_text(json.dumps(scenario({"survives": {"zones": 1}}, manifests=["release.json"])))
+
+    out = " ".join(cli.run("gate", "gate.json", "-c", "cluster.json").stdout.split())
+
+    assert "cannot be rescheduled: Insufficient cpu: requests" in out
+    assert "or add capacity that this pod can use" in out
+
+
+@pytest.mark.parametrize(("medium", "last"), [(Medium.TABLE, "15 more, see -o wide"), (Medium.WIDE, "19")])
+def test_long_lists_are_capped_by_default(medium, last):
+    rows = [(label, str(number)) for label in ("caveat", "note") for number in range(20)]
+
+    (block,) = wanted(capped_facts(rows, ["note"]), medium)
+
+    assert sum(fact.label == "caveat" for fact in block.facts) == 20
+    assert block.facts[-1].texts == [last]

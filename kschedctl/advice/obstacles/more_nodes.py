@@ -15,6 +15,7 @@ from kschedctl.advice.obstacles.nodes import CONTROL_PLANE, untolerated
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.situation import Ints, Mask, Situation
 from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
@@ -86,7 +87,10 @@ def _text(like: Node, count: int) -> str:
     pool, size = _pool(like), like.metadata.labels.get("node.kubernetes.io/instance-type")
     if pool is None:
         return f"Add {plural(count, 'node')} like {like.name}"
-    return f"Add {plural(count, f'{size} node' if size else 'node')} to pool {pool}"
+    nodes = plural(count, f"{size} node" if size else "node")
+    if node_pool := like.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
+        return f"Check that the limits and requirements of NodePool {node_pool} let Karpenter add {nodes}"
+    return f"Add {nodes} to pool {pool}"
 
 
 def _sized(situation: Situation, models: list[tuple[Node, Node]], zonal: bool, count: int) -> Measure:

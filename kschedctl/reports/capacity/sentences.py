@@ -7,8 +7,8 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.head import cluster_facts
+from kschedctl.reports.next_steps import QUOTA_ADVICE
 from kschedctl.reports.sentences import listed
-from kschedctl.reports.simulate.causes import QUOTA_ADVICE
 from kschedctl.reports.suggest.unverified import next_steps
 
 MOST_NAMED: Final = 4

@@ -10,6 +10,8 @@ from kschedctl.reports.model import Caveat
 
 _QUALIFIERS: Final = {
     "drain-blocked-by-pdb": "but a PDB would block the drain",
+    "multi-attach": "but a volume is in use on another node",
+    "namespace-node-selector": "uncertain: the namespace may add a node selector",
     "scheduler-differs": "uncertain: the cluster's scheduler is configured differently",
     KINDS_NOT_EVALUATED: "some custom resources not counted",
     FIELDS_IGNORED: "some custom resource fields ignored",

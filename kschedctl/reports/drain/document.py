@@ -93,7 +93,8 @@ def _blocks(report: Drain) -> Iterator[Block]:
     yield from preemption_blocks(report.evictions)
     if report.timeline is not None:
         yield from timeline_blocks(report.timeline, report.seconds)
-    yield from load_blocks(report)
+    if not report.blocked:  # the figures would omit the pods that stay on the cordoned nodes
+        yield from load_blocks(report)
 
 
 def _with_timing(group: PendingGroup) -> PendingGroup:

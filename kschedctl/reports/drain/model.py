@@ -156,6 +156,11 @@ class Drain(ReportObject, frozen=True, kw_only=True):
         return bool(self.not_judged) and not stopped and self.without_node == len(self.not_judged)
 
     @property
+    def blocked(self) -> bool:
+        """Whether some pods cannot be evicted, so that the drain never finishes."""
+        return bool(self.deadlocks or self.treated("refuse"))
+
+    @property
     def without_node(self) -> int:
         """The number of pending replacement pods, including those not evaluated."""
         return sum(group.count for group in self.pending)

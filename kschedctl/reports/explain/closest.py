@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import amount_phrase, amount_texts
+from kschedctl.objects.units import amount_phrase, amount_texts, subtraction_texts
 from kschedctl.reports.explain.model import Closest, Failure, FailureDetail, NodeReport
 from kschedctl.reports.explain.reasons import is_taint_of_cordon, refused_alike
 
@@ -62,6 +62,11 @@ def _lacks(failures: Sequence[Failure]) -> str:
 
 def _short_of(detail: FailureDetail) -> str:
     what, needs, free, total = detail.subject, detail.needs or 0, detail.free or 0, detail.total
+    limit, state = (total, "allocatable") if total is not None and total < needs else (free, "free")
+    if limit > 0 and (exact := subtraction_texts(what, needs, limit)) != amount_texts(what, (needs, limit)):
+        return (
+            f"needs {amount_phrase(what, needs - limit, more=True)} (requests {exact[0]}, {exact[1]} {state})"
+        )
     if total is None:
         missing, left = amount_texts(what, (needs - free, free))
         return f"needs {missing} more {what} ({left} free)"

@@ -114,13 +114,13 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
             group = None
         else:
             told.append(group)
-    registry = context.registry or IN_TREE
+    registry, cause = context.registry or IN_TREE, sentences.cause(report)
     layout = ReportDocument(
         Headline(
             _TONES.get(practical_outcome(report), Tone.NO),
             qualified(sentences.verdict(report), report.cluster.caveats),
         ),
-        lead=[sentences.points(report)] if report.scheduled else [],
+        lead=[sentences.points(report)] if report.scheduled else [f"Cause: {cause}"] * bool(cause),
         head=head(report, context.now),
         changes=report.cluster.changes,
         nodes=report.nodes,
@@ -132,7 +132,7 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:
-    if lines := report.problems or [report.message] * bool(report.message):
+    if lines := report.problems or [report.message] * bool(report.message and report.outcome != "NoProfile"):
         place = f"{report.pod.source}:" if report.problems and report.pod.source else ""
         yield TextLines(lines, head=place)
     if group is not None:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
+from kschedctl.cluster.affinity_terms import affinity_terms
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.start_times import start_of
 from kschedctl.framework.cause import CauseCode
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.phrases import devices_text, plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import amount_phrase, amount_text
 from kschedctl.reports.explain.closest import nearest_nodes
@@ -42,6 +46,7 @@ def _on(decision: Decision, node: NodeReport) -> Iterator[Holder]:
         # Eviction cannot help on a node that is too small.
         if detail.cause.code in _HELD and detail.needs is not None and (detail.total or 0) >= detail.needs
     ]
+    partners = _affinity_matches(decision, records)
     for detail in details:
         if detail.cause.code == CauseCode.VOLUME_ATTACH_LIMIT:
             held = [(_attached(decision, r, detail.cause.key), r) for r in records]
@@ -49,7 +54,19 @@ def _on(decision: Decision, node: NodeReport) -> Iterator[Holder]:
             held = [(r.pod_class.requests.get(detail.cause.key, 0), r) for r in records]
         for amount, record in sorted(held, key=lambda one: (-one[0], one[1].full_name)):
             if amount:
-                yield _holder(decision, node.name, detail, amount, record)
+                holder = _holder(decision, node.name, detail, amount, record)
+                yield replace(holder, needed_by_affinity=partners == [holder.pod])
+
+
+def _affinity_matches(decision: Decision, records: Sequence[PodRecord]) -> list[str]:
+    """Name the pods that match all of the pod's required affinity terms, if it has any."""
+    terms, names = affinity_terms(decision.pod.pod.spec, decision.pod.namespace).required, []
+    for record in records if terms else ():
+        namespace = decision.cluster.objects.find(Namespace, record.namespace)
+        labels = namespace.metadata.labels if namespace else {}
+        if all(term.matches(record.namespace, labels, record.pod.labels) for term in terms):
+            names.append(record.full_name)
+    return names
 
 
 def _attached(decision: Decision, record: PodRecord, driver: str) -> int:
@@ -105,7 +122,7 @@ def in_the_way(report: Explanation) -> Iterator[tuple[str, str]]:
     node = report.closest.node if report.closest is not None else report.holders[0].node
     by_pod: dict[str, list[Holder]] = {}
     for holder in report.holders:
-        if holder.node == node:
+        if holder.node == node and not holder.needed_by_affinity:
             by_pod.setdefault(holder.pod, []).append(holder)
     pods = list(by_pod.values())
     if pods[1:] and {g.cause.code for g in report.reasons if node in g.nodes} == {
@@ -138,6 +155,8 @@ def _facts(holder: Holder) -> Iterator[str]:
         yield "terminating" if seconds is None else f"terminating for {duration(seconds)}"
     if holder.stays:
         yield "cannot move to another node"
+    if holder.needed_by_affinity:
+        yield "needed by the pod's affinity"
     if holder.why:
         yield holder.why
 
@@ -170,11 +189,13 @@ def device_holders_of(decision: Decision, rejected: Sequence[NodeReport]) -> lis
     return list(holders.values())
 
 
-def device_holder_notes(holders: Sequence[DeviceHolder]) -> Iterator[tuple[str, str]]:
+def device_holder_notes(
+    holders: Sequence[DeviceHolder], nodes: Collection[str] = ()
+) -> Iterator[tuple[str, str]]:
     """Yield a labeled line for each of the first ResourceClaims that block the pod."""
     for i, holder in enumerate(holders[:_SHOWN]):
-        devices, claim = listed(holder.devices), f"ResourceClaim {holder.claim}"
-        noun, verb = ("pods", "hold") if holder.pods[1:] else ("pod", "holds")
+        devices, claim = devices_text(holder.devices, nodes), f"ResourceClaim {holder.claim}"
+        noun, verb = ("pods", "use") if holder.pods[1:] else ("pod", "uses")
         text = (
             f"{noun} {listed(holder.pods)} {verb} {devices} ({claim})"
             if holder.pods

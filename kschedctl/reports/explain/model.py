@@ -157,6 +157,9 @@ class Holder(ReportObject, frozen=True, kw_only=True):
     terminating_seconds: Annotated[int | None, doc("How long it has been terminating, if known.")]
     stays: Annotated[bool, doc("Whether it is a DaemonSet pod or static pod, which cannot move.")]
     why: Annotated[str, doc("Why its request differs from the sum of its containers. Empty if it does not.")]
+    needed_by_affinity: Annotated[
+        bool, doc("Whether it is the node's only match for the pod's required affinity.")
+    ] = False
 
 
 class DeviceHolder(ReportObject, frozen=True, kw_only=True):

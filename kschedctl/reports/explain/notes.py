@@ -10,6 +10,7 @@ from kschedctl.reports.explain.holders import device_holder_notes, in_the_way
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.rollout import rollout_notes
 from kschedctl.reports.explain.room import room_texts
+from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import listed, pod_notes
 from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
 from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, is_alternative, next_steps
@@ -64,7 +65,7 @@ def _actions(report: Explanation) -> list[tuple[str, str]]:
         ]
         when = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
         if rows := [("", text) for _, text in fits_if(sparing[:_SUGGESTIONS])]:
-            return [("fix", f"To avoid the eviction, do this before {when}:"), *rows]
+            return [("next step", f"To avoid the eviction, do this before {when}:"), *rows]
     fixes, steps = report.suggestions[:_SUGGESTIONS], [("next step", text) for text in _next_steps(report)]
     return [
         *steps,
@@ -74,6 +75,8 @@ def _actions(report: Explanation) -> list[tuple[str, str]]:
 
 def _next_steps(report: Explanation) -> list[str]:
     """Say what to do, unless a hint, the rollout or preemption already does."""
+    if report.scheduled:
+        return caveat_steps(report.cluster.caveats)
     if report.advice or report.predecessors or report.needs_preemption:
         return []
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
@@ -126,7 +129,7 @@ def _obstacles(report: Explanation, *, complete: bool) -> list[tuple[str, str]]:
         if report.closest is not None and (complete or _closest_adds_detail(report, report.closest.node)):
             rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
         rows += in_the_way(report)
-    rows += device_holder_notes(report.device_holders)
+    rows += device_holder_notes(report.device_holders, [node.name for node in report.nodes])
     return rows + [("" if i else "capacity", text) for i, text in enumerate(room_texts(report.room))]
 
 

@@ -9,6 +9,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.preemption.evaluator import NEVER
 from kschedctl.reports.caveats.not_judged import not_judged
+from kschedctl.reports.explain.cause import cause_text
 from kschedctl.reports.explain.group_sentences import verdict_of_member
 from kschedctl.reports.explain.model import (
     Explanation,
@@ -43,6 +44,15 @@ def verdict(report: Explanation) -> str:
             return f"{name} {'each fit' if many else 'fits'} {_by_preempting(report.preemption)}{but(report)}"
         case _:
             return f"{name} {'are' if many else 'is'} unschedulable: 0/{nodes} nodes are available"
+
+
+def cause(report: Explanation) -> str:
+    """Say why the pod is not scheduled. Empty if it is, or if its rollout or pod group explains that."""
+    if report.outcome == "NoProfile":
+        return f"kschedctl has no configuration for that scheduler ({report.message})"
+    if report.outcome != "Unschedulable" or report.feasible or report.predecessors or report.group:
+        return ""
+    return "" if not_judged(report.cluster) else cause_text(report.reasons)
 
 
 def _victims(result: PreemptionReport) -> list[Victim]:

@@ -127,10 +127,10 @@ def story_blocks(stories: Sequence[NodeStory]) -> Iterator[Block]:
         if story.points:
             blocks.append(_table(story))
         if story.helps:
-            label = "fix" if story.reasons else "to win"
+            label = "next step" if story.reasons else "to win"
             blocks.append(FactList.of(fits_if(story.helps, label, where=bool(story.reasons))))
         elif story.reasons:
-            blocks.append(FactList.of([("fix", "no low-risk fix was found")]))
+            blocks.append(FactList.of([("note", "no low-risk fix was found")]))
         yield Section(story.verdict, blocks)
 
 

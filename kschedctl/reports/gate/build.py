@@ -11,6 +11,7 @@ from kschedctl.reports.gate.deciding import Deciding, deciding_field, told
 from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SchedulerSummary, SourcePlace
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.suggest.unverified import next_steps
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scenarios.checks import Check, Finding
 from kschedctl.whatif.scenarios.scenario import Scenario
@@ -65,21 +66,30 @@ def _expectation(scenario: Scenario, check: Check, release: Release) -> Expectat
 
 
 def _finding(finding: Finding, own: SourcePlace, release: Release) -> GateFinding:
-    more = "" if finding.task is None else told(finding.task)
     place = _place(finding, release)
     return GateFinding(
-        message=f"{finding.message} ({more})" if more else finding.message,
+        message=_message(finding),
         workload=None if finding.workload is None else str(finding.workload),
         source=own if place is None else SourcePlace.of(place),
         already_pending=finding.already_pending,
+        next_step=next(next_steps(getattr(finding.task and finding.task.inspected, "reasons", ())), ""),
     )
+
+
+def _message(finding: Finding) -> str:
+    """Put the pod's detailed reasons before the event, which only counts nodes."""
+    if finding.task is None or not (reasons := told(finding.task)):
+        return finding.message
+    return finding.message.replace(finding.task.cause, f"{reasons}. Event: {finding.task.cause}", 1)
 
 
 def _place(finding: Finding, release: Release) -> Place | None:
     """Locate a finding in the manifests. Return None if its object is only in the cluster."""
     if finding.place is not None:
         return finding.place
-    where = [] if finding.task is None else [deciding_field(finding.task, release)]
+    where = (
+        [] if finding.task is None or finding.workload is None else [deciding_field(finding.task, release)]
+    )
     if finding.about is not None:
         where.append(Deciding(finding.about, finding.field))
     if finding.workload is not None:

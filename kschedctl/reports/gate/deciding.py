@@ -11,6 +11,7 @@ from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.reports.explain.fields import spec_field
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.reasons import eligible_first
 from kschedctl.reports.simulate.inspection import Inspection
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.task import Task
@@ -39,7 +40,7 @@ def told(task: Task) -> str:
         return ""
     if found.advice is not None:
         return found.advice
-    texts = [group.text for group in found.reasons if group.text != group.reason]
+    texts = [group.text for group in eligible_first(found.reasons) if group.text != group.reason]
     more = len(texts) - _REASONS
     return "; ".join(texts[:_REASONS]) + (f" and {more} more" if more > 0 else "")
 

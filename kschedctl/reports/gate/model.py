@@ -36,6 +36,9 @@ class GateFinding(ReportObject, frozen=True):
     already_pending: Annotated[
         bool, doc("Whether only pods that were pending before any change cause it.")
     ] = False
+    next_step: Annotated[str, doc("General advice for an unschedulable pod. Not verified by simulation.")] = (
+        ""
+    )
 
 
 class Expectation(ReportObject, frozen=True):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.head import already_pending_facts
 from kschedctl.reports.model import SourcePlace
-from kschedctl.reports.next_steps import ADVICE_BY_RULE
+from kschedctl.reports.next_steps import ADVICE_BY_RULE, FAILURE_COMMAND
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
@@ -31,14 +31,21 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
     about_all_pods = any(e.rule in _RULES_ON_ALL_PODS and not e.passed for e in scenario.expectations)
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
     only_cause = bool(findings) and all(finding.already_pending for finding in findings)
-    failed_rules = {expectation.rule for expectation in scenario.expectations if not expectation.passed}
+    steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
     return [
         *scale_up_facts(scenario.simulation.cluster),
         *_autoscaling_outlook(scenario),
         *(fixes(scenario.simulation, workloads) if findings else ()),
-        *(("next step", text) for rule, text in ADVICE_BY_RULE.items() if rule in failed_rules),
+        *(("next step", text) for text in steps),
         *already_pending_facts(scenario.simulation.cluster, only_cause=only_cause),
     ]
+
+
+def _next_steps(expectation: Expectation) -> list[str]:
+    """Return advice for the rules that the simulation's own fixes do not cover."""
+    if expectation.rule == "survives" and (step := expectation.findings[0].next_step):
+        return [step, FAILURE_COMMAND]
+    return [ADVICE_BY_RULE[expectation.rule]] if expectation.rule in ADVICE_BY_RULE else []
 
 
 def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:

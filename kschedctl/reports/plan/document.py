@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
+from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import Block, Concerned, Context, FactList, Headline, Reasons, ReportDocument
@@ -122,10 +123,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
         yield FactList.of(
             [
                 *_types_tried(report),
-                (
-                    "next step",
-                    f"Add a node type that suits these pods to {report.catalogue}, or change the pods",
-                ),
+                ("next step", _catalog_advice(report, unfit)),
             ]
         )
     if report.failed:
@@ -140,6 +138,12 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     yield from load_blocks(
         replace(report, rooms=[room for room in report.rooms if room.name not in unusable])
     )
+
+
+def _catalog_advice(report: NodePlan, unfit: Iterable[PendingGroup]) -> str:
+    zonal = any(r.cause.code == CauseCode.VOLUME_TOPOLOGY for group in unfit for r in group.reasons)
+    ending = "in a zone that can reach their volumes" if zonal else "or change the pods"
+    return f"Add a node type that suits these pods to {report.catalogue}, {ending}"
 
 
 def _types_tried(report: NodePlan) -> Iterator[tuple[str, str]]:

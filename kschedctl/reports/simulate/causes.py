@@ -7,9 +7,11 @@ from functools import partial
 from typing import Final
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import Block, Concerned, Only, Reasons
+from kschedctl.reports.document import Block, Concerned, FactList, Only, Reasons
+from kschedctl.reports.explain.cause import cause_text
 from kschedctl.reports.explain.reasons import eligible_first
 from kschedctl.reports.medium import DEFAULT, NOT_DEFAULT
+from kschedctl.reports.next_steps import QUOTA_ADVICE, SURGE_ADVICE
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.groups import group_fixes
@@ -19,7 +21,7 @@ from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
 from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, is_alternative, next_steps
 
 _MAX_GROUPS_WITH_FIXES: Final = 5
-QUOTA_ADVICE: Final = "Raise the ResourceQuota, or adjust the pods' requests and limits to satisfy it"
+_MAX_CAUSES: Final = 3
 
 
 def blockers(report: Simulation) -> Iterator[tuple[str, str]]:
@@ -37,7 +39,9 @@ def _why_stuck(rollout: Rollout, report: Simulation) -> str:
     for pod in report.pods:
         if pod.workload == rollout.workload and pod.origin == "new":
             if pod.outcome == "Unschedulable":
-                return f"new pod {pod.name} is unschedulable"
+                own = (fix for g in report.pending if g.workload == pod.workload for fix in g.suggestions)
+                by_old_pods = any([change.kind for change in fix.changes] == ["rollout"] for fix in own)
+                return f"new pod {pod.name} is unschedulable{' while the old pods still run' if by_old_pods else ''}"
             if pod.outcome == "NotCreated":
                 return f"new pod {pod.name} cannot be created"
     return rollout.stuck
@@ -45,6 +49,7 @@ def _why_stuck(rollout: Rollout, report: Simulation) -> str:
 
 def pending_reasons(pending: Sequence[PendingGroup]) -> Iterator[Block]:
     """Yield the reasons tables. Pods that were pending before any change get their own."""
+    yield FactList.of(_causes(pending))
     for already_pending, title in (
         (False, "pending pods and reasons"),
         (True, "already pending pods and reasons"),
@@ -52,6 +57,21 @@ def pending_reasons(pending: Sequence[PendingGroup]) -> Iterator[Block]:
         if groups := [group for group in pending if group.already_pending == already_pending]:
             yield Only(DEFAULT, partial(_reasons_table, title, groups, brief=True))
             yield Only(NOT_DEFAULT, partial(_reasons_table, title, groups, brief=False))
+
+
+def _causes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
+    """Sum up the most common causes, unless each group has only one reason in the table."""
+    groups = [group for group in pending if not group.already_pending] or pending
+    if all(len(group.reasons) < 2 for group in groups):
+        return
+    by_cause: dict[str, dict[str, None]] = {}
+    for group in groups:
+        if text := cause_text(group.reasons):
+            by_cause.setdefault(text, {})[group.workload] = None
+    for text, workloads in sorted(by_cause.items(), key=lambda item: -len(item[1]))[:_MAX_CAUSES]:
+        yield "cause", f"{listed(list(workloads), 2)}: {text}"
+    if (more := len(by_cause) - _MAX_CAUSES) > 0:
+        yield "cause", f"{plural(more, 'more cause')} below"
 
 
 def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -> Reasons:
@@ -118,9 +138,10 @@ def fixes(report: Simulation, workloads: Collection[str] | None = None) -> Itera
     """Yield a simulation's fixes and notes. A gate passes the `workloads` that its findings are about."""
     yield from quota_fixes([g for g in report.not_created if workloads is None or g.workload in workloads])
     yield from rejection_fixes([g for g in report.refused if workloads is None or g.workload in workloads])
-    yield from (("note", note) for note in report.notes)
+    yield from (("next step", note) for note in report.notes if SURGE_ADVICE in note)
     yield from group_fixes(report.groups)
     yield from pending_fixes([group for group in report.pending if _includes_any(group, workloads, report)])
+    yield from (("note", note) for note in report.notes if SURGE_ADVICE not in note)
 
 
 def _includes_any(group: PendingGroup, workloads: Collection[str] | None, report: Simulation) -> bool:

@@ -17,6 +17,7 @@ from kschedctl.reports.document import (
     Headline,
     Only,
     ReportDocument,
+    capped_facts,
 )
 from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import simulate_key_figures
@@ -77,11 +78,10 @@ def document(report: Simulation, context: Context) -> ReportDocument:
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:
-    yield FactList.of(blockers(report))
+    yield from capped_facts(blockers(report), ("rollout", "not created", "rejected"))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
-    yield FactList.of(fixes(report))
-    yield FactList.of(sentences.notes(report))
+    yield from capped_facts([*fixes(report), *sentences.notes(report)], ("note", "rollout", "deleted"))
     if report.workloads:
         yield _workloads(report.workloads, report.pending)
     yield from preemption_blocks(report.evictions)

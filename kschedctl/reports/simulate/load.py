@@ -80,6 +80,8 @@ def _groups(title: str, resources: Sequence[str], groups: Sequence[Mapping[str, 
 
 def _change(change: LoadChange | None) -> str:
     before, after = (change.before, change.after) if change else (None, None)
+    if not any(load and load.allocatable for load in (before, after)):
+        return "-"
     gone = after is None and before is not None
     return f"{sentences.percent(before)} -> {'none' if gone else sentences.percent(after)}"
 

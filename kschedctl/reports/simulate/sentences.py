@@ -148,7 +148,7 @@ def not_created(groups: Sequence[NotCreatedGroup]) -> list[tuple[str, str]]:
     for group in groups:
         names = [name.partition("/")[2] for name in group.pods]
         verb = "is waiting" if group.count == 1 else "are waiting"
-        members = listed(names, 6, group.counted)
+        members = plural(group.count, "pod") if group.blocked_by_quota else listed(names, 6, group.counted)
         rows.append(("not created", f"{group.workload}: {members} {verb} for {group.waits_for}"))
     return rows
 

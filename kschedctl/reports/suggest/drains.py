@@ -61,13 +61,13 @@ def _candidates(world: World, budget: Budget, workload: TopLevel | None) -> Iter
     if budget.healthy < budget.expected:
         text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
         operations = [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")]
-        yield _Candidate(
-            "pdb",
-            text,
-            pdb,
-            operations,
-            "unready pods lose their protection, so check first why they are unready",
+        note = (
+            "unready pods lose their protection, so check first why they are unready; "
+            "it helps only while they are unready"
         )
+        if budget.desired >= budget.expected:
+            note += ". To evict ready pods, the PDB must allow a disruption, as with maxUnavailable: 1"
+        yield _Candidate("pdb", text, pdb, operations, note)
     if isinstance(workload, Deployment) and not _is_singleton(workload):
         yield from _scaled_up(world, workload, max(1, budget.desired - budget.healthy + 1))
     if budget.desired >= budget.expected > 1:

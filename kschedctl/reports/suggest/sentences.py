@@ -9,20 +9,33 @@ from kschedctl.reports.document import Block, FactList, Section, TextLines
 from kschedctl.reports.suggest.model import SuggestionReport
 
 _MOST_NODES = 3
+_INVESTIGATIONS = ("node-repair", "gate")
 FALLBACK = "If that is not an option"
 """Introduces a last-resort fix that follows a next step."""
 
 
 def fits_if(
-    found: Sequence[SuggestionReport], label: str = "fix", *, where: bool = True
+    found: Sequence[SuggestionReport], label: str = "next step", *, where: bool = True
 ) -> Iterator[tuple[str, str]]:
     """Yield one row for each fix that is not disruptive. With `where`, name the node that a smaller request fits."""
     for index, fix in enumerate(fix for fix in found if fix.risk != "disruptive"):
         node = f" to fit {fix.node}" if where and [c.kind for c in fix.changes] == ["request"] else ""
-        owner = f"; change it in {fix.change_in}" if fix.change_in else ""
-        effect = f" ({fix.risk}: {fix.consequence}{owner})" if fix.risk else ""
+        effect = f" ({_effect(fix)})" if fix.risk else ""
         text = f"or {fix.text[:1].lower()}{fix.text[1:]}" if index else fix.text
         yield "" if index else label, f"{text}{node}{effect}"
+
+
+def _effect(fix: SuggestionReport) -> str:
+    """Describe what to expect. "verified" sets a simulated fix apart from general advice."""
+    is_verified = "verified" not in fix.consequence and all(
+        c.kind not in _INVESTIGATIONS for c in fix.changes
+    )
+    parts = [
+        "verified" if is_verified else "",
+        fix.consequence if fix.risk == "safe" else f"{fix.risk}: {fix.consequence}",
+        fix.change_in and f"change it in {fix.change_in}",
+    ]
+    return "; ".join(filter(None, parts))
 
 
 def introduced(rows: Iterable[tuple[str, str]], clause: str) -> Iterator[tuple[str, str]]:

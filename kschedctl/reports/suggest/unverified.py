@@ -6,27 +6,25 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kschedctl.framework.cause import Cause, CauseCode
+from kschedctl.reports.explain.cause import SHORTAGES, depth, reasons_by_node
 from kschedctl.reports.explain.model import DeviceHolder, ReasonGroup
-from kschedctl.reports.explain.reasons import EXCLUDING
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.suggest.model import SuggestionReport
 
 ADVICE_BY_OUTCOME: Final[Mapping[str, str]] = {
-    "NoProfile": "Pass that scheduler's configuration with --scheduler-config, or check its own logs",
+    "NoProfile": "Check that a scheduler with that name runs in the cluster; without one, the pod stays Pending. "
+    "To simulate it, pass its KubeSchedulerConfiguration with --scheduler-config FILE",
     "Gated": "Check the controller that should remove the scheduling gate, or create the pod group and all its pods",
     "Invalid": "Correct the manifest, which the API server would reject",
 }
 
-_SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
 _STATUS_TAINTS: Final = ("node.", "karpenter.sh/", "ToBeDeletedByClusterAutoscaler")
 """Prefixes of taints that mark a faulty or departing node. No pod should tolerate them to get scheduled."""
 _NO_POOL: Final = (
     "Check the required labels (kubectl get nodes --show-labels). If they are right, add nodes that have them"
 )
-_NO_DOMAIN: Final = (
-    "The pods need nodes that differ in the label {key}. Add such nodes, or run fewer of the pods"
-)
+_NO_DOMAIN: Final = 'Add nodes with other values of the label "{key}", or run fewer of the conflicting pods'
 _LARGER_NODE: Final = "Add a node type with more allocatable {key}, unless the request is a mistake"
 _UNKNOWN: Final = "Check each node's reasons with: kschedctl explain POD -o wide"
 _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
@@ -45,7 +43,8 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.POD_ANTI_AFFINITY: _NO_DOMAIN,
     CauseCode.EXISTING_POD_ANTI_AFFINITY: _NO_DOMAIN,
     CauseCode.SPREAD_SKEW: "Check why the {key} domain with the fewest pods cannot take another. "
-    "If its nodes are out of service, set nodeTaintsPolicy: Honor in the spread constraint",
+    "By default, failed and cordoned nodes still count for the spread; "
+    "to ignore them, set nodeTaintsPolicy: Honor in the constraint",
     CauseCode.SPREAD_LABEL: "Check the spelling of topologyKey {key}, and why the nodes lack that label",
     CauseCode.PVC_UNUSABLE: "Check the PVC's status and events (kubectl describe pvc)",
     CauseCode.VOLUME_NOT_FOUND: "Check whether the PVC's PersistentVolume still exists (kubectl get pv)",
@@ -81,7 +80,7 @@ def next_steps(
         advice = _LARGER_NODE
     elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):
         advice = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
-    elif code in _SHORTAGES and not fixes and all(r.cause.code != CauseCode.POD_AFFINITY for r in reasons):
+    elif code in SHORTAGES and not fixes and all(r.cause.code != CauseCode.POD_AFFINITY for r in reasons):
         advice += ", or add capacity that this pod can use"
     yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
 
@@ -91,18 +90,15 @@ def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionRep
     if not fixes or (main := _main_reason(reasons)) is None:
         return False
     adds_node = any(change.kind == "new-node" for change in fixes[0].changes)
-    return not adds_node or main[0].cause.code in (*_SHORTAGES, CauseCode.DEVICES)
+    return not adds_node or main[0].cause.code in (*SHORTAGES, CauseCode.DEVICES)
 
 
 def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
     """Return the closest nodes' hardest reason, and the nodes on which it is the hardest."""
-    by_node: dict[str, list[ReasonGroup]] = {}
-    for reason in sorted(reasons, key=_depth, reverse=True):
-        for node in reason.nodes:
-            by_node.setdefault(node, []).append(reason)
+    by_node = reasons_by_node(reasons)
     if not by_node:
         return None
-    reason = min(by_node.values(), key=lambda own: list(map(_depth, own)))[0]
+    reason = min(by_node.values(), key=lambda own: list(map(depth, own)))[0]
     return reason, [node for node, own in by_node.items() if own[0] is reason]
 
 
@@ -116,14 +112,6 @@ def _release_advice(cause: Cause, holders: Sequence[DeviceHolder]) -> str:
             f"Check whether {noun} {listed(pods or [name], 3)} can finish or move to release {their} devices"
         )
     return f"Check whether ResourceClaim {listed([holder.claim for holder in holders] or [name], 3)} can be released"
-
-
-def _depth(reason: ReasonGroup) -> int:
-    """Rank how hard a reason is to resolve: a shortage, a request that is too large, a constraint, an exclusion."""
-    code = reason.cause.code
-    if code in EXCLUDING:
-        return 2 + len(EXCLUDING) - EXCLUDING.index(code)
-    return int(reason.too_large) if code in _SHORTAGES else 2
 
 
 def _is_last_resort(fix: SuggestionReport) -> bool:

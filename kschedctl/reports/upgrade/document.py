@@ -102,7 +102,7 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
         pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
         if surge and (platform := _WITHOUT_SURGE_SETTING.get(pool.strategy)):
             text += f". {platform} has no such setting: add temporary nodes in another pool, and test with --add-node"
-        yield "fix", text
+        yield "next step", text
 
 
 def step_table(upgrade: UpgradeReport) -> Table:

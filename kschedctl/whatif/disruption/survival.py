@@ -8,6 +8,7 @@ from itertools import combinations
 from math import comb
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node
@@ -16,6 +17,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers, each
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.scheduler.loop import Reporting
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -44,12 +46,14 @@ class FatalFailure(Struct, frozen=True):
         pending: The pods that end up without a node, including those that are preempted.
         untested: Why the failure could not be simulated, if it could not.
         unmodeled: What autoscalers assumed, which a worker process must pass back.
+        nodes: The failed nodes.
     """
 
     failed: tuple[str, ...]
     pending: tuple[Task, ...]
     untested: str = ""
     unmodeled: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
 
 
 class Survival(Struct, frozen=True):
@@ -81,6 +85,14 @@ class Survival(Struct, frozen=True):
             ):
                 fatal = True
                 yield failure
+
+    def explained(self, simulator: Simulator, failure: FatalFailure) -> FatalFailure:
+        """Repeat a failure to record its pods' reasons, which the search skips for speed."""
+        if failure.untested or simulator.reporting.inspect is None:
+            return failure
+        zones = () if failure.failed == failure.nodes else failure.failed
+        pending = stranded_without(simulator, failure.nodes, self.mode, zones, explain=True)
+        return replace(failure, pending=pending or failure.pending)
 
     def _try(
         self, simulator: Simulator, unit: FailureUnit, at_once: int, observer: Observer, workers: Workers
@@ -123,16 +135,24 @@ class Survival(Struct, frozen=True):
 
 
 def stranded_without(
-    simulator: Simulator, nodes: Iterable[str], mode: FailMode, zones: Iterable[str] = ()
+    simulator: Simulator,
+    nodes: Iterable[str],
+    mode: FailMode,
+    zones: Iterable[str] = (),
+    *,
+    explain: bool = False,
 ) -> tuple[Task, ...]:
     """Return the pods that have no node after some nodes fail. The simulator is left unchanged.
 
-    Autoscalers add no nodes in the failed `zones`.
+    Autoscalers add no nodes in the failed `zones`. With `explain`, the pods have their reasons.
     """
     with simulator.fork() as fork:
+        fork.reporting = Reporting(simulator.reporting.inspect if explain else None)
         fork.world.fail_domains((key, zone) for zone in zones for key in ZONE_KEYS)
         remove_nodes(fork.world, [node for name in nodes if (node := fork.world.find(Node, name))], mode)
         fork.settle()
+        if explain:
+            fork.explain(fork.stranded)
         return tuple(sorted(fork.stranded, key=lambda task: not task.pending))
 
 
@@ -141,5 +161,6 @@ def _fail(
 ) -> FatalFailure:
     simulator, domains, mode, unit = shared
     zones = failed if unit is FailureUnit.ZONES else ()
-    stranded = stranded_without(simulator, (n for name in failed for n in domains[name]), mode, zones)
-    return FatalFailure(failed, stranded, unmodeled=tuple(simulator.world.scale_up.unmodeled))
+    nodes = tuple(node for name in failed for node in domains[name])
+    stranded = stranded_without(simulator, nodes, mode, zones)
+    return FatalFailure(failed, stranded, unmodeled=tuple(simulator.world.scale_up.unmodeled), nodes=nodes)

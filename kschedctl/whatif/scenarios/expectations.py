@@ -166,7 +166,9 @@ class _Judge:
             first = (new or pending)[0]
             subject = f"{first.name}: " if count > 1 else ""
             findings.append(
-                Finding(f"{text} ({subject}{first.cause})", already_pending=pod_count(new) <= most)
+                Finding(
+                    f"{text} ({subject}{first.cause})", task=first, already_pending=pod_count(new) <= most
+                )
             )
         return Check(Rule.MAX_PENDING, title, ("maxPending",), tuple(findings))
 
@@ -247,7 +249,9 @@ class _Judge:
         title = f"survives the loss of {lost} ({survival.mode.assumption})"
         fatal = survival.failures(self._found.simulator, self._observer, self._workers)
         found = list(islice(fatal, _MOST_LOSSES + 1))
-        findings = [_loss(loss, unit.one) for loss in found[:_MOST_LOSSES]]
+        findings = [
+            _loss(survival.explained(self._found.simulator, loss), unit.one) for loss in found[:_MOST_LOSSES]
+        ]
         if len(found) > _MOST_LOSSES:
             findings.append(Finding(f"more than {_MOST_LOSSES} failures leave pods unscheduled"))
         return Check(Rule.SURVIVES, title, ("survives", unit.value), tuple(findings))
@@ -356,7 +360,7 @@ def _loss(loss: FatalFailure, one: str) -> Finding:
     who = names_text([str(workload) for workload in sorted(others)])
     workload = first.workload if len(others) == 1 else None
     text = f"if {failed}, {_counted(loss.pending)} of {who} cannot be rescheduled: {first.cause}"
-    return Finding(text, workload)
+    return Finding(text, workload, task=first)
 
 
 def _counted(tasks: Sequence[Task]) -> str:

@@ -35,7 +35,7 @@ def reasons_part(reasons: Reasons, look: Look, medium: Medium) -> RenderableType
     wide = medium is Medium.WIDE
     shown = reasons.groups if wide else reasons.groups[:_MOST_GROUPS]
     below = [_group_rows(group, wide=wide) for group in shown]
-    widths = _Widths.of([row for rows in below for row in rows], look)
+    widths = _Widths.of([row for rows in below for row in rows], look, reasons)
     rows: list[_Row] = []
     for group, its_rows in zip(shown, below, strict=True):
         if group.who:
@@ -80,10 +80,10 @@ class _Widths(Struct, frozen=True):
     room: int
 
     @classmethod
-    def of(cls, rows: Sequence[_Row], look: Look) -> _Widths:
+    def of(cls, rows: Sequence[_Row], look: Look, reasons: Reasons) -> _Widths:
         count = len(_COUNT)
         room = look.width - count - 2 * GAP
-        longest = max(len(", ".join(row.nodes)) for row in rows)
+        longest = max(_nodes_width(row.nodes, reasons, room // 3) for row in rows)
         names = max(min(longest, max(room // 3, _LEAST_NAMES)), len(_NODES))
         word = max((row.indent + len(word) for row in rows for word in row.text.split()), default=0)
         return cls(max(room - names, min(word, room - _LEAST_NAMES)), count, room)
@@ -113,6 +113,12 @@ class _Widths(Struct, frozen=True):
                 Lane(_NODES, room, names),
             ]
         )
+
+
+def _nodes_width(names: Sequence[str], reasons: Reasons, limit: int) -> int:
+    """Return the width of the names, or of their summary if they exceed `limit`."""
+    width = len(", ".join(names))
+    return width if width <= limit else max(map(len, _summary(names, reasons)), default=width)
 
 
 def _summary(names: Sequence[str], reasons: Reasons) -> tuple[str, ...]:

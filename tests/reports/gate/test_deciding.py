@@ -263,13 +263,14 @@ def test_a_finding_is_at_the_line_that_decides(findings, release):
     [
         pytest.param(
             deployment(TOLERANT, "containers: [{name: c, image: app, resources: {requests: {cpu: 8}}}]"),
-            "0/1 nodes are available: 1 Insufficient cpu (Insufficient cpu: requests 8, only 4 allocatable)",
+            "Insufficient cpu: requests 8, only 4 allocatable. Event: 0/1 nodes are available: 1 Insufficient cpu",
             id="the numbers",
         ),
         pytest.param(
             deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]")
             + CLAIM,
-            "(StorageClass fast is not in the input; add its manifest, or take the snapshot with that kind)",
+            "StorageClass fast is not in the input; add its manifest, or take the snapshot with that kind. "
+            "Event: 0/1 nodes are available: pod has unbound immediate PersistentVolumeClaims",
             id="a class that is not there",
         ),
         pytest.param(
