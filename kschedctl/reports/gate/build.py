@@ -72,7 +72,15 @@ def _finding(finding: Finding, own: SourcePlace, release: Release) -> GateFindin
         workload=None if finding.workload is None else str(finding.workload),
         source=own if place is None else SourcePlace.of(place),
         already_pending=finding.already_pending,
-        next_step=next(next_steps(getattr(finding.task and finding.task.inspected, "reasons", ())), ""),
+        next_step=_next_step(finding),
+    )
+
+
+def _next_step(finding: Finding) -> str:
+    if (task := finding.task) is None:
+        return ""
+    return next(
+        (f"{task.workload}: {step}" for step in next_steps(getattr(task.inspected, "reasons", ()))), ""
     )
 
 

@@ -32,11 +32,13 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
     only_cause = bool(findings) and all(finding.already_pending for finding in findings)
     steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
+    rows = list(fixes(scenario.simulation, workloads)) if findings else []
     return [
         *scale_up_facts(scenario.simulation.cluster),
         *_autoscaling_outlook(scenario),
-        *(fixes(scenario.simulation, workloads) if findings else ()),
+        *(row for row in rows if row[0] != "note"),
         *(("next step", text) for text in steps),
+        *(row for row in rows if row[0] == "note"),
         *already_pending_facts(scenario.simulation.cluster, only_cause=only_cause),
     ]
 
