@@ -150,6 +150,8 @@ def with_autoscaler_command(obj: _T, source: Mapping[str, Any] | msgspec.Raw | m
     if not isinstance(obj, Deployment) or obj.kschedctl_autoscaler is not None:
         return obj
     for index, container in enumerate(obj.spec.template.spec.containers):
+        if _PROGRAM not in container.name + container.image:
+            continue
         # OpenShift's image has a generic name.
         if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
             data = source if isinstance(source, Mapping) else msgspec.json.decode(source)

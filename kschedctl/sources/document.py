@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, BinaryIO
 
 import msgspec
@@ -25,7 +25,7 @@ _UNRENDERED = "This is a Helm template; render it first: helm template CHART > r
 _MAX_FLOW_YAML_BYTES = 16 * 2**20
 """Broken JSON up to this size is tried as YAML in flow style, as kubectl does."""
 _MIN_ITEMWISE_BYTES = 2**15
-"""Smaller YAML takes less time to read than the reader for large Lists takes to import."""
+"""Smaller input takes less time to read than the reader for large Lists takes to import."""
 
 
 class Document(Struct):
@@ -60,7 +60,7 @@ class Parsed(Struct):
 def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
     """Read an input and split it into documents, detecting JSON or YAML from the content.
 
-    `decode_item` may be applied to the items of large YAML Lists as they are read, which saves memory.
+    `decode_item` may be applied to the items of large Lists as they are read, which saves memory.
 
     Raises:
         InputError: The input is unreadable or binary.
@@ -69,16 +69,27 @@ def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Par
     if is_binary(content):
         hint = "Unzip it and pass the directory." if content[:2] == b"PK" else None
         raise source.error("this is a binary file, neither YAML nor JSON", hint=hint)
-    parsed = _parse_json(source, content) if is_json(content) else _parse_yaml(source, content, decode_item)
+    parsed = (_parse_json if is_json(content) else _parse_yaml)(source, content, decode_item)
     if parsed.problems and _TEMPLATE.search(content):
         parsed.problems[-1].hint = _UNRENDERED
     return parsed
 
 
-def _parse_json(source: Input, content: Buffer) -> Parsed:
+def _json_documents(
+    content: Buffer, decode_item: Callable[[Any], Any] | None
+) -> Iterable[tuple[JsonText, Envelope | None]]:
+    if decode_item is not None and len(content) >= _MIN_ITEMWISE_BYTES:
+        from kschedctl.sources.json_lists import read_list
+
+        if (envelope := read_list(content, decode_item)) is not None:
+            return [(JsonText(content, 0, len(content)), envelope)]
+    return read_json(content)
+
+
+def _parse_json(source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
     parts: list[tuple[JsonText, Envelope | None]] = []
     try:
-        parts.extend(read_json(content))
+        parts.extend(_json_documents(content, decode_item))
         problems: list[KschedError] = []
     except JsonProblem as problem:
         if len(content) <= _MAX_FLOW_YAML_BYTES and _is_yaml(parsed := _parse_yaml(source, content)):

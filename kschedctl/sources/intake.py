@@ -135,8 +135,8 @@ class Intake(Struct):
         self._check_quantities(first)
 
     def decode_item(self, data: Any) -> Any:
-        """Decode an item of a cluster's List ahead of `take_data`, or return it unchanged."""
-        obj = item_from_data(data)
+        """Decode an item of a cluster's List ahead of `take_data` or `take_json`, or return it unchanged."""
+        obj = item_from_json(data, None) if data.__class__ is msgspec.Raw else item_from_data(data)
         return data if obj is None else self._finished(obj, data)
 
     def _finished(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
@@ -174,7 +174,7 @@ class Intake(Struct):
 
     def _take_items(
         self,
-        items: list[msgspec.Raw],
+        items: Sequence[msgspec.Raw | TopLevel],
         missing: Head | None,
         path: FieldPath,
         text: JsonText | None = None,
@@ -186,18 +186,22 @@ class Intake(Struct):
         if len(path) > 2 * _MAX_LIST_DEPTH:
             self._refuse(path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
             return
-        read = 0 if text is None else text.start
+        read = released = 0 if text is None else text.start
         if text is not None:  # all of it was read to find the items
             forget(text.buffer, text.start, text.end)
         for i, raw in enumerate(items):
+            if isinstance(raw, TopLevel):
+                self._add(raw, (*path, "items", i))
+                continue
+            read += len(raw)
             obj = None if self.check_fields else item_from_json(raw, missing)
             if obj is None:
                 self._take_raw(raw, (*path, "items", i), missing)
             else:
                 self._add(self._finished(obj, raw), (*path, "items", i))
             if text is not None and i % _ITEMS_AT_A_TIME == 0:
-                begun, read = read, read + sum(map(len, items[max(i - _ITEMS_AT_A_TIME, 0) : i]))
-                forget(text.buffer, begun, read)
+                forget(text.buffer, released, read)
+                released = read
 
     def _take_raw(self, raw: msgspec.Raw | memoryview, path: FieldPath, missing: Head | None) -> None:
         """Add one raw JSON object; `missing` supplies the type for List items that omit it."""

@@ -29,7 +29,7 @@ class Head(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class Envelope(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """A List with its items still in JSON; other objects have none."""
+    """A List with its items still in JSON, unless `read_list` has decoded them. Other objects have none."""
 
     api_version: str = ""
     kind: str = ""
@@ -59,7 +59,10 @@ class JsonText(Struct, frozen=True):
 
         The raw items are in order and have only a comma and space between them.
         """
-        items = msgspec.json.decode(self.view, type=Envelope).items or []
+        try:
+            items = msgspec.json.decode(self.view, type=Envelope).items or []
+        except msgspec.ValidationError:  # a repeated key overrides a malformed one only in generic data
+            return []
         opening = _ITEMS.search(self.buffer, self.start, self.end)
         position = opening.end() if opening else self.start
         spans = []

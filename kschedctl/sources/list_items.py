@@ -16,8 +16,12 @@ from kschedctl.sources.shape import ShapeError, decode
 
 decode_head: Final = msgspec.json.Decoder(Head).decode
 
-_POD_START: Final = re.compile(rb'\{\s*"apiVersion": ?"v1",\s*"kind": ?"Pod"')
-_POD: Final = Head("v1", "Pod")
+_START: Final = re.compile(rb'\{\s*"apiVersion": ?"[\w./-]{1,80}",\s*"kind": ?"\w{1,80}"')
+
+
+@lru_cache(maxsize=1_000)
+def _head_at_start(start: bytes) -> Head:
+    return decode_head(start + b"}")
 
 
 @lru_cache(maxsize=1_000)
@@ -30,8 +34,8 @@ def decoder_for(api_version: str, kind: str) -> msgspec.json.Decoder[TopLevel] |
 def item_from_json(raw: msgspec.Raw, implied: Head | None) -> TopLevel | None:
     """Decode an item, or return None. `implied` is the item type of a typed list such as PodList."""
     try:
-        # Decoding the head scans the whole item, and most items are pods.
-        head = _POD if _POD_START.match(raw) else decode_head(raw)
+        # Decoding the head scans the whole item, so try its start first.
+        head = _head_at_start(start[0]) if (start := _START.match(raw)) else decode_head(raw)
         if implied is not None and not head.kind:
             head = implied
         decoder = decoder_for(head.api_version, head.kind)
