@@ -1,8 +1,8 @@
 """Cached per-node results of plugins that read only a node and its own pods.
 
-Pods with equal plugin states share an entry, for example different workloads with the same requests. If the
-plugins read only allocatable and requested totals, results are also shared between nodes with equal totals
-(see `RowKinds`).
+Pods with equal plugin states share an entry, for example different workloads with the same requests. The usual
+resource plugins are evaluated through `ResourceFormula`. If other plugins read only allocatable and requested
+totals, their results are shared between nodes with equal totals (see `RowKinds`).
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.scoring import MAX_SCORE, sure_scores
 from kschedctl.framework.status import Code
 from kschedctl.framework.verdicts import Verdicts
+from kschedctl.plugins.resource_table import ARRAYS, NUMBERS, ResourceFormula, ResourceTable
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
@@ -34,7 +35,7 @@ Mask = npt.NDArray[np.bool_]
 _STALE_SHARE: Final = 16
 """With more than one pod move for this many nodes, reevaluating all rows is cheaper."""
 _FEW_MOVES: Final = 8
-_SUCCESS, _ERROR = np.uint8(Code.SUCCESS), np.uint8(Code.ERROR)
+_ERROR: Final = int(Code.ERROR)
 
 
 class RowAnswers(Struct, eq=False):
@@ -67,6 +68,7 @@ class RowAnswers(Struct, eq=False):
     odd: bool = False
     _read_usage_alone: bool = False
     """Whether all the plugins declare `Reads.USAGE`."""
+    _formula: ResourceFormula | None = None
 
     @classmethod
     def of(
@@ -90,6 +92,7 @@ class RowAnswers(Struct, eq=False):
             total=np.frombuffer(totals, np.int64),
             totals=totals,
             _read_usage_alone=all(plugin.spec.reads is Reads.USAGE for plugin in plugins),
+            _formula=ResourceFormula.of(filters, scorers),
         )
         answers._ask_all(cluster)
         return answers
@@ -115,19 +118,33 @@ class RowAnswers(Struct, eq=False):
         if before is not self.nodes:
             rows = list(dict.fromkeys([*rows, *self.nodes.rows_unlike(before).tolist()]))
         if rows:
-            self._ask(cluster, np.array(rows))
+            self._ask(cluster, rows)
             self.changed.extend(rows)
 
     def _ask_all(self, cluster: ClusterState) -> None:
-        self.own[:], self.total[:] = self._answers(Rows(cluster))
+        if self._formula is not None and (table := ResourceTable.of(cluster)) is not None:
+            self.own[:], self.total[:] = self._formula.evaluate(table.columns, ARRAYS)
+        else:
+            self.own[:], self.total[:] = self._answers(Rows(cluster))
         self.follower.seen = self.follower.log.end
         self.turns += 1
         self.changed.invalidate()
 
-    def _ask(self, cluster: ClusterState, rows: Ints) -> None:
-        """Reevaluate `rows`, int64 (R,), which must not be empty."""
-        by_kind = cluster.extension(_ResultsByKind, _ResultsByKind)
-        if self.odd or not self._read_usage_alone or not by_kind.is_worth_trying():
+    def _ask(self, cluster: ClusterState, changed: list[int]) -> None:
+        """Reevaluate one or more rows."""
+        formula = self._formula
+        table = None if formula is None else ResourceTable.of(cluster)
+        if formula is not None and table is not None and len(changed) <= _FEW_MOVES:
+            for row in changed:
+                fits, self.totals[row] = formula.evaluate(table.terms[:, row].tolist(), NUMBERS)
+                if fits != self.own.item(row):
+                    self.own[row] = fits
+                    self.turns += 1
+            return
+        rows, by_kind = np.array(changed), cluster.extension(_ResultsByKind, _ResultsByKind)
+        if formula is not None and table is not None:
+            passes, totals = formula.evaluate(table.terms.take(rows, axis=1), ARRAYS)
+        elif self.odd or not self._read_usage_alone or not by_kind.is_worth_trying():
             passes, totals = self._answers(Rows(cluster, rows))
         else:
             passes, totals = by_kind.lookup(self._answers, cluster, rows)
@@ -193,9 +210,9 @@ class _ResultsByKind:
 
 def passing(verdicts: Verdicts) -> Mask | bool:
     """Return the rows that pass a filter, bool (R,), or True if all do."""
-    return True if verdicts.codes is None else verdicts.codes == _SUCCESS
+    return True if verdicts.codes is None else np.logical_not(verdicts.codes)
 
 
 def has_error(verdicts: Verdicts) -> bool:
     """Return whether a filter ended in an error on some row."""
-    return verdicts.codes is not None and bool(np.count_nonzero(verdicts.codes == _ERROR))
+    return verdicts.codes is not None and _ERROR in verdicts.codes.tobytes()

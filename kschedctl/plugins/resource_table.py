@@ -1,0 +1,200 @@
+"""NodeResourcesFit and NodeResourcesBalancedAllocation in one pass, for profiles that score only cpu and memory.
+
+The plugins define the results. This computes the same ones with a quarter of the array operations, because the
+terms that do not depend on the incoming pod are kept in a table. Each formula takes either whole columns or the
+numbers of one node, for which plain arithmetic is ten times as fast as arrays.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+
+from kschedctl.cluster.resources import CPU, MEMORY
+from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.plugin import AnyPlugin
+from kschedctl.plugins.node_resources_balanced_allocation import NodeResourcesBalancedAllocation
+from kschedctl.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.plugins.packing import Packing
+
+_MAX_EXACT: Final = 2**46
+"""Below this amount (64Ti), a percentage in float64 rounds down to the same integer as in int64."""
+_MAX_SINGLE_UPDATES: Final = 12
+_FREE_PODS, _FREE = 7, 8
+"""Positions in the result of `_terms`."""
+
+
+class Arithmetic(Struct, frozen=True):
+    """The functions that differ between numbers and arrays."""
+
+    minimum: Callable[[Any, Any], Any]
+    floor: Callable[[Any], Any]
+
+
+NUMBERS: Final = Arithmetic(min, math.floor)
+ARRAYS: Final = Arithmetic(np.minimum, np.floor)
+
+
+def _balance(cpu: Any, memory: Any, ops: Arithmetic) -> Any:
+    """Score two utilization fractions. The order of the operations is upstream's, and decides the last bit."""
+    return ops.floor((1.0 - abs(ops.minimum(cpu, 1.0) - ops.minimum(memory, 1.0)) * 0.5) * 100.0)
+
+
+def _terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, ops: Arithmetic) -> list[Any]:
+    cpu, memory, used_cpu, used_memory = (
+        allocatable[CPU],
+        allocatable[MEMORY],
+        requested[CPU],
+        requested[MEMORY],
+    )
+    balance = _balance(used_cpu / cpu, used_memory / memory, ops)
+    free = [total - used for total, used in zip(allocatable, requested, strict=True)]
+    return [cpu, memory, used_cpu, used_memory, *non_zero, balance - 150, free_pods, *free]
+
+
+class ResourceTable:
+    """The terms of every node.
+
+    Attributes:
+        terms: float64 (T, N).
+        columns: Its T rows.
+        is_exact: Whether all amounts are in the range that the formulas cover.
+    """
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._rebuild(cluster)
+
+    def __getstate__(self) -> dict[str, object]:
+        """Make a copy rebuild itself, because pickling would detach `columns` from `terms`."""
+        return {"_generation": None}
+
+    @classmethod
+    def of(cls, cluster: ClusterState) -> ResourceTable | None:
+        """Return the cluster's up-to-date table, or None if its amounts need the plugins."""
+        table = cluster.extension(cls, cls)
+        if (
+            table._generation is not cluster.nodes.generation
+            or table._follower.log is not cluster.changes
+            or table._resources != len(cluster.resources.names)
+        ):
+            table._rebuild(cluster)
+        elif table.is_exact and table._follower.seen != cluster.changes.end:
+            table._update(cluster)
+        return table if table.is_exact else None
+
+    def _rebuild(self, cluster: ClusterState) -> None:
+        nodes, usage = cluster.nodes, cluster.usage
+        requested, allocatable, non_zero = usage.requested, nodes.allocatable, usage.non_zero
+        self._generation, self._resources = nodes.generation, len(cluster.resources.names)
+        self._follower = cluster.changes.follow()
+        self.is_exact = bool(nodes.count and allocatable[:, : MEMORY + 1].all()) and all(
+            amounts.view(np.uint64).max() < _MAX_EXACT for amounts in (allocatable, requested, non_zero)
+        )
+        if self.is_exact:
+            terms = _terms(
+                allocatable.T, requested.T, non_zero.T, nodes.allowed_pods - usage.pod_count, ARRAYS
+            )
+            self.terms: npt.NDArray[np.float64] = np.array(terms, np.float64)
+            self.columns = list(self.terms)
+
+    def _update(self, cluster: ClusterState) -> None:
+        moves, nodes, usage = self._follower.news(), cluster.nodes, cluster.usage
+        rows, requests = {move.row for move in moves or ()}, usage.requested
+        if not 0 < len(rows) <= _MAX_SINGLE_UPDATES or requests.shape[1] != self._resources:
+            self._rebuild(cluster)
+            return
+        for row in rows:
+            requested, non_zero = requests[row].tolist(), usage.non_zero[row].tolist()
+            if min(amounts := requested + non_zero) < 0 or max(amounts) >= _MAX_EXACT:
+                self.is_exact = False
+                return
+            free_pods = nodes.allowed_pods.item(row) - len(usage.pods[row])
+            self.terms[:, row] = _terms(
+                nodes.allocatable[row].tolist(), requested, non_zero, free_pods, NUMBERS
+            )
+
+
+class ResourceFormula(Struct, frozen=True):
+    """What the two plugins compute for one pod.
+
+    Attributes:
+        needs: The position of each requested resource's free amount among the terms, and the request.
+        fit: The weight of NodeResourcesFit, and the cpu and memory that it scores.
+        balanced: The same for NodeResourcesBalancedAllocation, or None if it skips the pod.
+        packs: Whether the strategy is MostAllocated rather than LeastAllocated.
+        is_relative: Whether this version scores the change in balance.
+    """
+
+    needs: list[tuple[int, float]]
+    fit: tuple[int, float, float]
+    balanced: tuple[int, float, float] | None
+    packs: bool
+    is_relative: bool
+
+    @classmethod
+    def of(
+        cls, filters: Sequence[tuple[AnyPlugin, Any]], scorers: Sequence[tuple[AnyPlugin, int, Any]]
+    ) -> ResourceFormula | None:
+        """Return the formula for these plugins and states, or None if it does not cover them."""
+        scored = {
+            type(plugin): _scored(weight, state) for plugin, weight, state in scorers if _is_covered(plugin)
+        }
+        fit = scored.get(NodeResourcesFit)
+        if len(filters) != 1 or fit is None or len(scored) < len(scorers) or None in scored.values():
+            return None
+        ((plugin, needs),) = filters
+        if type(plugin) is not NodeResourcesFit or any(n.left_to_devices or n.own_node >= 0 for n in needs):
+            return None
+        strategy, balanced = (
+            plugin.context.args.scoring_strategy.type,
+            scored.get(NodeResourcesBalancedAllocation),
+        )
+        if strategy not in ("LeastAllocated", "MostAllocated"):
+            return None
+        return cls(
+            [(_FREE + need.column, float(need.amount)) for need in needs],
+            fit,
+            balanced if balanced and any(balanced[1:]) else None,
+            packs=strategy == "MostAllocated",
+            is_relative=plugin.context.facts.balance_is_relative,
+        )
+
+    def evaluate(self, terms: Any, ops: Arithmetic) -> tuple[Any, Any]:
+        """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
+        fits = terms[_FREE_PODS] > 0.0
+        for position, amount in self.needs:
+            fits &= terms[position] >= amount
+        cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = terms[:_FREE_PODS]
+        (weight, added_cpu, added_memory), floor = self.fit, ops.floor
+        of_cpu = ops.minimum(scored_cpu + added_cpu, cpu)
+        of_memory = ops.minimum(scored_memory + added_memory, memory)
+        if not self.packs:
+            of_cpu, of_memory = cpu - of_cpu, memory - of_memory
+        total = floor((floor(of_cpu * 100.0 / cpu) + floor(of_memory * 100.0 / memory)) * 0.5)
+        if weight != 1:
+            total *= weight
+        if self.balanced is not None:
+            weight, added_cpu, added_memory = self.balanced
+            score = _balance((used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, ops)
+            if self.is_relative:  # 50 + (50 + after - before) / 2
+                score = floor((score - balance_offset) * 0.5)
+            total += score if weight == 1 else weight * score
+        return fits, total
+
+
+def _is_covered(plugin: AnyPlugin) -> bool:
+    return type(plugin) in (NodeResourcesFit, NodeResourcesBalancedAllocation)  # a subclass may differ
+
+
+def _scored(weight: int, state: Sequence[Packing]) -> tuple[int, float, float] | None:
+    """Return the weight with the pod's cpu and memory, if only those two are scored, and equally."""
+    match [packing for packing in state if packing.counts]:
+        case [Packing(first, 1, cpu, None, None), Packing(second, 1, memory, None, None)]:
+            if (first, second) == (CPU, MEMORY) and 0 <= cpu < _MAX_EXACT and 0 <= memory < _MAX_EXACT:
+                return weight, float(cpu), float(memory)
+    return None
