@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 
 from msgspec import Struct
 
@@ -73,6 +73,7 @@ class DisruptionBudgets:
         self._budgets: dict[str, Budget] = {}
         self._selecting: dict[object, list[Budget]] = {}
         self._current: set[Budget] = set()
+        self._inputs: dict[Budget, object] = {}
 
     @property
     def all(self) -> list[Budget]:
@@ -92,6 +93,15 @@ class DisruptionBudgets:
     def refresh(self) -> None:
         """Let the disruption controller count the pods again."""
         self._current.clear()
+
+    def unchanged(self, budgets: Iterable[Budget]) -> set[Budget]:
+        """Return the PDBs whose pods and workloads are as they were when their status was last computed."""
+        return {budget for budget in budgets if self._inputs.get(budget) == self._inputs_of(budget)}
+
+    def _inputs_of(self, budget: Budget) -> object:
+        world = self._world
+        pods = world.candidates(budget.source.namespace, budget.selector)
+        return world.ownership.revision, list(pods.values()), pods.keys() & world.requested.keys()
 
     def of(self, pod: Pod) -> list[Budget]:
         """Return the PDBs that the Eviction API checks for a pod: none if the pod is not running."""
@@ -123,6 +133,7 @@ class DisruptionBudgets:
         if budget in self._current:
             return budget
         self._current.add(budget)
+        self._inputs[budget] = self._inputs_of(budget)
         world, pdb, status = self._world, budget.source, budget.source.status
         counts = _Census.of(world, pdb.namespace, budget.selector, world.requested).counts(world, pdb)
         loaded = (

@@ -25,6 +25,8 @@ class Ownership:
             key_of(obj): obj for obj in objects if isinstance(obj, WORKLOADS)
         }
         self._chains: dict[object, tuple[WorkloadKey, ...]] = {}
+        self.revision = 0
+        """Increases whenever a workload changes."""
 
     def workload(self, key: WorkloadKey) -> Workload | None:
         """Look up a workload by key."""
@@ -76,11 +78,13 @@ class Ownership:
         """Add or update a workload."""
         self._known[key_of(workload)] = workload
         self._chains.clear()
+        self.revision += 1
 
     def drop(self, workload: Workload) -> None:
         """Forget a workload."""
         self._known.pop(key_of(workload), None)
         self._chains.clear()
+        self.revision += 1
 
 
 class PodGroups:
@@ -99,12 +103,12 @@ class PodGroups:
     def put(self, pod: Pod) -> None:
         """Add or update a pod."""
         for group in self._groups(pod):
-            group[pod.name] = pod
+            group[pod.metadata.name] = pod
 
     def drop(self, pod: Pod) -> None:
         """Remove a pod."""
         for group in self._groups(pod):
-            group.pop(pod.name, None)
+            group.pop(pod.metadata.name, None)
 
     def of(self, workload: Workload) -> list[Pod]:
         """Return the pods that a workload owns and the orphans that it selects, sorted by name."""

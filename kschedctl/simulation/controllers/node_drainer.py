@@ -127,7 +127,12 @@ class NodeDrainer(Controller):
         """Evict every remaining pod that its PDB allows."""
         self._budgets.refresh()
         evicted = False
+        unchanged = self._budgets.unchanged(
+            {pdb for drained in self._remaining for pdb in drained.waited_for}
+        )
         for drained in self._remaining:
+            if drained.waited_for and unchanged.issuperset(drained.waited_for):
+                continue
             pod = world.pod((drained.pod.namespace, drained.pod.name))
             if (
                 pod is not drained.pod
