@@ -47,7 +47,7 @@ class AdmittedPod(Struct, frozen=True, eq=False):
     @property
     def full_name(self) -> str:
         """`namespace/name`."""
-        return f"{self.namespace}/{self.metadata.name}"
+        return f"{self.metadata.namespace or 'default'}/{self.metadata.name}"
 
     @property
     def uid(self) -> str:

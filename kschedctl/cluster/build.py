@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from operator import attrgetter
 
 from kschedctl.admission.chain import Admission
 from kschedctl.admission.defaults import default_node
@@ -41,9 +42,17 @@ def build_cluster(
         gated_are_nominated: Whether to honor the nomination of a pod with scheduling gates.
     """
     known = known or {}
-    nodes = sorted((o for o in objects if isinstance(o, Node)), key=lambda n: n.name)
-    pods = sorted((o for o in objects if isinstance(o, Pod) and not o.is_terminal), key=lambda p: p.full_name)
-    others: Iterable[TopLevel] = (o for o in objects if not isinstance(o, (Node, Pod)))
+    nodes, pods, others = [], [], []
+    for obj in objects:
+        if isinstance(obj, Pod):
+            if not obj.is_terminal:
+                pods.append(obj)
+        elif isinstance(obj, Node):
+            nodes.append(obj)
+        else:
+            others.append(obj)
+    nodes.sort(key=attrgetter("name"))
+    pods.sort(key=attrgetter("full_name"))
     with paused_gc():
         return ClusterState(
             [default_node(node) for node in nodes],

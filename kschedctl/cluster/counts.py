@@ -12,7 +12,7 @@ from msgspec import Struct, field
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.change_log import ChangeLog, Follower, PodMove
 from kschedctl.cluster.class_weights import ClassWeights
-from kschedctl.cluster.domains import domain_sums
+from kschedctl.cluster.domains import domain_sums, spread_over
 from kschedctl.cluster.labels import LabelColumn
 
 if TYPE_CHECKING:
@@ -122,6 +122,12 @@ class PodCount(Struct):
                 identity.
         """
         return self._domains(column, among).total.copy()
+
+    def in_domain(self, column: LabelColumn) -> Ints:
+        """Return the sum over each node's domain, or 0 without the label, int64 (N,). Do not keep or modify it."""
+        if column.is_unique:
+            return self.by_node
+        return spread_over(column, self._domains(column, None).total)
 
     def met(self, column: LabelColumn) -> Mask:
         """Return the nodes whose topology domain has a positive sum, bool (N,)."""

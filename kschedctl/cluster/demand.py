@@ -1,4 +1,4 @@
-"""Resource requests and host ports, computed once for all pods with identical containers."""
+"""Resource requests and host ports, computed once for all pods that request the same."""
 
 from __future__ import annotations
 
@@ -11,17 +11,22 @@ from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.cluster.ports import HostPort
 from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import (
+    RESIZE_PENDING,
     ResizeRules,
+    fit_score_requests,
     host_ports,
     pod_non_zero_requests,
+    pod_requests,
     pod_requests_with_status,
     spec_before_resize,
+    status_repeats_spec,
     to_resource_units,
     to_saturated_units,
 )
 from kschedctl.objects.quantity import Quantity
 
 _encode = msgspec.msgpack.Encoder().encode
+_NO_STATUS = PodStatus()
 
 
 class Demand(Struct, frozen=True, eq=False, dict=True):
@@ -29,7 +34,7 @@ class Demand(Struct, frozen=True, eq=False, dict=True):
 
     Attributes:
         spec: The spec of a representative pod.
-        status: That pod's status, or an empty one if in-place resize is disabled.
+        status: That pod's status, or an empty one if it does not affect the requests.
         rules: How the status affects the requests.
     """
 
@@ -47,6 +52,17 @@ class Demand(Struct, frozen=True, eq=False, dict=True):
         """`quantities` in scheduler units: millicores for cpu, whole units otherwise."""
         units = to_saturated_units if self.rules.saturates else to_resource_units
         return {name: units(name, q) for name, q in self.quantities.items()}
+
+    @cached_property
+    def desired(self) -> dict[str, int]:
+        """The requests in the spec alone, in scheduler units."""
+        units = to_saturated_units if self.rules.saturates else to_resource_units
+        return {name: units(name, q) for name, q in pod_requests(self.spec).items()}
+
+    @cached_property
+    def scored(self) -> dict[str, int]:
+        """The containers' requests with the scoring defaults, in scheduler units."""
+        return {name: to_resource_units(name, q) for name, q in fit_score_requests(self.spec).items()}
 
     @cached_property
     def growth(self) -> dict[str, int]:
@@ -74,12 +90,25 @@ class Demands:
 
     def of(self, pod: AdmittedPod) -> Demand:
         """Return the shared `Demand` for a pod."""
-        spec = pod.spec
-        asked = _encode((spec.containers, spec.init_containers, spec.overhead, spec.resources))
-        key = asked, resize_key(pod)
+        spec, status = pod.spec, pod.status
+        if status_repeats_spec(spec, status) and RESIZE_PENDING not in [c.type for c in status.conditions]:
+            # Container names and images do not matter then, so unrelated workloads can share a demand.
+            main = [container.resources.requests for container in spec.containers]
+            init = [
+                (container.resources.requests, container.restart_policy) for container in spec.init_containers
+            ]
+            key, status = (
+                (_encode((main, init, host_ports(spec), spec.overhead, spec.resources)), b""),
+                _NO_STATUS,
+            )
+        else:
+            key = (
+                _encode((spec.containers, spec.init_containers, spec.overhead, spec.resources)),
+                resize_key(pod),
+            )
         known = self._known.get(key)
         if known is None:
-            status = PodStatus() if self._rules is None else pod.status
+            status = _NO_STATUS if self._rules is None else status
             known = self._known[key] = Demand(spec, status, self._rules or ResizeRules())
         return known
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.objects.go import int64_of
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import ContainerImage, Node
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
@@ -50,24 +50,52 @@ class ImageSpread(Struct, frozen=True):
         return ImageSpread(self.rows[held], self.sizes[held], self.size) if held.any() else None
 
 
-def image_table(
-    nodes: Sequence[Node], addition: Sequence[int], kept: Mapping[str, int]
-) -> dict[str, ImageSpread]:
-    """Index the nodes' images by name.
+class ImageTable(Mapping[str, ImageSpread]):
+    """The nodes' images by name. An entry is built when it is first read.
 
     Args:
         nodes: The nodes by row.
         addition: Rows in the order they were added, which decides whose reported size is used.
         kept: Sizes reported by earlier nodes, by image name.
+        before: A table whose index is reused if only nodes without images have changed.
     """
-    found: dict[str, dict[int, int]] = {}
-    for row in addition:
-        for image in nodes[row].status.images:
-            for name in image.names:
-                found.setdefault(name, {}).setdefault(row, image.size_bytes)
-    return {
-        name: ImageSpread(
-            np.array(list(sizes), np.int64), np.array(list(sizes.values()), np.int64), kept.get(name)
-        )
-        for name, sizes in found.items()
-    }
+
+    def __init__(
+        self,
+        nodes: Sequence[Node],
+        addition: Sequence[int],
+        kept: Mapping[str, int],
+        before: ImageTable | None = None,
+    ) -> None:
+        rows = [row for row in addition if nodes[row].status.images]
+        self._rows, self._kept = np.array(rows, np.int64), kept
+        self._lists: list[Sequence[ContainerImage]] = [nodes[row].status.images for row in rows]
+        self._spreads: dict[str, ImageSpread] = {}
+        self._sizes: dict[str, dict[int, int]] = {}
+        if before is not None and before._lists == self._lists:
+            self._sizes = before._sizes
+            return
+        for position, images in enumerate(self._lists):
+            for image in images:
+                for name in image.names:
+                    self._sizes.setdefault(name, {}).setdefault(position, image.size_bytes)
+
+    def __getitem__(self, name: str) -> ImageSpread:
+        if name not in self._spreads:
+            sizes = self._sizes[name]
+            rows, reported = self._rows[list(sizes)], np.array(list(sizes.values()), np.int64)
+            self._spreads[name] = ImageSpread(rows, reported, self._kept.get(name))
+        return self._spreads[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._sizes)
+
+    def __len__(self) -> int:
+        return len(self._sizes)
+
+
+def image_table(
+    nodes: Sequence[Node], addition: Sequence[int], kept: Mapping[str, int]
+) -> dict[str, ImageSpread]:
+    """Return all entries of an `ImageTable`."""
+    return dict(ImageTable(nodes, addition, kept or {}))

@@ -33,6 +33,11 @@ class LabelColumn(Struct, frozen=True, dict=True):
         """Whether every node has the key."""
         return bool((self.codes >= 0).all())
 
+    @property
+    def is_unique(self) -> bool:
+        """Whether every node has its own value, as with hostnames."""
+        return len(self.values) == len(self.codes)
+
 
 class NodeLabels:
     """The labels of N nodes. Columns are built on first use and cached."""

@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
-from kschedctl.cluster.images import ImageSpread, image_table
+from kschedctl.cluster.images import ImageSpread, ImageTable
 from kschedctl.cluster.labels import LabelColumn, Mask, NodeLabels
 from kschedctl.cluster.node_order import snapshot_order, zone_key
 from kschedctl.cluster.resources import ResourceIndex, widened
@@ -70,8 +70,11 @@ class NodeTable:
         self.taints: tuple[Taint, ...] = tuple(dict.fromkeys(t for n in self.objects for t in n.spec.taints))
         self.taint_counts = _taint_counts(self.objects, self.taints)
         self.generation = object()
-        self._image_table: list[dict[str, ImageSpread]] = []
+        self._image_table: list[ImageTable] = []
         """Built on first use, and shared with patched tables that have the same images."""
+        self._earlier_images: list[ImageTable] = (
+            [] if before is None else before._image_table or before._earlier_images
+        )
         self._patches: dict[int, Node] = {}
         self._seen_images: Mapping[str, ImageSpread] = {}
         self._image_sizes = {} if before is None else before._sizes_known_to(self)
@@ -87,10 +90,11 @@ class NodeTable:
             names.update(name for image in self.objects[row].status.images for name in image.names)
         if not names:
             return {}
+        images = self.images
         return {
             name: spread.size
-            for name, spread in self.images.items()
-            if name in names and staying[spread.rows].any()
+            for name in sorted(names)
+            if (spread := images.get(name)) is not None and staying[spread.rows].any()
         }
 
     def patched(self, nodes: Mapping[int, Node]) -> NodeTable:
@@ -166,7 +170,7 @@ class NodeTable:
     @property
     def allocatable(self) -> npt.NDArray[np.int64]:
         """int64 (N, resources): millicores for cpu, whole units otherwise."""
-        if self._allocatable.shape[1] < len(self._resources):
+        if self._allocatable.shape[1] < len(self._resources.names):
             self._allocatable = widened(self._allocatable, len(self._resources))
         return self._allocatable
 
@@ -185,10 +189,12 @@ class NodeTable:
         return np.fromiter(map(number.__getitem__, keys), np.int64, self.count)
 
     @property
-    def own_images(self) -> dict[str, ImageSpread]:
+    def own_images(self) -> Mapping[str, ImageSpread]:
         """Images by name, as the nodes report them."""
         if not self._image_table:
-            self._image_table.append(image_table(self.objects, self.addition, self._image_sizes))
+            self._image_table.append(
+                ImageTable(self.objects, self.addition, self._image_sizes, *self._earlier_images)
+            )
         return self._image_table[0]
 
     @property

@@ -12,11 +12,11 @@ import numpy as np
 import numpy.typing as npt
 
 from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.demand import Demands, resize_key
+from kschedctl.cluster.demand import Demand, Demands, resize_key
 from kschedctl.cluster.label_groups import LabelledGroups
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.resources import ResourceIndex, widened
-from kschedctl.objects.go import clamp_int64, wrap_int64
+from kschedctl.objects.go import INT64_MAX, clamp_int64, wrap_int64
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.selectors import Selector
@@ -66,7 +66,8 @@ class PodClasses:
         self._classes: list[PodClass] = []
         self._templates: dict[object, int] = {}
         self._by_key: dict[object, PodClass] = {}
-        self._last: tuple[object, PodClass] | None = None
+        self._last: tuple[AdmittedPod, PodClass] | None = None
+        self._first_with: dict[Demand, int] = {}
         self._group_of: dict[object, int] = {}
         self._requests = np.zeros((0, len(self.resources)), np.int64)
         self._non_zero = np.zeros((0, 2), np.int64)
@@ -74,6 +75,7 @@ class PodClasses:
         self._template: Ints = np.zeros(0, np.int64)
         self._priority: Ints = np.zeros(0, np.int64)
         self._has_ports = np.zeros(0, bool)
+        self._min_priority = INT64_MAX
         self._tabulated = 0
         """The number of classes in the columns, which have spare rows."""
         self._by_label: dict[str, tuple[int, dict[str | None, list[int]]]] = {}
@@ -94,11 +96,10 @@ class PodClasses:
     def of(self, pod: AdmittedPod) -> PodClass:
         """Return the pod's class, creating it if needed."""
         # Replicas follow each other, and comparing them is cheaper than building their keys.
-        fields = _class_metadata(pod.metadata), _class_status(pod.status)
-        if self._last is not None and self._last[1].pod.spec is pod.spec and self._last[0] == fields:
+        if self._last is not None and is_equivalent(pod, self._last[0]):
             return self._last[1]
         rest = (pod.namespace, _Same(pod.spec), pod.metadata.controller, _status_key(pod))
-        self._last = fields, self._of(self._templates.setdefault(rest, len(self._templates)), pod)
+        self._last = pod, self._of(self._templates.setdefault(rest, len(self._templates)), pod)
         return self._last[1]
 
     def relabelled(self, pod_class: PodClass, pod: AdmittedPod) -> PodClass:
@@ -119,13 +120,14 @@ class PodClasses:
                 vars(pod_class)["terms"] = like.terms
             self._by_key[key] = pod_class
             self._classes.append(pod_class)
+            self._min_priority = min(self._min_priority, pod.priority)
         return pod_class
 
     @property
     def requests(self) -> Ints:
         """int64 (C, resources): the effective requests of one pod of each class."""
         self._complete()
-        if self._requests.shape[1] < len(self.resources):
+        if self._requests.shape[1] < len(self.resources.names):
             self._requests = widened(self._requests, len(self.resources))
         return self._requests[: self._tabulated]
 
@@ -170,6 +172,10 @@ class PodClasses:
         """The number of templates with inter-pod affinity. If it grows, there may be new terms to check."""
         self._complete()
         return len(self._templates_with_affinity)
+
+    def has_priority_below(self, priority: int) -> bool:
+        """Return whether any class has a lower priority."""
+        return self._min_priority < priority
 
     def amounts(self, index: int) -> tuple[Ints, Ints]:
         """Return one class's rows of `requests` and `non_zero`."""
@@ -221,14 +227,26 @@ class PodClasses:
             if pod_class.terms.has_affinity:
                 self._with_affinity.append(pod_class)
                 self._templates_with_affinity.add(pod_class.template)
-            for name, amount in demand.requests.items():
-                if (resource := self.resources.column(name)) is not None:
-                    self._requests = widened(self._requests, resource + 1)
-                    self._requests[index, resource] = self.resources.cell(amount)
-            self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero)
+            if (first := self._first_with.setdefault(demand, index)) < index:
+                self._requests[index], self._non_zero[index] = self._requests[first], self._non_zero[first]
+            else:
+                for name, amount in demand.requests.items():
+                    if (resource := self.resources.column(name)) is not None:
+                        self._requests = widened(self._requests, resource + 1)
+                        self._requests[index, resource] = self.resources.cell(amount)
+                self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero)
             self._group[index], self._template[index] = pod_class.group, pod_class.template
             self._priority[index], self._has_ports[index] = pod_class.priority, bool(demand.ports)
         self._tabulated = count
+
+
+def is_equivalent(pod: AdmittedPod, other: AdmittedPod) -> bool:
+    """Return whether two pods are certain to have the same class."""
+    return (
+        pod.spec is other.spec
+        and _class_metadata(pod.metadata) == _class_metadata(other.metadata)
+        and _class_status(pod.status) == _class_status(other.status)
+    )
 
 
 def saturated_sum(amounts: Ints) -> list[int]:

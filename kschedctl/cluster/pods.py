@@ -11,7 +11,7 @@ from msgspec import Struct
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.pod_class import PodClass
-from kschedctl.cluster.pod_classes import PodClasses
+from kschedctl.cluster.pod_classes import PodClasses, is_equivalent
 from kschedctl.cluster.pods_by_template import PodsByTemplate
 
 Ints = npt.NDArray[np.int64]
@@ -36,7 +36,7 @@ class PodRecord(Struct, frozen=True):
     @property
     def name(self) -> str:
         """`metadata.name`."""
-        return self.pod.name
+        return self.pod.metadata.name
 
     @property
     def namespace(self) -> str:
@@ -103,9 +103,10 @@ class PodTable:
     def __len__(self) -> int:
         return len(self.records)
 
-    def add(self, pod: AdmittedPod) -> PodRecord:
-        """Add an unassigned pod."""
-        record = PodRecord(len(self.records), pod, self.classes.of(pod))
+    def add(self, pod: AdmittedPod, previous: PodRecord | None = None) -> PodRecord:
+        """Add an unassigned pod. Pass its `previous` version to avoid classifying it again."""
+        same = previous.pod_class if previous is not None and is_equivalent(pod, previous.pod) else None
+        record = PodRecord(len(self.records), pod, same or self.classes.of(pod))
         self._make_room(record.id + 1)
         self._node[record.id] = -1
         self._place[record.id] = -1

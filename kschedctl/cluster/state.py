@@ -113,7 +113,8 @@ class ClusterState:
         row_of = self.nodes.row_of
         self.pods.node[:] = [row_of.get(record.pod.node_name, -1) for record in self.pods.records]
         for record in self.pods.records:
-            self._nominate_as_written(record)
+            if record.pod.status.nominated_node_name:
+                self._nominate_as_written(record)
 
     def _nominate_as_written(self, record: PodRecord) -> None:
         """Record a pod's `status.nominatedNodeName` if kube-scheduler would.
@@ -176,6 +177,10 @@ class ClusterState:
         self.drop_nomination(pod)
         before = self.pods.records[pod]
         self._copy_labels(before, row)
+        self._place(before, row)
+
+    def _place(self, before: PodRecord, row: int) -> None:
+        pod = before.id
         busy = self._ports_busy(pod, row)
         self.pods.node[pod] = row
         self.usage.add(pod, row)
@@ -263,10 +268,11 @@ class ClusterState:
         Nominations are ignored, and removal callbacks are not called for the old record.
         """
         row = int(self.pods.node[pod])
-        record = self.add_pod(version)
+        record = self.pods.add(version, self.pods.records[pod])
+        self.journal.record(self.pods.drop_last, seen=False)
         if row >= 0:
             self.remove(pod, for_good=False)
-            self.assume(record.id, row)
+            self._place(record, row)
         return record
 
     def remove(self, pod: int, *, for_good: bool = True) -> None:

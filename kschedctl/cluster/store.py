@@ -50,4 +50,5 @@ class ObjectStore:
 
     def find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return one object, or None."""
-        return self.all(kind).get((namespace, name))
+        stored = self._by_type.get(kind)
+        return None if stored is None else stored.get((namespace, name))  # type: ignore[return-value]

@@ -92,7 +92,7 @@ class Usage:
         self._table.place[pod] = len(self.pods[row])
         self.pods[row].append(pod)
         self._sum(pod, row, 1)
-        for port in self._table.records[pod].pod_class.ports:
+        for port in self._table.records[pod].pod_class.demand.ports:
             self.ports.column(port)[row] = True
 
     def add_equal(self, pods: Sequence[int], rounds: int, row: int, first: int) -> None:
@@ -125,7 +125,7 @@ class Usage:
             listed[place] = last
             self._table.place[last] = place
         self._sum(pod, row, -1)
-        for port in self._table.records[pod].pod_class.ports:
+        for port in self._table.records[pod].pod_class.demand.ports:
             self.ports.column(port)[row] = False
         return place
 

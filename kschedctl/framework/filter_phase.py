@@ -42,9 +42,9 @@ class FilterPhase:
         assert verdicts.codes is not None
         hit = alive & (verdicts.codes != 0)
         self._first[hit] = len(self.verdicts)
-        self.codes[hit] = verdicts.codes[hit]
+        np.putmask(self.codes, hit, verdicts.codes)
         self.verdicts.append((plugin, verdicts))
-        alive &= ~hit
+        alive ^= hit
         self._has_errors = self._rejecting = None
 
     def refuse_for_rivals(self, refusals: RefusalsForRivals) -> None:
@@ -57,7 +57,7 @@ class FilterPhase:
     def has_errors(self) -> bool:
         """Whether any row has a filter error. Cached, because equivalent pods share this object."""
         if self._has_errors is None:
-            self._has_errors = bool((self.codes == Code.ERROR).any())
+            self._has_errors = bytes([Code.ERROR]) in self.codes.tobytes()
         return self._has_errors
 
     def first_rejections(self) -> Iterator[tuple[AnyPlugin, Mask]]:
@@ -92,9 +92,9 @@ class FilterPhase:
     def failures_of(self, row: int) -> tuple[Status, ...]:
         """Return all rejections of a row, in profile order. Complete only if filters ran with `every`."""
         own = tuple(
-            Status(Code(int(v.codes[row])), v.reasons_of(row), plugin.name)
+            Status(Code(v.codes.item(row)), v.reasons_of(row), plugin.name)
             for plugin, v in self.verdicts
-            if v.codes is not None and v.codes[row]
+            if v.codes is not None and v.codes.item(row)
         )
         if own or self._for_rivals is None or row not in self._for_rivals.place_of:
             return own
@@ -135,8 +135,7 @@ class FilterPhase:
                     apart[mask] = 1
         own = np.where(apart, np.arange(1, len(apart) + 1), 0)
         table = np.column_stack([*columns, own.astype("<i8").view(np.uint8).reshape(-1, 8)]).astype(np.uint8)
-        size, packed = table.shape[1], table.tobytes()
-        return [packed[at : at + size] for at in range(0, len(packed), size)]
+        return list(np.ascontiguousarray(table).view(f"V{table.shape[1]}").ravel().tolist())
 
     def details_by_plugin(
         self, rows: Mask, states: Mapping[str, Any]
@@ -159,7 +158,7 @@ class FilterPhase:
         if whole and self._rejecting is not None:
             return self._rejecting
         plain, crowded = self._apart(rows)
-        firsts = np.unique(self._first[plain & (self._first >= 0)]).tolist()
+        firsts = set(self._first[plain].tolist()) - {-1}
         found = {self.verdicts[first][0].name for first in firsts}
         if self._for_rivals is not None:
             found |= self._for_rivals.filters.rejecting(crowded)

@@ -13,7 +13,7 @@ Ints = npt.NDArray[np.int64]
 
 def share_of_maximum(scores: Ints) -> Ints:
     """Scale scores, int64 (F,), so that the largest is 100. If none is positive, return them unchanged."""
-    top = int(scores.max(initial=0))
+    top = max(scores.item(scores.argmax()), 0) if len(scores) else 0
     return truncated_divide(scores * MAX_SCORE, top) if top else scores
 
 

@@ -202,7 +202,7 @@ class Framework:
                 verdicts = Verdicts.reject(np.ones(len(rows), bool), Code.ERROR, text)
             if verdicts.codes is not None:
                 result.merge(plugin, verdicts, alive)
-                if not every and not alive.any():
+                if not every and not np.count_nonzero(alive):
                     break
         return result
 

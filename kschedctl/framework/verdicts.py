@@ -35,12 +35,12 @@ class Verdicts:
         """Reject the rows of `mask` (bool (R,)) for one reason; the others pass."""
         if not np.count_nonzero(mask):
             return PASS
-        return cls(mask.view(np.uint8) * np.uint8(code), ((mask, reason),))
+        return cls(mask.view(np.uint8) * int(code), ((mask, reason),))
 
     def reasons_of(self, row: int) -> tuple[str, ...]:
         """Return the texts for one row, in the order in which kube-scheduler lists them."""
         return tuple(
-            reason if isinstance(reason, str) else reason(row) for mask, reason in self.reasons if mask[row]
+            [reason if isinstance(reason, str) else reason(row) for mask, reason in self.reasons if mask[row]]
         )
 
 

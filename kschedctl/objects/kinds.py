@@ -195,7 +195,8 @@ BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}
 
 def object_key(obj: TopLevel) -> tuple[str, str]:
     """Return `(namespace, name)`, which is unique within a kind. The namespace is empty if cluster-scoped."""
-    return obj.namespace if BY_TYPE[type(obj)].namespaced else "", obj.name
+    metadata = obj.metadata
+    return (metadata.namespace or "default") if BY_TYPE[type(obj)].namespaced else "", metadata.name
 
 
 _PODLESS: dict[str, frozenset[str]] = {

@@ -146,4 +146,4 @@ class TopLevel(KubeObject, frozen=True):
     @property
     def full_name(self) -> str:
         """`namespace/name`, the way the scheduler prints a namespaced object."""
-        return f"{self.namespace}/{self.name}"
+        return f"{self.metadata.namespace or 'default'}/{self.metadata.name}"

@@ -78,7 +78,7 @@ def pod_requests_with_status(spec: PodSpec, status: PodStatus, rules: ResizeRule
     return _in_use(spec, status, rules, {})
 
 
-def _status_repeats_spec(spec: PodSpec, status: PodStatus) -> bool:
+def status_repeats_spec(spec: PodSpec, status: PodStatus) -> bool:
     """Return whether the status cannot change the pod's requests, as is usual outside an in-place resize."""
     if status.resources is not None or (status.allocated_resources and spec.resources is not None):
         return False
@@ -136,7 +136,7 @@ def _in_use(
     spec: PodSpec, status: PodStatus, rules: ResizeRules, missing: Mapping[str, Quantity]
 ) -> Resources:
     """Return a bound pod's effective requests, with `missing` as the per-container defaults."""
-    if _status_repeats_spec(spec, status):
+    if status_repeats_spec(spec, status):
         return _total(spec, _filled(_spec_requests, missing), _pod_level_requests(spec))
     if rules.by_whole_pod:
         total = _largest_of_whole_pod(spec, status, rules, missing)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import Final
 
 from msgspec import Struct
@@ -78,7 +79,10 @@ class Selector(Struct, frozen=True, cache_hash=True):
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Return whether an object with these labels is selected."""
-        return not self.nothing and all(r.accepts(labels.get(r.key)) for r in self.requirements)
+        for requirement in self.requirements:
+            if not requirement.accepts(labels.get(requirement.key)):
+                return False
+        return not self.nothing
 
 
 NOTHING: Final = Selector(nothing=True)
@@ -108,7 +112,7 @@ def parse_label_selector(selector: LabelSelector | None) -> Selector:
         return NOTHING
     requirements = []
     for key, value in sorted(selector.match_labels.items()):
-        requirements.append(_checked(Requirement(key, "In", (value,)), ""))
+        requirements.append(_equality(key, value))
     for expression in selector.match_expressions:
         if expression.operator not in _LABEL_OPERATORS:
             raise SelectorError([f"{quote(expression.operator)} is not a valid label selector operator"])
@@ -259,6 +263,11 @@ def _integer_problems(values: Sequence[str], path: str) -> list[str]:
             detail = "for 'Gt', 'Lt' operators, the value must be an integer"
             problems.append(_invalid(f"{path}[{i}]", value, detail))
     return problems
+
+
+@lru_cache(maxsize=2**14)
+def _equality(key: str, value: str) -> Requirement:
+    return _checked(Requirement(key, "In", (value,)), "")
 
 
 def _checked(requirement: Requirement, path: str) -> Requirement:

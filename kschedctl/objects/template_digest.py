@@ -55,6 +55,8 @@ _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
 }
 """Values that mean the same as an absent field, because the API server fills them in or omits them."""
 _QUANTITIES: Final = frozenset({"divisor", "sizeLimit", "quantity"})
+_SPECIAL: Final = _DEFAULTS.keys() | _QUANTITIES
+_encode: Final = json.JSONEncoder(sort_keys=True, default=str, check_circular=False).encode
 _RESOURCE_LISTS: Final = frozenset({"requests", "limits", "overhead"})
 
 
@@ -74,7 +76,7 @@ def digest_of(template: Mapping[str, Any]) -> str:
     """Return the digest of a template. It is short, so that it reveals little about env values."""
     from hashlib import sha256  # loads OpenSSL
 
-    return sha256(json.dumps(ignored_fields(template), sort_keys=True, default=str).encode()).hexdigest()[:8]
+    return sha256(_encode(ignored_fields(template)).encode()).hexdigest()[:8]
 
 
 def ignored_fields(template: Mapping[str, Any]) -> object:
@@ -110,9 +112,12 @@ def _normalized(value: object, name: object = "") -> object:
     """Drop defaults and empty values. Return None if nothing remains."""
     if not isinstance(value, (str, int)):
         if isinstance(value, (dict, Mapping)):
-            fields, has_quantities = {}, name in _RESOURCE_LISTS
+            fields: dict[str, object] = {}
+            has_quantities = name in _RESOURCE_LISTS
             for key, item in value.items():
-                if (kept := _normalized(item, "quantity" if has_quantities else key)) is not None:
+                if item.__class__ is str and item and not has_quantities and key not in _SPECIAL:
+                    fields[str(key)] = item
+                elif (kept := _normalized(item, "quantity" if has_quantities else key)) is not None:
                     fields[str(key)] = kept
             return fields or None
         if isinstance(value, (list, tuple)):

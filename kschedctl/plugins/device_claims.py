@@ -236,7 +236,7 @@ class DeviceClaims:
             taken = state.account.taken(state.claims, answer, node) if isinstance(answer, NodeFit) else ()
             if taken and not isinstance(taken, DeviceClaimProblem):
                 demands[row] = Demand(
-                    own.spec, status_with_devices(pod.pod, taken, self._features.rules), own.rules
+                    pod.pod.spec, status_with_devices(pod.pod, taken, self._features.rules), own.rules
                 )
         return demands
 

@@ -7,9 +7,11 @@ terms that name one of its labels. Each term lists the pod classes that have it.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import StrEnum
+from operator import attrgetter
 from typing import TypeAlias
+from weakref import WeakKeyDictionary
 
 import numpy as np
 import numpy.typing as npt
@@ -17,6 +19,7 @@ import numpy.typing as npt
 from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
 from kschedctl.cluster.counts import PodCount
 from kschedctl.cluster.pod_class import PodClass
+from kschedctl.cluster.pod_classes import PodClasses
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.core import Namespace
@@ -35,21 +38,18 @@ class Relation(StrEnum):
 
     def terms(self, terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
         """Return a pod's terms of this type."""
-        match self:
-            case Relation.REQUIRED:
-                return terms.required
-            case Relation.REQUIRED_ANTI:
-                return terms.required_anti
-            case Relation.PREFERRED:
-                return terms.preferred
-        return terms.preferred_anti
+        return dict(zip(Relation, _TERM_LISTS(terms), strict=True))[self]
 
 
-class ExistingTerms:
+_TERM_LISTS: Callable[[AffinityTerms], Sequence[tuple[AffinityTerm, ...]]] = attrgetter(
+    *(relation.name.lower() for relation in Relation)
+)
+
+
+class _TermIndex:
     """An index of the distinct affinity terms of all pod classes."""
 
-    def __init__(self, cluster: ClusterState) -> None:
-        self._cluster = cluster
+    def __init__(self) -> None:
         self.terms: list[AffinityTerm] = []
         """The distinct terms, in order of appearance."""
         self.owners: dict[Relation, dict[int, list[int]]] = {relation: {} for relation in Relation}
@@ -59,29 +59,16 @@ class ExistingTerms:
         self._for_anyone: list[int] = []
         self.seen = 0
         """The number of classes with terms that have been indexed."""
-        self._towards: dict[int, TermsTowards] = {}
-
-    def towards(self, pod: PodRecord) -> TermsTowards:
-        """Return the up-to-date terms that match this pod."""
-        self._catch_up()
-        group = pod.pod_class.group
-        known = self._towards.get(group)
-        if known is None:
-            known = self._towards[group] = TermsTowards(self._cluster, self, pod)
-        known.catch_up()
-        return known
 
     def plausible(self, labels: Mapping[str, str]) -> Iterator[int]:
-        """Yield a duplicate-free superset of the terms that match these labels."""
         yield from self._for_anyone
         for pair in labels.items():
             yield from self._by_label.get(pair, ())
 
-    def _catch_up(self) -> None:
-        classes = self._cluster.pods.classes.with_affinity
+    def catch_up(self, classes: Sequence[PodClass]) -> None:
         for pod_class in classes[self.seen :]:
-            for relation, owners in self.owners.items():
-                for term in relation.terms(pod_class.terms):
+            for owners, terms in zip(self.owners.values(), _TERM_LISTS(pod_class.terms), strict=True):
+                for term in terms:
                     owners.setdefault(self._enter(term), []).append(pod_class.index)
         self.seen = len(classes)
 
@@ -96,6 +83,36 @@ class ExistingTerms:
                 for value in set(named.values):
                     self._by_label.setdefault((named.key, value), []).append(index)
         return index
+
+
+_INDEXES: WeakKeyDictionary[PodClasses, _TermIndex] = WeakKeyDictionary()
+"""An index depends only on pod classes, so it outlives the caches that a changed object resets."""
+
+
+class ExistingTerms:
+    """The affinity terms of a cluster's pods. For the attributes, see `_TermIndex`."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        self._index = _INDEXES.setdefault(cluster.pods.classes, _TermIndex())
+        self.terms, self.owners, self.seen = self._index.terms, self._index.owners, 0
+        self._towards: dict[int, TermsTowards] = {}
+
+    def towards(self, pod: PodRecord) -> TermsTowards:
+        """Return the up-to-date terms that match this pod."""
+        if self.seen < len(classes := self._cluster.pods.classes.with_affinity):
+            self._index.catch_up(classes)
+            self.seen = len(classes)
+        group = pod.pod_class.group
+        known = self._towards.get(group)
+        if known is None:
+            known = self._towards[group] = TermsTowards(self._cluster, self, pod)
+        known.catch_up()
+        return known
+
+    def plausible(self, labels: Mapping[str, str]) -> Iterator[int]:
+        """Yield a duplicate-free superset of the terms that match these labels."""
+        return self._index.plausible(labels)
 
 
 class TermsTowards:

@@ -7,7 +7,6 @@ import numpy.typing as npt
 
 from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
 from kschedctl.cluster.counts import PodCount
-from kschedctl.cluster.domains import spread_over
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.rows import Rows
 from kschedctl.cluster.state import ClusterState
@@ -155,19 +154,19 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
         if not (wishes or keys):
             return PreScoreResult(skip=True, for_good=True)
         met = False
-        by_key: dict[str, Ints] = {}
-        for sign, term, counter in _wishes(terms, cluster, self.context.facts):
-            met = met or bool(np.count_nonzero(counter.counts))
-            by_key[term.key] = by_key.get(term.key, 0) + sign * term.weight * counter.counts
+        raw, column = np.zeros(cluster.nodes.count, np.int64), cluster.nodes.column
+        keeps = self.context.facts.terms_keep_their_namespace_selector
+        for sign, listed in ((1, terms.preferred), (-1, terms.preferred_anti)):
+            for term in listed:
+                counts = _pods_meant((term,), cluster, keeps).in_domain(column(term.key))
+                met = met or bool(np.count_nonzero(counts))
+                raw += sign * term.weight * counts
         for key in keys:
-            score = TermCounter.of(key, towards.score(key, hard, everywhere=wishes), cluster)
-            by_key[key] = by_key.get(key, 0) + score.counts
+            raw += (counts := towards.score(key, hard, everywhere=wishes).in_domain(column(key)))
             if not met:
-                touched = TermCounter.of(key, towards.touched(key, hard, everywhere=wishes), cluster)
-                met = bool(np.count_nonzero(touched.counts))
-        raw = np.zeros(cluster.nodes.count, np.int64)
-        for key, sums in by_key.items():
-            raw += spread_over(cluster.nodes.column(key), sums)
+                met = bool(
+                    counts.any() or towards.touched(key, hard, everywhere=wishes).in_domain(column(key)).any()
+                )
         return PreScoreResult(raw, skip=not met)
 
     def score(self, state: Ints, rows: Rows) -> Scores:
@@ -179,7 +178,7 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
         lowest, highest = extremes(scores)
         if lowest == highest:
             return np.zeros(len(scores), np.int64)
-        share = (scores - lowest).astype(np.float64) / float(highest - lowest)
+        share = (scores - lowest) / float(highest - lowest)
         return (float(MAX_SCORE) * share).astype(np.int64)
 
     def details(self, state: FilterState, rows: Rows, row: int) -> tuple[Detail, ...]:

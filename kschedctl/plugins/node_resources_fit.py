@@ -23,7 +23,6 @@ from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import PASS, Mask, Verdicts
 from kschedctl.objects.pod_requests import (
     is_extended_resource,
-    pod_requests,
 )
 from kschedctl.objects.units import amount_texts
 from kschedctl.plugins.device_backed import DeviceBackedResources
@@ -117,8 +116,7 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_Need, ...]]:
         """Compute the pod's requests from its spec alone. This never rejects the pod."""
-        requests = pod_requests(pod.pod.spec)
-        amounts = {name: max(0, cluster.resources.units(name, q)) for name, q in requests.items()}
+        amounts = {name: max(0, amount) for name, amount in pod.pod_class.demand.desired.items()}
         left = self._devices.left_to_devices(amounts, cluster)
         own_node, counted, resizing = self._running(pod, cluster)
         needs = [

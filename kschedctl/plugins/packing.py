@@ -13,7 +13,6 @@ from kschedctl.cluster.demand import Demand
 from kschedctl.cluster.resources import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.cluster.rows import Rows
 from kschedctl.framework.arithmetic import saturating_add, truncated_divide
-from kschedctl.objects.pod_requests import fit_score_requests, to_resource_units
 
 if TYPE_CHECKING:
     from kschedctl.dra.class_counts import ClassCounts
@@ -31,7 +30,7 @@ def scored_requests(demand: Demand, facts: Facts) -> dict[str, int]:
     """Return the requests that NodeResourcesFit scores for an incoming pod, in scheduler units."""
     if facts.fit_scores_effective_requests:
         return {**demand.requests, "cpu": demand.non_zero[0], "memory": demand.non_zero[1]}
-    return {name: to_resource_units(name, amount) for name, amount in fit_score_requests(demand.spec).items()}
+    return demand.scored
 
 
 class Packing(Struct, frozen=True):

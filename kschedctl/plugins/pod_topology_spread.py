@@ -150,13 +150,12 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
             added = counts * soft.weight + float(soft.constraint.max_skew - 1)
             column = soft.constraint.column
             total += added if column.complete else np.where(rows.column(column.codes) >= 0, added, 0.0)
-        whole = np.trunc(total)
-        rounded = (whole + (total - whole >= 0.5)).astype(np.int64)
+        rounded: Scores = (total + np.copysign(0.5, total)).astype(np.int64)
         return np.where(rows.column(state.ignored), 0, rounded) if state.ignores else rounded
 
     def normalize(self, state: SoftState, scores: Scores, feasible: Ints) -> Scores:
         """Invert and scale scores so that the best is 100. Ignored nodes get 0."""
-        ignored = state.ignored[feasible] if state.ignores else np.zeros(len(scores), bool)
+        ignored = state.ignored[feasible]
         counted = scores[~ignored] if state.ignores else scores
         if not len(counted):
             return np.zeros(len(scores), np.int64)
@@ -176,14 +175,11 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
         """Return details for many rows, sharing them between real rows in the same domains."""
         if rows.row_states or not state:
             return super().details_of(state, rows, index)
-        made: dict[tuple[int, ...], tuple[Detail, ...]] = {}
-        found = []
         columns = [rows.column(hard.constraint.column.codes)[index].tolist() for hard in state]
-        for row, domains in zip(index.tolist(), zip(*columns, strict=True), strict=True):
-            if domains not in made:
-                made[domains] = self.details(state, rows, row)
-            found.append(made[domains])
-        return found
+        domains = list(zip(*columns, strict=True))
+        first_rows = dict(zip(reversed(domains), index[::-1].tolist(), strict=True))
+        details = {key: self.details(state, rows, row) for key, row in first_rows.items()}
+        return list(map(details.__getitem__, domains))
 
     def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Compare the number of matching pods for the two nodes."""

@@ -79,8 +79,8 @@ class TaintToleration(Plugin[_State, _State]):
         """Reject rows that carry any of the untolerated taints."""
         if not state.columns:
             return PASS
-        carried = rows.column(rows.cluster.nodes.taint_counts)[:, list(state.columns)]
-        return Verdicts.reject(np.asarray(carried.any(axis=1)), Code.UNRESOLVABLE, self._reason(state, rows))
+        carried = rows.column(rows.cluster.nodes.taint_counts).T.take(state.columns, axis=0)
+        return Verdicts.reject(np.logical_or.reduce(carried), Code.UNRESOLVABLE, self._reason(state, rows))
 
     def _reason(self, state: _State, rows: Rows) -> Reason:
         return _first_taint(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON

@@ -70,7 +70,7 @@ def preempt(
 
     if (refusal := _not_eligible(framework, pod, cluster, codes, nominated)) is not None:
         return PreemptionResult(eligible=False, message=refusal)
-    potential = cluster.present.order[codes[cluster.present.order] == Code.UNSCHEDULABLE]
+    potential = cluster.present.order[codes[cluster.present.order] == int(Code.UNSCHEDULABLE)]
     if limits is not None and len(potential):
         offset = limits.source.randrange(len(potential))
         potential = np.roll(potential, -offset)

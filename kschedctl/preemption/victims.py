@@ -34,7 +34,7 @@ def dry_run(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState, potential: Ints
 ) -> DryRun:
     """Find the victims on every potential node, int64 (R,) rows."""
-    if not framework.takes_groups and not (cluster.pods.classes.priority < pod.priority).any():
+    if not framework.takes_groups and not cluster.pods.classes.has_priority_below(pod.priority):
         return DryRun(Candidates.none(), dict.fromkeys(potential.tolist(), NO_VICTIMS))
     grouped = with_groups(framework, cluster, potential)
     in_lockstep = partial(_in_lockstep, framework, phase, pod, cluster)

@@ -92,8 +92,9 @@ class PluginWakes:
             return False
         if NodeUnschedulable.spec.name not in pod.rejectors or record.pod.spec.pod_group:
             return False
-        is_lower = table.classes.priority < record.priority
-        return not (is_lower.any() and (is_lower[table.pod_class] & (table.node >= 0)).any())
+        if not table.classes.has_priority_below(record.priority):
+            return True
+        return not ((table.classes.priority < record.priority)[table.pod_class] & (table.node >= 0)).any()
 
     def _is_on_cordoned_node(self, event: ClusterEvent) -> bool:
         row = self._cluster.nodes.row_of.get((event.new or event.old).pod.node_name)

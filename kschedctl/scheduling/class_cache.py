@@ -138,7 +138,8 @@ class ClassEvaluation(Struct):
     @property
     def fixed(self) -> Mask | bool:
         """Bool (N,) or True for all: the nodes that pass the node-only filters."""
-        return self.scores.fixed.passes & self.by_taints.passes
+        own, by_taints = self.scores.fixed.passes, self.by_taints.passes
+        return by_taints if own is True else own if by_taints is True else own & by_taints
 
     @property
     def pod_scores(self) -> list[tuple[AnyPlugin, int]]:
@@ -188,6 +189,10 @@ class ClassEvaluation(Struct):
 
     def evaluate(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a pod from the cache. Return None if no node fits, since reasons need a full evaluation."""
+        return result if isinstance(result := self.lookup(pod, cluster), Evaluation) else None
+
+    def lookup(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | PreFilterPhase | None:
+        """Like `evaluate`, but if no node fits, return the PreFilter result for the full evaluation to use."""
         asked = self._asked_for(pod, cluster)
         if not asked.filters and not cluster.nominations:
             phase, passes = self.phase, self._passing(cluster)
@@ -199,7 +204,7 @@ class ClassEvaluation(Struct):
         if self.odd or self.rows.odd:
             return None
         if not passes.possible:
-            return None
+            return phase if self.framework.is_known else None
         leaders = self._known_leaders(asked, pod, cluster, passes)
         return Evaluation(phase, self.order, passes.mask, self.score, leaders=leaders)
 
@@ -213,7 +218,7 @@ class ClassEvaluation(Struct):
     def _passing(self, cluster: ClusterState) -> _Passing:
         """Return the nodes that pass the cached filters, as the same object until they change."""
         if self._passes is None or self._at != (self.rows.turns, cluster.present):
-            mask = self.rows.own & self.fixed
+            mask = self.rows.own.copy() if (fixed := self.fixed) is True else self.rows.own & fixed
             if not cluster.present.all:
                 mask &= cluster.present.mask
             self._passes, self._at = _Passing.of(mask, self.order), (self.rows.turns, cluster.present)
@@ -240,8 +245,9 @@ class ClassEvaluation(Struct):
             phase.skipped.discard(plugin.name)
             phase.states[plugin.name] = result.state
             verdicts = plugin.filter(result.state, Rows(cluster))
-            passes &= passing(verdicts)
-            self.odd = self.odd or has_error(verdicts)
+            if verdicts.codes is not None:
+                passes &= passing(verdicts)
+                self.odd = self.odd or has_error(verdicts)
         if cluster.nominations:
             refusals = self.framework.refusals_for_rivals(pod, phase, Rows(cluster), among=passes)
             if refusals is not None:
@@ -287,8 +293,14 @@ class ClassCache:
 
     def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
+        return result if isinstance(result := self.lookup(framework, pod, cluster), Evaluation) else None
+
+    def lookup(
+        self, framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> Evaluation | PreFilterPhase | None:
+        """Like `evaluate`, but return the PreFilter result of an unschedulable pod if it is cached."""
         kept = self._class_of(framework, pod, cluster)
-        return None if kept is None or kept.odd else kept.evaluate(pod, cluster)
+        return None if kept is None or kept.odd else kept.lookup(pod, cluster)
 
     def _class_of(
         self, framework: Framework, pod: PodRecord, cluster: ClusterState

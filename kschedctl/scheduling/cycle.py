@@ -138,11 +138,10 @@ class Scheduler:
         if known is not None and known.evaluation is not None:
             return conclude(self._policy, framework, pod, cluster, known.evaluation, known)
         alike: Decision | None = None
-        evaluation: Evaluation | None = None
-        if not self._every and not self.options.score_single:  # only the selected node is needed
-            evaluation = self._classes.evaluate(framework, pod, cluster)
-        if evaluation is None:
-            phase = framework.run_pre_filter(pod, cluster)
+        needs_all_results = self._every or self.options.score_single
+        evaluation = None if needs_all_results else self._classes.lookup(framework, pod, cluster)
+        if not isinstance(evaluation, Evaluation):
+            phase = evaluation or framework.run_pre_filter(pod, cluster)
             alike = self._failures.find_alike(framework, pod, phase, cluster) if asks_all else None
             evaluation = None if alike is None else alike.evaluation
             if evaluation is None:

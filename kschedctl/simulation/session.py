@@ -305,6 +305,7 @@ def admission_context(
     objects: Sequence[TopLevel], gates: FeatureGates, *, missing_classes_refuse: bool = True
 ) -> AdmissionContext:
     """Collect the cluster objects and feature gates that admission reads."""
+    objects = [obj for obj in objects if type(obj) is not Pod]
     return AdmissionContext.of(
         AdmissionGates.of(gates.enabled, gates.version.facts.admission, _group_gates(gates)),
         priority_classes=[o for o in objects if isinstance(o, PriorityClass)],

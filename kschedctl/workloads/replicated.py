@@ -115,9 +115,11 @@ def is_same_template(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
 
 def template_changed(old: PodTemplateSpec, new: PodTemplateSpec) -> bool | None:
     """Return whether a template changed, or None if only fields that the input lacks can differ."""
-    before, after = _digest(old), _digest(new)
-    if _comparable(old) != _comparable(new) or after == CHANGED:
+    if [c.image for c in old.spec.containers] != [c.image for c in new.spec.containers]:
+        return True  # the usual change, and cheap to see
+    if new.kschedctl_digest == CHANGED or _comparable(old) != _comparable(new):
         return True
+    before, after = _digest(old), _digest(new)
     if before and after and UNKNOWN not in (before, after):
         return before != after
     # A snapshot drops most annotations, so only those on both sides can be compared.

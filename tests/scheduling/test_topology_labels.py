@@ -35,6 +35,12 @@ def bind(asked: Session, name: str, node_name: str, **labels: str) -> dict[str, 
     return dict(asked.cluster.pods.records[decision.pod.id].pod.labels)
 
 
+def test_updating_a_running_pod_does_not_copy_labels() -> None:
+    state = session(node("n1", "a"), pod("old", "n1", labels={"app": "web"})).cluster
+    updated = state.replace(0, state.pods.records[0].pod)
+    assert state.pods.records[updated.id].pod.labels == {"app": "web"}
+
+
 def test_a_bound_pod_has_zone_and_region_of_its_node() -> None:
     assert bind(cluster(), "p", "n1", app="web") == {"app": "web", ZONE: "a", REGION: "r"}
 

@@ -50,7 +50,8 @@ def reason_groups(refused: Iterable[tuple[list[Failure], list[str]]]) -> list[Re
         for plugin, subject, detail in found:
             if detail is not None and is_taint_of_cordon(detail, failures):
                 continue
-            group = groups.setdefault((plugin, subject), _Group(plugin, subject))
+            if (group := groups.get((plugin, subject))) is None:
+                group = groups[plugin, subject] = _Group(plugin, subject)
             if (plugin, subject) not in entered:
                 entered.add((plugin, subject))
                 group.nodes += names
@@ -113,7 +114,7 @@ def natural_key(name: str) -> tuple[tuple[int, str], ...]:
     return tuple((len(part) if at % 2 else -1, part) for at, part in enumerate(parts))
 
 
-@lru_cache(maxsize=16)
+@lru_cache(maxsize=128)
 def _in_natural_order(names: frozenset[str]) -> tuple[str, ...]:
     """Sort node names. Many pending workloads are rejected by the same nodes."""
     return tuple(sorted(sorted(names), key=natural_key))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
+from itertools import chain, repeat
 
 from msgspec import Struct
 
@@ -33,11 +35,11 @@ def refusals_of(decision: Decision) -> list[Refusal]:
     details: _Details = {}
     if decision.filters is not None and decision.phase is not None and decision.examined is not None:
         details = decision.filters.details_by_plugin(decision.examined, decision.phase.states)
-    kinds, alike = _kinds(decision, details), dict[Hashable, list[int]]()
+    kinds, alike = _kinds(decision, details), defaultdict[Hashable, list[int]](list)
     for row, kind in enumerate(kinds):
         if row not in feasible:
             by_extender = decision.by_extenders and decision.refusal_by_extender(row)
-            alike.setdefault(by_extender or kind, []).append(row)
+            alike[by_extender or kind].append(row)
     return [Refusal(*_told(decision, details, rows[0]), rows) for rows in alike.values()]
 
 
@@ -55,16 +57,9 @@ def _kinds(decision: Decision, details: _Details) -> list[Hashable]:
     if details:
         assert decision.filters is not None
         columns.append(decision.filters.alike())
-    for by_row in details.values():
-        own = [0] * len(columns[0])
-        for row, found in by_row.items():
-            own[row] = id(found)
-        columns.append(own)
-    said: list[Hashable] = list(zip(*columns, strict=True))
-    return [
-        (said[row] if said else ()) if examined else None
-        for row, examined in enumerate(examined_rows(decision))
-    ]
+    columns += [list(map(id, map(by_row.get, range(len(columns[0]))))) for by_row in details.values()]
+    keys = chain(zip(*columns, strict=True), repeat(()))
+    return [key if examined else None for examined, key in zip(examined_rows(decision), keys, strict=False)]
 
 
 def _told(decision: Decision, details: _Details, row: int) -> tuple[NodeVerdict | None, list[Failure]]:

@@ -95,7 +95,7 @@ def fragmentation_of(
             _group(by, name, members, was)
             for by, of in _KINDS.items()
             for name, members in _grouped(rooms, of)
-            if by == "cluster" or len({of(room) for room in rooms}) > 1
+            if by == "cluster" or len(members) < len(rooms)
         ],
         useless=_useless(there, waiting),
     )

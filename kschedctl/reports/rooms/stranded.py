@@ -20,5 +20,9 @@ def stranded(resource: str, rooms: Sequence[NodeRoom]) -> tuple[int, int]:
 
 def _used_up(room: NodeRoom, resource: str) -> bool:
     """Check whether the node has nearly run out of another essential resource."""
-    others = (room.share(name) for name in _MATTERS if name != resource)
-    return any(share is not None and share >= _USED_UP for share in others)
+    requested, allocatable = room.after or {}, room.allocatable
+    for name in _MATTERS:
+        total = allocatable.get(name, 0)
+        if name != resource and total > 0 and requested.get(name, 0) / total >= _USED_UP:
+            return True
+    return False

@@ -34,11 +34,7 @@ def common_sizes(cluster: ClusterState, most: int) -> list[PodSize]:
 
 def sizes_of(pods: Iterable[PodRecord], most: int) -> list[PodSize]:
     """Return the most common sizes of some pods. Ties are in order of appearance."""
-    classes = [record.pod_class for record in pods]
-    requests = {pod_class.index: pod_class.requests for pod_class in classes}
     sizes: Counter[tuple[tuple[str, int], ...]] = Counter()
-    for index, count in Counter([pod_class.index for pod_class in classes]).items():
-        sizes[tuple(sorted((name, amount) for name, amount in requests[index].items() if amount > 0))] += (
-            count
-        )
+    for demand, count in Counter([record.pod_class.demand for record in pods]).items():
+        sizes[tuple(sorted(request for request in demand.requests.items() if request[1] > 0))] += count
     return [PodSize(dict(size), count) for size, count in sizes.most_common() if size][:most]

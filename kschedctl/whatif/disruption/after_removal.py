@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.plugins.spread_constraints import HARD
 from kschedctl.scheduling.decision import Outcome
@@ -13,7 +13,7 @@ from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.drain import DrainPlan
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.whatif.evaluation.explain import take_out
 
 
 class AfterRemoval(Struct, frozen=True):
@@ -50,7 +50,7 @@ def after_removal(plan: DrainPlan) -> list[AfterRemoval]:
         if task.record is not None and task.key in copies and (node := copies[task.key].node) is not None:
             pod_class = task.record.pod_class
             if pod_class.index not in honored or pod_class.has_own_claims:
-                honored[pod_class.index] = _fits_with_honor(plan.session, task.record.pod.source)
+                honored[pod_class.index] = _fits_with_honor(plan.session, task.record)
             scheduled.append(AfterRemoval(task.name, node, _hard_keys(task.pod), honored[pod_class.index]))
     return scheduled
 
@@ -60,11 +60,14 @@ def _hard_keys(pod: Pod | None) -> tuple[str, ...]:
     return tuple(dict.fromkeys(c.topology_key for c in constraints if c.when_unsatisfiable == HARD))
 
 
-def _fits_with_honor(session: Session, pod: Pod | None) -> bool:
-    """Return whether a pod is schedulable with `nodeTaintsPolicy: Honor` on its spread constraints."""
-    if pod is None:
-        return False
+def _fits_with_honor(session: Session, record: PodRecord) -> bool:
+    """Return whether a pending pod is schedulable with `nodeTaintsPolicy: Honor` on its spread constraints."""
+    pod, start = record.pod, session.cluster.mark()
     constraints = tuple(replace(c, node_taints_policy="Honor") for c in pod.spec.topology_spread_constraints)
-    changed = replace(pod, spec=replace(pod.spec, topology_spread_constraints=constraints))
-    with judging(session, changed) as decision:
-        return not isinstance(decision, Invalid) and decision.outcome is Outcome.SCHEDULED
+    take_out(session, record)
+    changed = session.cluster.add_pod(
+        replace(pod, spec=replace(pod.spec, topology_spread_constraints=constraints))
+    )
+    outcome = session.scheduler.decide(changed, session.cluster).outcome
+    session.cluster.undo_to(start)
+    return outcome is Outcome.SCHEDULED
