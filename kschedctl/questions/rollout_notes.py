@@ -12,14 +12,18 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.questions.cluster import Cluster
 from kschedctl.reports.next_steps import SURGE_ADVICE
 from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.apply import apply_manifests
 from kschedctl.simulation.controllers.deployment import surge_and_unavailable
-from kschedctl.whatif.rollout_spread import SpreadAtEnd, broken_spreads, by_revision, spreads_at_end
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.whatif.rollout_spread import SpreadAtEnd, by_revision, spreads_at_end
 from kschedctl.whatif.simulate import Plan, SimulationResult
 from kschedctl.whatif.simulate import simulate as run_plan
 from kschedctl.workloads import WorkloadKey, key_of, replicas_of
 from kschedctl.workloads.replicated import HASH_LABEL
 
 _DEPLOYMENT: Final = "Deployment"
+_MAX_PODS_REPEATED: Final = 500
+"""A larger release is not simulated again to verify a fix for a few of its workloads."""
 
 
 def rollout_notes(
@@ -28,34 +32,58 @@ def rollout_notes(
     """Return notes on the result `found` of simulating `plan`."""
     spreads = spreads_at_end(found.session, found.tasks, found.rollouts)
     return [
-        *_of_spread(cluster, options, plan, [one for one in spreads if one.broken]),
+        *_of_spread(cluster, options, plan, found, [one for one in spreads if one.broken]),
         *_of_both_revisions(found, spreads),
         *_of_surge(cluster, options, plan, found),
     ]
 
 
 def _of_spread(
-    cluster: Cluster, options: SchedulingOptions, plan: Plan, broken: Sequence[SpreadAtEnd]
+    cluster: Cluster,
+    options: SchedulingOptions,
+    plan: Plan,
+    found: SimulationResult,
+    broken: Sequence[SpreadAtEnd],
 ) -> list[str]:
     if not broken:
         return []
     manifests = by_revision(plan.manifests, [one.workload for one in broken])
-    avoided: set[tuple[WorkloadKey, str]] = set()
-    if manifests != list(plan.manifests):
-        again = run_plan(cluster.session, options, replace(plan, manifests=manifests))
-        left = {(b.workload, b.key) for b in broken_spreads(again.session, again.tasks, again.rollouts)}
-        if not again.pending and not again.stuck:
-            avoided = {(b.workload, b.key) for b in broken} - left
+    fixed = [new for new, old in zip(manifests, plan.manifests, strict=True) if new != old]
+    even, verified = set[tuple[WorkloadKey, str]](), "verified"
+    if fixed and (len(found.tasks) <= _MAX_PODS_REPEATED or plan.replay is not None):
+        even = _evenly_spread(run_plan(cluster.session, options, replace(plan, manifests=manifests)))
+    elif fixed:
+        even, verified = _evenly_spread_afterward(found, fixed), "verified as a follow-up rollout"
     return [
         f"{one.workload} ends unevenly spread over {one.key}: {', '.join(map(str, one.counts))} pods (skew "
         f"{one.skew}, maxSkew {one.max_skew}), because old pods were counted during the rollout"
         + (
-            ". Set matchLabelKeys: [pod-template-hash] on the constraint (verified)"
-            if (one.workload, one.key) in avoided
+            f". Set matchLabelKeys: [{HASH_LABEL}] on the constraint ({verified})"
+            if (one.workload, one.key) in even
             else ""
         )
         for one in broken
     ]
+
+
+def _evenly_spread(result: SimulationResult) -> set[tuple[WorkloadKey, str]]:
+    """Return the workloads and topology keys whose constraints hold, or none if the release does not complete."""
+    if result.pending or result.stuck:
+        return set()
+    spreads = spreads_at_end(result.session, result.tasks, result.rollouts)
+    return {(spread.workload, spread.key) for spread in spreads if not spread.broken}
+
+
+def _evenly_spread_afterward(
+    result: SimulationResult, fixed: Sequence[TopLevel]
+) -> set[tuple[WorkloadKey, str]]:
+    """Roll out the fix in the cluster that the release leaves, with the replica counts that it has there."""
+    with result.simulator.fork() as fork:
+        keys = [key_of(obj) for obj in fixed]
+        stored = list(filter(None, map(fork.world.ownership.workload, keys)))
+        apply_manifests(fork.world, by_revision(stored, keys), RolloutMode.ROLLING)
+        fork.settle()
+        return _evenly_spread(SimulationResult(fork, result.plan, result.session))
 
 
 def _of_both_revisions(found: SimulationResult, spreads: Sequence[SpreadAtEnd]) -> Iterator[str]:
