@@ -342,11 +342,18 @@ class SchedulingQueue:
         for pod in over:
             self._to_active(pod, BACKOFF_COMPLETE, from_backoff=True)
 
-    def flush_unschedulable(self) -> None:
-        """Requeue the pods that have been unschedulable for over five minutes. This runs every 30 seconds."""
+    def flush_unschedulable(self, is_futile: Callable[[PodRecord], bool] | None = None) -> None:
+        """Requeue the pods that have been unschedulable for over five minutes. This runs every 30 seconds.
+
+        A pod whose retry `is_futile` waits for another five minutes instead.
+        """
         now = self._clock.moment
         for pod in self._unschedulable:
-            if now - pod.timestamp > MAX_UNSCHEDULABLE and not pod.gate:
+            if now - pod.timestamp <= MAX_UNSCHEDULABLE or pod.gate:
+                continue
+            if is_futile is not None and is_futile(pod.record):
+                pod.timestamp = now
+            else:
                 self._requeue(pod, UNSCHEDULABLE_TIMEOUT.name)
 
     # Moves between pools

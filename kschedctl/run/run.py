@@ -6,6 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from heapq import heappop, heappush
 from typing import Final
 
@@ -64,7 +65,7 @@ class RunOptions(Struct, frozen=True):
             and `adopt`, so that a run costs only what it touches. None means all pods.
         on_delivered: Called whenever the scheduler has seen all writes. It may write again.
         skips_futile_retries: Do not retry a pod just because capacity was freed on a cordoned node that it cannot
-            use. kube-scheduler does, for every pending pod after every wave of a drain.
+            use, or on a timeout while it still fits nowhere. kube-scheduler does, for every pending pod of a drain.
     """
 
     controllers: Controllers | None = None
@@ -118,6 +119,9 @@ class Run:
         self._on_delivered = options.on_delivered
         self._unindexed = len(cluster.pods) - len(self.api.pods)
         self._scheduler = scheduler
+        self._is_futile = (
+            partial(scheduler.cannot_succeed, cluster=cluster) if options.skips_futile_retries else None
+        )
         facts = configuration.version.facts
         self._names = EventNames(facts.target_pod_event, facts.unscheduled_pod_event)
         self._gated: dict[str, str] = {}
@@ -286,7 +290,7 @@ class Run:
         if instant == math.floor(instant):
             self.queue.flush_backoff()
             if instant % _FLUSH_UNSCHEDULABLE == 0:
-                self.queue.flush_unschedulable()
+                self.queue.flush_unschedulable(self._is_futile)
             self.story.end_step()
 
     def _schedule(self) -> None:

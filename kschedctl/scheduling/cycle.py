@@ -16,7 +16,7 @@ from kschedctl.extenders.chain import Extenders
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.fit_error import NO_NODES
-from kschedctl.framework.runtime import Framework
+from kschedctl.framework.runtime import Framework, PreFilterPhase
 from kschedctl.scheduling.class_cache import ClassCache
 from kschedctl.scheduling.conclusion import conclude
 from kschedctl.scheduling.decision import Decision, Outcome
@@ -150,6 +150,17 @@ class Scheduler:
         if asks_all:
             self._failures.keep(framework, decision)
         return decision
+
+    def cannot_succeed(self, pod: PodRecord, cluster: ClusterState) -> bool:
+        """Return whether cached results show that a queued pod fits on no node and has no pod to preempt."""
+        if self._known_of is not cluster or pod.pod.spec.pod_group or cluster.node_to_try_first(pod):
+            return False
+        if cluster.pods.classes.has_priority_below(pod.priority):
+            return False
+        framework = self._frameworks[pod.pod.spec.scheduler_name]
+        return not framework.takes_groups and isinstance(
+            self._classes.lookup(framework, pod, cluster), PreFilterPhase
+        )
 
     def attempt(
         self,
