@@ -68,6 +68,7 @@ class Admission:
     def __init__(self, context: AdmissionContext) -> None:
         self.context = context
         self._existing: dict[bytes, PodSpec] = {}
+        self._last: tuple[PodSpec, PodSpec] | None = None
         self._candidates: dict[bytes, PodSpec | tuple[FieldProblem, ...]] = {}
         self._metadata: dict[tuple[bytes, str], tuple[FieldProblem, ...]] = {}
         self._interned: dict[bytes, PodSpec] = {}
@@ -75,8 +76,13 @@ class Admission:
     def admit_existing(self, pod: Pod) -> AdmittedPod:
         """Apply the defaults that an existing pod would already have. See the module docstring."""
         spec = _without_what_differs_in_replicas(as_read(pod.spec))
+        # Replicas follow each other and share their parts, so comparing is cheaper than encoding.
+        if self._last is not None and self._last[0] == spec:
+            return AdmittedPod(pod.metadata, self._last[1], pod.status, pod.spec.node_name, pod)
         admitted = self._existing.get(_encode(spec))  # the whole key, unless the spec uses label keys
-        if admitted is None:
+        if admitted is not None:
+            self._last = spec, admitted
+        else:
             key = _class_key(spec, pod)
             admitted = self._existing.get(key)
             if admitted is None:

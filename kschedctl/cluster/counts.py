@@ -222,10 +222,11 @@ class PodSums:
 
     def _advance(self, kept: PodCount, changes: Sequence[PodMove], live_only: bool) -> None:
         # Sum by node first: the moves of a fork and those that undo it cancel out.
-        amounts, net = kept.amounts(), dict[int, int]()
+        amounts = kept.weights.amounts
+        net: dict[int, int] = {}
         for change in changes:
             added = amounts.get(change.pod.pod_class.index, 0)
-            if added and not (live_only and change.pod.pod.is_terminating):
+            if added and not (live_only and change.pod.pod.metadata.deletion_timestamp is not None):
                 net[change.row] = net.get(change.row, 0) + change.sign * added
         for row, amount in net.items():
             if amount:

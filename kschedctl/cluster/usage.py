@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Final
 
 import numpy as np
@@ -39,18 +39,19 @@ class Usage:
         self.non_zero = np.zeros((nodes, 2), np.int64)
         np.add.at(self.non_zero, row, pods.classes.non_zero[pod_class])
         self.pod_count = np.bincount(row, minlength=nodes).astype(np.int64)
-        self.pods: list[list[int]] = [[] for _ in range(nodes)]
-        for pod, node in zip(on_node.tolist(), row.tolist(), strict=True):
-            listed = self.pods[node]
-            pods.place[pod] = len(listed)
-            listed.append(pod)
+        by_node, ends = on_node[np.argsort(row, kind="stable")], np.cumsum(self.pod_count)
+        pods.place[by_node] = np.arange(len(by_node)) - np.repeat(ends - self.pod_count, self.pod_count)
+        self.pods: list[list[int]] = [
+            by_node[start:end].tolist() for start, end in pairwise([0, *ends.tolist()])
+        ]
         self._all: npt.NDArray[np.int64] | None = None
         for node in range(nodes) if pods.classes.resources.may_saturate else ():
             self._recount(node)
         self.ports = UsedPorts(nodes)
-        for i in np.flatnonzero(pods.classes.has_ports[pod_class]):
-            for port in pods.classes[pod_class[i]].ports:
-                self.ports.column(port)[row[i]] = True
+        holding = pods.classes.has_ports[pod_class]
+        for index, node in zip(pod_class[holding].tolist(), row[holding].tolist(), strict=True):
+            for port in pods.classes[index].ports:
+                self.ports.column(port)[node] = True
 
     def rearranged(self, rows: npt.NDArray[np.int64]) -> Usage:
         """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives an empty node."""

@@ -60,13 +60,23 @@ _encode: Final = json.JSONEncoder(sort_keys=True, default=str, check_circular=Fa
 _RESOURCE_LISTS: Final = frozenset({"requests", "limits", "overhead"})
 
 
+class _WorkloadSpec(msgspec.Struct):
+    template: Any
+
+
+class _Workload(msgspec.Struct):
+    spec: _WorkloadSpec
+
+
 def with_digest(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
     """Return a workload with the digest of the template in its source data, and any other object unchanged."""
     if not isinstance(obj, ROLLED_KINDS) or obj.spec.template.kschedctl_digest:
         return obj
     try:
-        data = source if source is None or isinstance(source, Mapping) else msgspec.json.decode(source)
-        digest = UNKNOWN if data is None else digest_of(data["spec"]["template"])
+        if source is None or isinstance(source, Mapping):
+            digest = UNKNOWN if source is None else digest_of(source["spec"]["template"])
+        else:
+            digest = digest_of(msgspec.json.decode(source, type=_Workload).spec.template)
     except (KeyError, TypeError, ValueError, RecursionError):
         return obj
     return replace(obj, spec=replace(obj.spec, template=replace(obj.spec.template, kschedctl_digest=digest)))

@@ -13,7 +13,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.pod_creation import PodCreation
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.task import Task
 from kschedctl.simulation.world import World
 
@@ -31,12 +31,14 @@ class Informer:
         run: The scheduling queue to notify, once it exists.
         bind: Records a binding. A scheduler loop may wrap it.
         resizing: The running pods whose deferred resizes take part in the simulation.
+        terminated: Pods that the scheduler loop has removed from the cache, and whose deletion is not yet delivered.
     """
 
     def __init__(self, world: World, session: Session) -> None:
         self.world, self.session = world, session
         self.creation = PodCreation(world, session, self._start)
         self.run: Run | None = None
+        self.terminated: set[Key] = set()
         self.resizing: Sequence[Pod] = ()
         self.bind: Callable[[Task, PodRecord, str], None] = world.bind
 
@@ -77,6 +79,9 @@ class Informer:
                 yield record
 
     def _write_pod(self, old: Pod | None, new: Pod | None, pending: PodRecord | None) -> None:
+        if new is None and old is not None and pod_key(old) in self.terminated:
+            self.terminated.remove(pod_key(old))
+            return
         cluster = self.session.cluster
         record = pending or (None if old is None else self.record_of(old))
         if record is not None and (self.run is None or not self.run.remove(record)):

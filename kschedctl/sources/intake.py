@@ -136,6 +136,8 @@ class Intake(Struct):
 
     def decode_item(self, data: Any) -> Any:
         """Decode an item of a cluster's List ahead of `take_data` or `take_json`, or return it unchanged."""
+        if self.check_fields:
+            return data
         obj = item_from_json(data, None) if data.__class__ is msgspec.Raw else item_from_data(data)
         return data if obj is None else self._finished(obj, data)
 

@@ -51,9 +51,10 @@ def _items(content: Buffer, head: re.Match[bytes], end: int) -> Iterator[msgspec
     indent, opening = head[2], head[3]
     separator = indent + b"}," + indent + opening  # a long pattern lets the search skip most of the text
     view, start, released = memoryview(content), head.end(), 0
+    to_end, to_next = len(indent) + 1, len(separator) - len(opening)
     while (position := content.find(separator, start, end)) >= 0:
-        yield msgspec.Raw(view[start : position + len(indent) + 1])
-        start = position + len(separator) - len(opening)
+        yield msgspec.Raw(view[start : position + to_end])
+        start = position + to_next
         if start - released > _BYTES_PER_RELEASE:
             forget(content, released, start)
             released = start

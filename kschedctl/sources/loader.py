@@ -113,7 +113,7 @@ class Loader:
 
     def _parse(self, source: Input) -> tuple[Parsed, Cleaned | None]:
         """Parse an input. Search it for tool messages only if it is not plain objects, to keep those fast."""
-        decode_item = self.intake.decode_item if self._is_cluster else None
+        decode_item = self.intake.decode_item
         parsed = parse(source, decode_item)
         if not parsed.problems and all(_is_plain(document.data) for document in parsed.yaml):
             return parsed, None

@@ -77,6 +77,8 @@ class LazyListLines:
         match path:
             case ():
                 return self._start
+            case ("items", int(index)) if index + 1 < len(offsets):
+                return lines[index]
             case ("items", int(index), *rest) if index + 1 < len(offsets):
                 return self._line_in(offsets[index], offsets[index + 1], lines[index], (0, *rest))
             case _:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
+from itertools import groupby
+from operator import attrgetter
 
 from kschedctl.objects.apps import CronJob, Job, ReplicationController
 from kschedctl.objects.meta import LabelSelector, TopLevel
@@ -11,6 +13,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
 from kschedctl.workloads.replicated import HASH_LABEL
 from kschedctl.workloads.workload import WORKLOADS, Workload, WorkloadKey, key_of
+
+_OWNERS_AND_LABELS = attrgetter("metadata.namespace", "metadata.owner_references", "metadata.labels")
 
 
 class Ownership:
@@ -97,8 +101,10 @@ class PodGroups:
         self._ownership = ownership
         self._owned: dict[WorkloadKey, dict[str, Pod]] = defaultdict(dict)
         self._orphans: dict[str, dict[str, Pod]] = defaultdict(dict)
-        for pod in pods:
-            self.put(pod)
+        for _, replicas in groupby(pods, _OWNERS_AND_LABELS):
+            by_name = {pod.metadata.name: pod for pod in replicas}
+            for group in self._groups(next(iter(by_name.values()))):
+                group.update(by_name)
 
     def put(self, pod: Pod) -> None:
         """Add or update a pod."""

@@ -56,7 +56,7 @@ class Expansion(Struct, frozen=True):
 
 def key_of(obj: TopLevel) -> WorkloadKey:
     """Return the identity of an object as a workload."""
-    return WorkloadKey(BY_TYPE[type(obj)].kind, obj.namespace, obj.name)
+    return WorkloadKey(BY_TYPE[type(obj)].kind, obj.metadata.namespace or "default", obj.metadata.name)
 
 
 def known_as(obj: TopLevel) -> WorkloadKey:

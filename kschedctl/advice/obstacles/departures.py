@@ -126,16 +126,18 @@ class _Trial:
         if not any(self._sees_other_nodes(name) for name in self._situation.refusals):
             return
         record, node = self._situation.record, self._cluster.pods.node
-        near = set(self._rows.tolist())
-        for other in self._records:
-            here = int(node[other.id])
-            if here < 0 or here in near or not self._is_evictable(other.id):
-                continue
+        elsewhere = np.flatnonzero((node >= 0) & ~np.isin(node, self._rows)).tolist()
+        namespace, labels, has_claims = (
+            record.namespace,
+            record.pod.labels,
+            bool(record.pod.spec.resource_claims),
+        )
+        for other in map(self._records.__getitem__, elsewhere):
             if (
                 other.pod_class.terms.required_anti
-                or (other.namespace == record.namespace and other.pod_class.labels == record.pod.labels)
-                or (other.pod.spec.resource_claims and record.pod.spec.resource_claims)
-            ):
+                or (other.pod.metadata.labels == labels and other.namespace == namespace)
+                or (has_claims and other.pod.spec.resource_claims)
+            ) and self._is_evictable(other.id):
                 yield replace(self._eviction([other.id]), row=None)
 
     def _sees_other_nodes(self, plugin: str) -> bool:

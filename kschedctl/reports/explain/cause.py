@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import filterfalse
 from typing import Final
 
 from kschedctl.framework.cause import CauseCode
@@ -45,19 +46,20 @@ _CLAUSES: Final[Mapping[str, str]] = {
 
 def cause_text(reasons: Sequence[ReasonGroup]) -> str:
     """Say what stops the pod on the eligible nodes, or else on all. Empty if a reason has no known code."""
-    by_node = reasons_by_node(reasons)
-    eligible = {node: own for node, own in by_node.items() if own[0].cause.code not in EXCLUDING}
+    by_reason = hardest_reasons(reasons)
+    eligible = [(reason, nodes) for reason, nodes in by_reason if reason.cause.code not in EXCLUDING]
+    counts = [sum(len(nodes) for _, nodes in part) for part in (eligible, by_reason)]
     groups: dict[tuple[str, str], list[str]] = {}
-    for node, (hardest, *_) in sorted((eligible or by_node).items(), key=lambda item: depth(item[1][0])):
+    for hardest, nodes in eligible or by_reason:
         if (template := _CLAUSES.get(hardest.cause.code)) is None:
             return ""
         if hardest.too_large and hardest.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
             template = _TOO_LARGE
         uses_key = any(field in template for field in ("{key}", "{domain}", "{together}"))
-        groups.setdefault((template, hardest.cause.key if uses_key else ""), []).append(node)
+        groups.setdefault((template, hardest.cause.key if uses_key else ""), []).extend(nodes)
     clauses = []
     for (template, key), nodes in list(groups.items())[:_MAX_CLAUSES]:
-        every, any_of = _node_phrases(nodes, len(eligible), len(by_node))
+        every, any_of = _node_phrases(nodes, *counts)
         if template == _CLAUSES[CauseCode.INSUFFICIENT_RESOURCE]:
             key = " and ".join(sorted(r.cause.key for r in reasons if _is_short_on_all(r, nodes)))
         clauses.append(
@@ -87,6 +89,16 @@ def _node_phrases(nodes: Sequence[str], eligible: int, total: int) -> tuple[str,
 
 def _is_short_on_all(reason: ReasonGroup, nodes: Sequence[str]) -> bool:
     return reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and set(reason.nodes).issuperset(nodes)
+
+
+def hardest_reasons(reasons: Sequence[ReasonGroup]) -> list[tuple[ReasonGroup, list[str]]]:
+    """Pair each reason with the nodes on which it is the hardest, if there are any. The easiest comes first."""
+    pairs, seen = [], set[str]()
+    for reason in sorted(reasons, key=depth, reverse=True):
+        if nodes := list(filterfalse(seen.__contains__, reason.nodes)):
+            pairs.append((reason, nodes))
+            seen.update(nodes)
+    return sorted(pairs, key=lambda pair: depth(pair[0]))
 
 
 def reasons_by_node(reasons: Sequence[ReasonGroup]) -> dict[str, list[ReasonGroup]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cache
 from typing import Annotated, Final, Literal, TypeAlias
 
 from msgspec.structs import replace
@@ -11,7 +12,7 @@ from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.units import amount_text
 from kschedctl.reports.model import ReportObject, doc
 from kschedctl.reports.rooms.model import NodeRoom
-from kschedctl.reports.rooms.stranded import stranded
+from kschedctl.reports.rooms.stranded import nearly_full, stranded
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.pod_sizes import PodSize, common_sizes, sizes_of
 from kschedctl.whatif.changes.utilization import PODS
@@ -79,13 +80,13 @@ def fragmentation_of(
     sizes = [*waiting, *(size for size in common if _key(size.requests) not in pending)]
     there = [room for room in rooms if room.is_open]
     was = {room.name: replace(room, after=room.before) for room in rooms if room.before is not None}
-    before = [room for room in was.values() if room.is_open]
+    before, after = _free([room for room in was.values() if room.is_open]), _free(there)
     return Fragmentation(
         sizes=[
             _size(
                 size.requests,
                 before,
-                there,
+                after,
                 running.get(_key(size.requests), 0),
                 pending.get(_key(size.requests), 0),
             )
@@ -139,6 +140,7 @@ def _group(by: _By, name: str, rooms: Sequence[NodeRoom], before: Mapping[str, N
     there = [room for room in rooms if room.is_open]
     was = [old for room in rooms if (old := before.get(room.name)) is not None and old.is_open]
     names = dict.fromkeys(resource for room in rooms for resource in room.allocatable)
+    full, full_before = nearly_full(there), nearly_full(was)
     return GroupRoom(
         by=by,
         name=name,
@@ -147,8 +149,8 @@ def _group(by: _By, name: str, rooms: Sequence[NodeRoom], before: Mapping[str, N
         allocatable_before=_sums(room.allocatable for room in was),
         before=_sums(room.after or {} for room in was),
         after=_sums(room.after or {} for room in there),
-        stranded_before={one: amount for one in names if (amount := stranded(one, was)[0])},
-        stranded={one: amount for one in names if (amount := stranded(one, there)[0])},
+        stranded_before={one: amount for one in names if (amount := stranded(one, full_before)[0])},
+        stranded={one: amount for one in names if (amount := stranded(one, full)[0])},
     )
 
 
@@ -162,35 +164,41 @@ def _sums(amounts: Iterable[Mapping[str, int]]) -> dict[str, int]:
 
 def _size(
     requests: Mapping[str, int],
-    before: Sequence[NodeRoom],
-    there: Sequence[NodeRoom],
+    before: Callable[[str], list[int]],
+    after: Callable[[str], list[int]],
     running: int,
     pending: int,
 ) -> SizeRoom:
-    fits = [_most(requests, room) for room in there]
     asked = {**requests, **_ONE}
-    heap = {name: sum(room.free(name) for room in there) for name in asked}
+    fits = _counts(asked, after)
     return SizeRoom(
         requests=dict(requests),
         running=running,
         pending=pending,
-        before=sum(_most(requests, room) for room in before),
+        before=sum(_counts(asked, before)),
         after=sum(fits),
         nodes=sum(count > 0 for count in fits),
-        in_one_piece=min(heap[name] // amount for name, amount in asked.items()),
+        in_one_piece=min(sum(after(name)) // amount for name, amount in asked.items()),
     )
 
 
-def _most(requests: Mapping[str, int], room: NodeRoom) -> int:
-    return min(room.free(PODS), *(room.free(name) // amount for name, amount in requests.items()))
+def _free(nodes: Sequence[NodeRoom]) -> Callable[[str], list[int]]:
+    """Return a function that lists the nodes' free amounts of a resource."""
+    return cache(lambda resource: [node.free(resource) for node in nodes])
+
+
+def _counts(requests: Mapping[str, int], free: Callable[[str], list[int]]) -> list[int]:
+    """Return how many pods fit on each node."""
+    columns = ([left // amount for left in free(name)] for name, amount in {**requests, **_ONE}.items())
+    return list(map(min, zip(*columns, strict=True)))
 
 
 def _useless(rooms: Sequence[NodeRoom], pending: Sequence[PodSize]) -> dict[str, int]:
-    found = {}
+    found, free = {}, _free(rooms)
     names = dict.fromkeys(name for size in pending for name in size.requests if name not in ("cpu", "memory"))
     for name in names:
-        asking = [size.requests for size in pending if name in size.requests]
-        lost = sum(room.free(name) for room in rooms if not any(_most(requests, room) for requests in asking))
+        asking = [_counts(size.requests, free) for size in pending if name in size.requests]
+        lost = sum(left for left, *counts in zip(free(name), *asking, strict=True) if not any(counts))
         if lost:
             found[name] = lost
     return found

@@ -18,6 +18,11 @@ def stranded(resource: str, rooms: Sequence[NodeRoom]) -> tuple[int, int]:
     return sum(amounts), sum(amount > 0 for amount in amounts)
 
 
+def nearly_full(rooms: Sequence[NodeRoom]) -> list[NodeRoom]:
+    """Return the nodes that can have stranded capacity."""
+    return [room for room in rooms if _used_up(room, "")]
+
+
 def _used_up(room: NodeRoom, resource: str) -> bool:
     """Check whether the node has nearly run out of another essential resource."""
     requested, allocatable = room.after or {}, room.allocatable

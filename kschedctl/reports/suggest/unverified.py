@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kschedctl.framework.cause import Cause, CauseCode
-from kschedctl.reports.explain.cause import SHORTAGES, depth, reasons_by_node
+from kschedctl.reports.explain.cause import SHORTAGES, depth, hardest_reasons, reasons_by_node
 from kschedctl.reports.explain.model import DeviceHolder, ReasonGroup
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import listed
@@ -95,9 +95,10 @@ def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionRep
 
 def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
     """Return the closest nodes' hardest reason, and the nodes on which it is the hardest."""
+    pairs = hardest_reasons(reasons)
+    if len(pairs) < 2 or depth(pairs[0][0]) < depth(pairs[1][0]):
+        return next(iter(pairs), None)
     by_node = reasons_by_node(reasons)
-    if not by_node:
-        return None
     reason = min(by_node.values(), key=lambda own: list(map(depth, own)))[0]
     return reason, [node for node, own in by_node.items() if own[0] is reason]
 

@@ -112,10 +112,11 @@ class InFlightLoop(SchedulerLoop):
     def replacements(self, pod: AdmittedPod, *, gone: bool) -> tuple[()]:
         """Report a deletion to the world, which creates the replacement itself."""
         key = (pod.namespace, pod.name)
-        stored = (
-            self._world.remember(running_pod(pod, pod.node_name)) if pod.node_name else self._world.pod(key)
-        )
+        if (stored := self._world.pod(key)) is None and pod.node_name:
+            stored = self._world.remember(running_pod(pod, pod.node_name))
         if stored is not None and key not in self._world.requested and (gone or not stored.is_terminating):
+            if gone and pod.node_name:
+                self._informer.terminated.add(key)
             self._world.evict_pod(stored, Shutdown.IMMEDIATE if gone else Shutdown.STARTED)
         return ()
 
