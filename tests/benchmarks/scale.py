@@ -17,7 +17,7 @@ from typing import Final
 
 from . import clusters
 from .big_clusters import BigCluster
-from .processes import Run, kschedctl, median_run
+from .processes import Run, execute, kschedctl, median_run
 from .table import markdown, number
 
 _ZONE: Final = f"{clusters.ZONE}=zone-0"
@@ -138,20 +138,28 @@ CASES: Final = (
 """Those about 15,000 nodes with 300,000 pods may take 30 seconds together."""
 
 
-def measured(inputs: ScaleInputs, cases: Sequence[Case], repeat: int) -> Iterator[tuple[Case, Run]]:
-    """Each case with the median of its runs."""
+def measured(
+    inputs: ScaleInputs, cases: Sequence[Case], repeat: int, baseline: Path | None = None
+) -> Iterator[tuple[Case, Run, Run | None]]:
+    """Yield each case with the median of its runs, and of the baseline's. The two take turns."""
     for case in cases:
-        arguments = [*case.arguments(inputs), "-q"]
-        yield case, median_run([kschedctl(*arguments) for _ in range(repeat)])
+        arguments, own, other = [*case.arguments(inputs), "-q"], [], []
+        for _ in range(repeat):
+            own.append(kschedctl(*arguments))
+            other += [execute(str(baseline.absolute()), *arguments)] if baseline else []
+        yield case, median_run(own), median_run(other) if other else None
 
 
-def table(found: Sequence[tuple[Case, Run]]) -> str:
+def table(found: Sequence[tuple[Case, Run, Run | None]]) -> str:
     """What each case took beside what it may take."""
     rows = []
-    for case, run in found:
+    for case, run, baseline in found:
+        ratio = "" if baseline is None else f"{run.processor / baseline.processor:.2f}"
         aim = "" if case.megabytes is None else number(case.megabytes)
-        rows.append([case.name, number(run.processor), number(case.seconds), number(run.megabytes), aim])
-    return markdown(["question", "s", "aim", "MB", "aim"], rows)
+        rows.append(
+            [case.name, number(run.processor), number(case.seconds), number(run.megabytes), aim, ratio]
+        )
+    return markdown(["question", "s", "aim", "MB", "aim", "of baseline"], rows)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -162,12 +170,15 @@ def main(arguments: Sequence[str] | None = None) -> None:
         "--share", type=float, default=1.0, help="of nodes, pods and budgets, for a quick look"
     )
     parser.add_argument("--repeat", type=int, default=1, help="runs of which the median is taken")
+    parser.add_argument("--baseline", type=Path, help="another kschedctl to compare CPU time with")
     asked = parser.parse_args(arguments)
     chosen = [case for case in CASES if not asked.only or any(text in case.name for text in asked.only)]
     found = []
     with tempfile.TemporaryDirectory(prefix="kschedctl-scale-") as folder:
-        for case, run in measured(ScaleInputs(Path(folder), asked.share), chosen, asked.repeat):
-            found.append((case, run))
+        for case, run, baseline in measured(
+            ScaleInputs(Path(folder), asked.share), chosen, asked.repeat, asked.baseline
+        ):
+            found.append((case, run, baseline))
             print(f"{case.name}: {number(run.processor)} s, {number(run.megabytes)} MB", file=sys.stderr)
     print(table(found))
 
