@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from xml.etree import ElementTree as Xml
 
 from kschedctl.reports.document import CAVEAT
@@ -20,19 +20,20 @@ def junit_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
     """Render the reports as one document.
 
     A failed expectation is a failure, and a scenario that could not run is an error. Caveats are the output of the
-    suite. GitLab does not show that, so each caveat that may change the verdict is also a skipped case.
+    suite. GitLab does not show that, so each caveat that may change the verdict is also a skipped case, or an error
+    if strict mode does not accept it.
     """
     root = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            root.append(_suite(scenario))
+            root.append(_suite(scenario, look.allowed_caveats))
     for name in ("tests", "failures", "errors"):
         root.set(name, str(sum(int(suite.get(name, "0")) for suite in root)))
     Xml.indent(root)
     yield '<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(root, encoding="unicode") + "\n"
 
 
-def _suite(scenario: ScenarioResult) -> Xml.Element:
+def _suite(scenario: ScenarioResult, allowed: Collection[str] | None) -> Xml.Element:
     suite = Xml.Element("testsuite", name=_clean(scenario.name))
     if scenario.source.file:
         suite.set("file", scenario.source.file)
@@ -46,7 +47,8 @@ def _suite(scenario: ScenarioResult) -> Xml.Element:
         if caveat.may_change_answer:
             text = _clean(f"{CAVEAT}: {caveat.message}")
             case = Xml.SubElement(suite, "testcase", name=text, classname=_clean(scenario.name))
-            Xml.SubElement(case, "skipped", message=text).text = text
+            accepted = allowed is None or caveat.code in (*allowed, *scenario.allowed_caveats)
+            Xml.SubElement(case, "skipped" if accepted else "error", message=text).text = text
     suite.set("tests", str(len(suite)))
     lines = [advice_text(scenario), *(f"{CAVEAT}: {caveat.message}" for caveat in scenario.caveats)]
     if any(lines):

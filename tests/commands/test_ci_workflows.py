@@ -51,8 +51,8 @@ def test_the_gate_of_a_workflow(run, tmp_path, monkeypatch, name, files):
     assert run(*arguments).code != 0, "a release with workloads that were not read must not pass"
     assert all("Database" in Path(file).read_text() for file in files)
     if "gate.xml" in files:
-        (skipped,) = ElementTree.parse("gate.xml").findall("testsuite/testcase/skipped")
-        assert "Database" in skipped.text
+        (error,) = ElementTree.parse("gate.xml").findall("testsuite/testcase/error")
+        assert "Database" in error.text
 
 
 @pytest.mark.parametrize("name", ["github.yml", "gitlab.yml"])

@@ -40,3 +40,6 @@ def test_headline_agrees_with_exit_code(run, in_tmp_path, command):
 
     assert (strict.code, strict.out.partition(":")[0]) == (2, "! No verdict")
     assert (allowed.code, allowed.out[0]) == (0, "✓")
+    if command.startswith("gate"):
+        junit = [run(*arguments, "-o", "junit", *flags).out for flags in ([], ["--allow-caveat", "no-pods"])]
+        assert ["<error " in text for text in junit] == [True, False]
