@@ -22,7 +22,7 @@ EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
     "wait": (Risk.SAFE, "no change is needed"),
     "autoscale": (Risk.SAFE, "no change is needed; use --autoscale to count them"),
     "pool-limit": (Risk.TRADE_OFF, "adds cost"),
-    "uncordon": (Risk.TRADE_OFF, "may interrupt its maintenance"),
+    "uncordon": (Risk.TRADE_OFF, "opens it to all pods, so first find out why it is cordoned"),
     "node-repair": (Risk.SAFE, "the taint is removed once that is resolved"),
     "gate": (Risk.SAFE, "scheduling then starts; the controller's status or logs show what it waits for"),
     "new-node": (Risk.SAFE, "adds cost"),

@@ -106,6 +106,8 @@ def request_text(
     """
     ask = trace.ask
     parts = [f"ResourceClaim {ask.claim_name}, request {ask.result_name}: needs {_wanted(ask)}"]
+    if trace.required:
+        parts[0] += f" ({named(trace.required)})"
     if trace.taken:
         parts.append(f"can allocate {named(tuple(trace.taken))}")
     refusals = [refusal for refusal in trace.refusals if not trace.irrelevant.issuperset(refusal.devices)]

@@ -161,6 +161,8 @@ class DeviceSearch:
         return self._next_of_some(request, ask, placed, start)
 
     def _next_of_all(self, request: int, ask: Ask, placed: int) -> bool:
+        if self._trace is not None and not placed:
+            self._trace.require(ask, [position.place for position in self._lists[ask]])
         position = self._lists[ask][placed]
         if not self._place(ask, position, must=True):
             return False

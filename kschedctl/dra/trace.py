@@ -60,6 +60,8 @@ class RequestTrace(Struct, frozen=True):
     """The devices that a selector does not match, if another device matches."""
     blocked_by: tuple[tuple[DeviceId, DeviceId], ...] = ()
     """Pairs of a rejected device and an allocated device, possibly the same one, that makes it unavailable."""
+    required: tuple[DeviceId, ...] = ()
+    """The matching devices, if the request needs all of them."""
 
     @property
     def refusals(self) -> tuple[RefusedDevices, ...]:
@@ -82,6 +84,7 @@ class RequestTrace(Struct, frozen=True):
 class _Met(Struct):
     taken: dict[Place, None] = field(default_factory=dict)
     refused: dict[Place, Reason] = field(default_factory=dict)
+    required: Sequence[Place] = ()
 
 
 class SearchTrace(Struct):
@@ -92,6 +95,10 @@ class SearchTrace(Struct):
     def refuse(self, ask: Ask, place: Place, reason: Reason) -> None:
         """Record why a device was rejected."""
         self._met.setdefault(ask, _Met()).refused.setdefault(place, reason)
+
+    def require(self, ask: Ask, places: Sequence[Place]) -> None:
+        """Record the devices of a request with `allocationMode: All`."""
+        self._met.setdefault(ask, _Met()).required = places
 
     def take(self, ask: Ask, place: Place) -> None:
         """Note that a device was placed."""
@@ -115,8 +122,9 @@ class SearchTrace(Struct):
                 for place, why in met.refused.items()
                 for user in _users(place, why)
             )
+            required = tuple(device_at(pools, place) for place in met.required)
             yield RequestTrace(
-                ask, taken, refused, frozenset(device_at(pools, p) for p in unselected), blocked_by
+                ask, taken, refused, frozenset(device_at(pools, p) for p in unselected), blocked_by, required
             )
 
 

@@ -44,6 +44,7 @@ from kschedctl.reports.caveats.assumed_version import KubeletVersion
 from kschedctl.reports.caveats.cluster import caveats_of, left_out_caveat
 from kschedctl.reports.caveats.created_pods import (
     empty_cluster_caveat,
+    millibyte_caveats,
     multi_attach_caveat,
     namespace_selector_caveats,
 )
@@ -370,6 +371,7 @@ class Cluster(Struct, frozen=True, dict=True):
         caveats += namespace_selector_caveats(pods, cluster)
         caveats += self.scheduler_caveats(pods)
         caveats += self.version_caveats(pods, preempts=effects.preempts)
+        caveats += millibyte_caveats(pods)
         caveats += quota_caveats(pods, cluster)
         caveats += self._vpa_caveats
         caveats += [*mutation_caveats(pods), *scheduler_name_caveats(pods, self.session)]

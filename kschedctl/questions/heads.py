@@ -20,7 +20,11 @@ from kschedctl.reports.caveats.cluster import (
     unknown_fields_caveat,
     unread_versions_caveats,
 )
-from kschedctl.reports.caveats.created_pods import multi_attach_caveats, namespace_selector_caveats
+from kschedctl.reports.caveats.created_pods import (
+    millibyte_caveats,
+    multi_attach_caveats,
+    namespace_selector_caveats,
+)
 from kschedctl.reports.caveats.custom_resources import custom_field_caveats
 from kschedctl.reports.caveats.drains import bypassed_budget_caveats, quota_delay_caveats
 from kschedctl.reports.caveats.groups import pod_groups_caveat, release_groups_caveats
@@ -98,6 +102,7 @@ def caveats_of_pods(
     caveats += cluster.scheduler_caveats(pods)
     caveats += cluster.version_caveats(pods, preempts=effects.preempts)
     caveats += vpa_update_caveats(session) if pods else []
+    caveats += millibyte_caveats(pods)
     caveats += multi_attach_caveats(pods, session.cluster)
     return [*caveats, *mutation_caveats(pods), *scheduler_name_caveats(pods, session)]
 

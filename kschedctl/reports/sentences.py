@@ -25,8 +25,8 @@ UNTRIED: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProxyType(
         ),
         "Invalid": ("would be rejected by the API server",) * 2,
         "NoProfile": (
-            "is not scheduled: it uses another scheduler",
-            "are not scheduled: they use another scheduler",
+            "cannot be evaluated: it uses another scheduler",
+            "cannot be evaluated: they use another scheduler",
         ),
         "Terminating": (
             "is being deleted and will not be scheduled",

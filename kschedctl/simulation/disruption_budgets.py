@@ -56,7 +56,10 @@ class Budget(Struct, eq=False):
         if spec.max_unavailable is None and spec.min_available is None:
             return "it sets neither minAvailable nor maxUnavailable"
         if not self.expected:
-            return "it expects 0 pods; maxUnavailable and percentages need owners with a scale subresource"
+            return (
+                "it cannot count its pods (expectedPods: 0); maxUnavailable and percentages need "
+                "owners with a scale subresource"
+            )
         if self.healthy > self.desired:
             return "its status reports disruptionsAllowed: 0"
         rule = f"minAvailable {spec.min_available}"

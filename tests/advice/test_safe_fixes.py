@@ -96,7 +96,7 @@ def test_disruptive_fixes_need_suggest_and_come_last(fixes, taint):
         (
             [m.node("a")],
             pod("p", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
-            "Create PVC data and a StorageClass for it",
+            "If the cluster has no PVC data, create it and a StorageClass for it",
         ),
         (
             [m.node("a"), m.storage_class() | {"volumeBindingMode": "Immediate"}],
@@ -316,7 +316,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
             m.pod_spec(100, **ZONE_APART),
             f'other values of the label "{m.ZONE}"',
         ),
-        ([m.node("a")], m.pod_spec(5000), "Add a node type with more allocatable cpu"),
+        ([m.node("a")], m.pod_spec(5000), "that much cpu, add a larger node type"),
         ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), "other pods on a can move"),
         ([node("a", taints=["karpenter.sh/disrupted:NoSchedule"])], m.pod_spec(100), "out of service"),
     ],

@@ -503,7 +503,7 @@ def test_what_a_change_displaces_finds_its_place_first(run, in_the_root):
 def test_nodes_without_any_pod_are_hardly_a_cluster(run, tmp_path):
     done = run("explain", "-", "-c", written(tmp_path, "n1"), "--strict-caveats", stdin=(POD % "a").encode())
     assert done.code == 2
-    assert "no Pod in the input (kubectl get pods -A): assuming all nodes are empty" in " ".join(
+    assert "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty" in " ".join(
         done.out.split()
     )
 

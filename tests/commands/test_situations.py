@@ -104,7 +104,7 @@ _OTHERS = {
     ),
     "05-drain-unready-budget": (
         ("drain", "n1"),
-        ["Set unhealthyPodEvictionPolicy: AlwaysAllow", "only while they are unready"],
+        ["Change PDB default/web to maxUnavailable: 1", "or set unhealthyPodEvictionPolicy: AlwaysAllow"],
     ),
     "07-descheduler-zone-vs-host-loop": (
         ("explain", "pod/api-r1-4"),
@@ -131,7 +131,11 @@ _OTHERS = {
     ),
     "25-pods-that-name-their-node": (
         ("simulate", "release.yaml"),
-        ["OutOfmemory", "Next step: Deployment/pinned: Remove spec.nodeName"],
+        [
+            "OutOfmemory",
+            "Next step: Deployment/pinned: Unless the pods need that node",
+            "remove spec.nodeName",
+        ],
     ),
     "27-drain-empty-domain-still-counts": (
         ("drain", "n4"),

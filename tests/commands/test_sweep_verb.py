@@ -124,7 +124,10 @@ def test_expectations(sweep_of):
     assert sweep_of(lost, "-q").out == "✓ two nodes: all 2 scenarios passed\n"
     told = sweep_of(lost, "-o", "json", expectations={"headroom": {"cpu": "50%"}})
     assert [trial["findings"] for trial in trials_of(told)] == [
-        ["40% of cpu is free on schedulable nodes, expected 50%"]
+        [
+            "40% of cpu is free on schedulable nodes, expected 50% "
+            "(pods request 0.6 of 1 cpu; lower requests by 0.1, or add nodes with 0.2 cpu)"
+        ]
     ] * 2
     assert told.code == 1
 

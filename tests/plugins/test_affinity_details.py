@@ -78,7 +78,7 @@ def test_a_running_pod_keeps_it_away_by_its_own_term() -> None:
     decision = decided(lonely)
 
     assert texts(decision, "n1") == [
-        f"default/lonely on n1 has anti-affinity to app=api in default per {HOST}"
+        f"default/lonely on n1 (no controller) has anti-affinity to app=api in default per {HOST}"
     ]
 
 
@@ -119,7 +119,7 @@ def test_a_zone_away_the_node_of_the_pod_is_named() -> None:
     decision = decided(web("lonely", "n1", **required("podAntiAffinity", term("api"))))
 
     assert texts(decision, "n2") == [
-        f"default/lonely on n1 in {ZONE}=a has anti-affinity to app=api in default per {ZONE}"
+        f"default/lonely on n1 in {ZONE}=a (no controller) has anti-affinity to app=api in default per {ZONE}"
     ]
 
 

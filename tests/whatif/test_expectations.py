@@ -156,7 +156,9 @@ def test_pods_on_nodes_without_the_label_are_not_spread_over_it(labels, message)
 def test_nothing_is_as_expected_of_manifests_that_there_are_not():
     (check,) = check_all(Expectations(schedulable="manifests"), run([node("n1"), pod("waiting")]))
 
-    assert [finding.message for finding in check.findings] == ["the scenario has no manifests with pods"]
+    assert [finding.message for finding in check.findings] == [
+        "the scenario has no manifests with pods; pass them with -f"
+    ]
 
 
 def test_a_workload_that_asks_for_no_pod_needs_none():
@@ -180,7 +182,7 @@ def test_a_pod_that_a_workload_selects_and_nothing_controls_is_its_own():
             Expectations(survives_zones=1),
             (),
             f"cannot simulate the loss of 1 zone: no node has the label {ZONE}; "
-            "label the nodes, or test the loss of nodes instead",
+            "label them with their real zones, or test the loss of nodes instead",
             id="no node has a zone",
         ),
         pytest.param(

@@ -78,9 +78,19 @@ def test_after_a_change_the_rest_counts(
     ("changes", "percent", "finding"),
     [
         ((), 66, None),
-        ((), 67, "66.6% of cpu is free on schedulable nodes, expected 67%"),
+        (
+            (),
+            67,
+            "66.6% of cpu is free on schedulable nodes, expected 67% "
+            "(pods request 4 of 12 cpu; lower requests by 0.04, or add nodes with 0.122 cpu)",
+        ),
         ((DrainNodes("n3"),), 50, None),
-        ((DrainNodes("n3"),), 51, "50% of cpu is free on schedulable nodes, expected 51%"),
+        (
+            (DrainNodes("n3"),),
+            51,
+            "50% of cpu is free on schedulable nodes, expected 51% "
+            "(pods request 4 of 8 cpu; lower requests by 0.08, or add nodes with 0.164 cpu)",
+        ),
         ((Cordon("*"),), 0, "no schedulable node has any cpu"),
     ],
 )

@@ -49,10 +49,10 @@ def missing(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Ite
             new_class("standard", catalog),
             new_claim(use.key.namespace, use.key.name, "standard", None),
         )
-        text = f"Create PVC {made.name} and a StorageClass for it"
+        text = f"If the cluster has no PVC {made.name}, create it and a StorageClass for it"
         edits, note = (
             (*change.edits, Addition((made,))),
-            "the volume starts empty, so first check that the cluster lacks them",
+            "the volume starts empty",
         )
         yield replace(change, text=text, edits=edits, note=note, risk=Risk.TRADE_OFF)
     names = [key.name for key in catalog.claims if key.namespace == use.key.namespace]

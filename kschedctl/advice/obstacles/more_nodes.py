@@ -112,6 +112,8 @@ def _sized(situation: Situation, models: list[tuple[Node, Node]], zonal: bool, c
         return replace(change, size=2, risk=Risk.TRADE_OFF, note=f"only if zone {down[0]} is available")
     if _needs_devices(situation):
         return replace(change, size=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive")
+    if places and _place_of_volumes(situation):
+        return replace(change, note="adds cost; the pod's volumes require that location")
     return change
 
 

@@ -69,7 +69,7 @@ def _relaxed(
     domains = int(hard.present.sum())
     if constraint.min_domains and constraint.min_domains > max(domains, 1):
         text = f"Lower minDomains to {max(domains, 1)} for {over}"
-        note = f"replicas may run in fewer than {constraint.min_domains} domains"
+        note = f"replicas may run in fewer than {constraint.min_domains} domains; to keep that rule, add a domain"
         patch = PodPatch((add(max(domains, 1), *place, "minDomains"),))
         yield Measure("spread-relax", text, (patch,), note=note)
     for field, value in (

@@ -45,6 +45,13 @@ def affinity_details(state: FilterState, rows: Rows, row: int) -> Iterator[Detai
         if place.count > 0:
             mutual = term.key in repelling and _is_mutual(state, term, place.counter)
             subject = f"{'Mutual pod' if mutual else 'Pod'} anti-affinity to {term_text(term)} per {term.key}"
+            if label := _group_label(term):
+                subject = (
+                    f'Exclusive placement: each group of pods (by label {label}) needs its own "{term.key}"'
+                )
+                mutual = term.key in repelling and set(
+                    map(_group_label, state.towards.anti_terms(term.key))
+                ) == {label}
             yield Detail(
                 PLUGIN,
                 REASON_ANTI_AFFINITY,
@@ -63,6 +70,13 @@ def affinity_details(state: FilterState, rows: Rows, row: int) -> Iterator[Detai
             _repeller(state, place),
             cause=place.cause(CauseCode.EXISTING_POD_ANTI_AFFINITY),
         )
+
+
+def _group_label(term: AffinityTerm) -> str:
+    """Return the label if a term selects all pods with another value of it, as JobSet and LeaderWorkerSet do."""
+    requirements = term.selector.requirements
+    is_exclusive = sorted(r.operator for r in requirements) == ["Exists", "NotIn"]
+    return requirements[0].key if is_exclusive and requirements[0].key == requirements[1].key else ""
 
 
 def _is_mutual(state: FilterState, term: AffinityTerm, own: TermCounter) -> bool:
@@ -143,7 +157,12 @@ def _repeller(state: FilterState, place: _Place) -> str:
     term = next(
         t for r, t in state.towards.terms_of(pod_class, place.counter.key) if r is Relation.REQUIRED_ANTI
     )
-    return f"{place.example()} has anti-affinity to {term_text(term)} per {term.key}"
+    owner = (
+        f"{pod_class.controller.kind}/{pod_class.controller.name}"
+        if pod_class.controller
+        else "no controller"
+    )
+    return f"{place.example()} ({owner}) has anti-affinity to {term_text(term)} per {term.key}"
 
 
 def filter_backgrounds(state: FilterState, cluster: ClusterState) -> Iterator[Background]:

@@ -70,7 +70,7 @@ class KubeletVersion:
             text += f", which differs in {names_text(sorted(rules))}"
         return Caveat(
             code="version-assumed",
-            message=f"{text} (--kubernetes-version {self._release})",
+            message=f"{text} (pass --kubernetes-version {self._release})",
             may_change_answer=bool(rules or self._version.asked),
         )
 

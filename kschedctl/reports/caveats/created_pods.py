@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from types import MappingProxyType
 from typing import Final
@@ -52,11 +53,23 @@ def _with_labels(selector: str, cluster: ClusterState) -> str:
     return f"{left} of {nodes} nodes {'has' if left == 1 else 'have'} these labels"
 
 
+def millibyte_caveats(pods: Iterable[PodRecord]) -> Iterator[Caveat]:
+    """Yield a caveat for each memory request such as `512m`, which is valid but means less than one byte."""
+    for record in {record.pod_class.demand: record for record in pods}.values():
+        for container in (*record.pod.spec.init_containers, *record.pod.spec.containers):
+            if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory"))):
+                text = (
+                    f"container {container.name} of {record.full_name} requests memory {request}, which counts as "
+                    f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi?"
+                )
+                yield Caveat(code="memory-in-millibytes", message=text, may_change_answer=False)
+
+
 def empty_cluster_caveat(cluster: ClusterState, *, pods_absent: bool) -> Caveat | None:
     """Return a caveat if the input has nodes but no pods."""
     if not pods_absent or not cluster.nodes.count:
         return None
-    text = "no Pod in the input (kubectl get pods -A): assuming all nodes are empty"
+    text = "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty"
     return Caveat(code="no-pods", message=text, may_change_answer=True)
 
 

@@ -103,7 +103,7 @@ def _next_step(deadlock: Deadlock, blocking: Sequence[Budget]) -> str:
     budget = next(budget for budget in blocking if budget.name == deadlock.budget)
     spec, pdb = budget.source.spec, f"PDB {budget.name}"
     if deadlock.waiting:
-        return "Get the pending pods scheduled first; their PDBs wait for them"
+        return "Before draining, fix what would keep pods pending; their PDBs then allow the other evictions"
     if spec.min_available is None and spec.max_unavailable is None:
         return f"Ask the owner of {pdb} to set minAvailable or maxUnavailable"
     if not budget.expected:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
+from itertools import groupby
 from types import MappingProxyType
 from typing import Final
 
@@ -18,7 +19,7 @@ from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import drain_key_figures
 from kschedctl.reports.medium import BRIEF, FULL, Medium
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, quota_fixes, rejection_fixes
+from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, rejection_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.groups import group_blocks, group_fixes
 from kschedctl.reports.simulate.load import load_blocks
@@ -71,8 +72,11 @@ def _blocks(report: Drain) -> Iterator[Block]:
     yield FactList.of(
         [
             *upgrade_outlook(report.upgrade),
-            *(row for fix in report.suggestions for row in fits_if([fix])),
-            *quota_fixes(report.not_created),
+            *(
+                row
+                for _, fixes in groupby(report.suggestions, lambda fix: fix.unblocks)
+                for row in fits_if(list(fixes))
+            ),
             *rejection_fixes(report.refused),
             *group_fixes(report.groups),
             *(("next step", text) for text in sentences.next_steps(report)),

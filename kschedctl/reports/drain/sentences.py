@@ -8,6 +8,7 @@ from itertools import groupby
 
 from msgspec import Struct
 
+from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget
 from kschedctl.reports.head import cluster_facts
@@ -172,14 +173,40 @@ def next_steps(report: Drain) -> Iterator[str]:
     fixed = {fix.unblocks for fix in report.suggestions}
     steps = (pdb.next_step for pdb in report.deadlocks if pdb.next_step and pdb.budget not in fixed)
     yield from list(dict.fromkeys(steps))[:_MAX_PDBS]
+    if any(group.blocked_by_quota for group in report.not_created):
+        yield (
+            "The ResourceQuota rejects the replacement even after the old pod is gone, as when it was tightened after "
+            "the pods started. Raise the ResourceQuota to what is used plus what is requested, or relax its rule, "
+            "before draining"
+        )
+    yield from _nodes_to_keep(report)
     if report.treated("refuse"):
         yield "Ask the owners of the pods without a controller to move them, or to agree to --force"
     if report.returning:
         yield "Remove spec.nodeName or narrow the tolerations in the template of the returning pods"
     if report.waits_for_removal and not report.deadlocks:
-        yield "If the drained nodes are being retired, delete them once they are empty"
+        yield (
+            "If the drained nodes are being retired, delete them once they are empty. "
+            "If not, the wait ends when you uncordon them"
+        )
         if all(entry.avoided_by_honor for entry in report.waits_for_removal):
-            yield "To avoid the wait, set nodeTaintsPolicy: Honor in the spread constraint before draining"
+            yield (
+                "To avoid the wait, set nodeTaintsPolicy: Honor in the spread constraint before draining "
+                "(a template change, which can restart the pods)"
+            )
+
+
+def _nodes_to_keep(report: Drain) -> Iterator[str]:
+    """Name the nodes whose pods cannot leave because of their volumes, if the drain has other nodes."""
+    tied = {
+        group.workload
+        for group in report.pending
+        if not group.suggestions
+        and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
+    }
+    nodes = sorted({pod.node for pod in report.pods if pod.workload in tied and pod.placed_on is None})
+    if 0 < len(nodes) < len(report.nodes):
+        yield f"To keep {listed(sorted(tied))} running, leave {listed(nodes, 5)} out of the drain and simulate again"
 
 
 def notes(report: Drain) -> list[tuple[str, str]]:

@@ -15,7 +15,7 @@ from kschedctl.reports.explain.comparison import comparison_of
 from kschedctl.reports.explain.events import event_of
 from kschedctl.reports.explain.fields import with_fields
 from kschedctl.reports.explain.groups import group_report
-from kschedctl.reports.explain.holders import device_holders_of, holders_of
+from kschedctl.reports.explain.holders import device_holders_of, holders_of, unrequested_devices
 from kschedctl.reports.explain.model import Explanation, FaultReport, NotStarted, Ties
 from kschedctl.reports.explain.nodes import node_reports
 from kschedctl.reports.explain.preemption import preemption_report
@@ -64,6 +64,7 @@ def explanation_of(decision: Decision, head: ReportHead, pod: PodSummary) -> Exp
         closest=closest_node(rejected) if unplaced else None,
         holders=holders_of(decision, nearest_nodes(rejected, _HOLDERS)) if unplaced else [],
         device_holders=device_holders_of(decision, rejected) if unplaced else [],
+        unrequested_devices=unrequested_devices(decision) if unplaced else [],
         room=room_of(decision, rejected) if unplaced else [],
         surprises=surprises(decision),
         advice=decision.advice(),

@@ -44,7 +44,7 @@ _CLAUSES: Final[Mapping[str, str]] = {
 }
 
 
-def cause_text(reasons: Sequence[ReasonGroup]) -> str:
+def cause_text(reasons: Sequence[ReasonGroup], *, with_cordons: bool = True) -> str:
     """Say what stops the pod on the eligible nodes, or else on all. Empty if a reason has no known code."""
     by_reason = hardest_reasons(reasons)
     eligible = [(reason, nodes) for reason, nodes in by_reason if reason.cause.code not in EXCLUDING]
@@ -58,6 +58,8 @@ def cause_text(reasons: Sequence[ReasonGroup]) -> str:
         uses_key = any(field in template for field in ("{key}", "{domain}", "{together}"))
         groups.setdefault((template, hardest.cause.key if uses_key else ""), []).extend(nodes)
     clauses = []
+    if with_cordons and eligible and (cordoned := _only_cordoned(reasons)):
+        clauses.append(f"only a cordon keeps it off {nodes_phrase(cordoned)}")
     for (template, key), nodes in list(groups.items())[:_MAX_CLAUSES]:
         every, any_of = _node_phrases(nodes, *counts)
         if template == _CLAUSES[CauseCode.INSUFFICIENT_RESOURCE]:
@@ -74,6 +76,16 @@ def cause_text(reasons: Sequence[ReasonGroup]) -> str:
     return "; ".join(
         [*clauses, "other nodes fail for other reasons"] if len(groups) > _MAX_CLAUSES else clauses
     )
+
+
+def _only_cordoned(reasons: Sequence[ReasonGroup]) -> list[str]:
+    cordoned = [
+        node for reason in reasons if reason.cause.code == CauseCode.CORDONED for node in reason.nodes
+    ]
+    others = set[str]().union(
+        *(reason.nodes for reason in reasons if reason.cause.code != CauseCode.CORDONED)
+    )
+    return [node for node in cordoned if node not in others]
 
 
 def _node_phrases(nodes: Sequence[str], eligible: int, total: int) -> tuple[str, str]:

@@ -129,7 +129,7 @@ def in_the_way(report: Explanation) -> Iterator[tuple[str, str]]:
         CauseCode.VOLUME_ATTACH_LIMIT
     }:
         # Pods can share a volume, so their counts would not add up to the node's.
-        yield "blocked by", f"The volumes of {listed(list(by_pod))}"
+        yield "blocked by", f"The volumes of {listed(list(by_pod))} on {node} (a shared volume counts once)"
         return
     for i, held in enumerate(pods[:_SHOWN]):
         yield "" if i else "blocked by", _told(held)
@@ -187,6 +187,12 @@ def device_holders_of(decision: Decision, rejected: Sequence[NodeReport]) -> lis
                 held.device
             )
     return list(holders.values())
+
+
+def unrequested_devices(decision: Decision) -> list[str]:
+    """List the taint keys that name an extended resource, such as a GPU, that the pod does not request."""
+    keys = {taint.key for taint in decision.cluster.nodes.taints} & set(decision.cluster.resources.names)
+    return sorted(key for key in keys if "/" in key and not decision.pod.pod_class.requests.get(key))
 
 
 def device_holder_notes(

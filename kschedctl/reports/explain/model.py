@@ -406,6 +406,9 @@ class Explanation(ReportObject, frozen=True, kw_only=True):
         list[DeviceHolder],
         doc("ResourceClaims that block the pod, on the closest eligible node that has any."),
     ] = []
+    unrequested_devices: Annotated[
+        list[str], doc("Extended resources that the pod does not request, and that nodes are tainted for.")
+    ] = []
 
     @property
     def needs_preemption(self) -> bool:

@@ -12,8 +12,13 @@ from kschedctl.reports.explain.rollout import rollout_notes
 from kschedctl.reports.explain.room import room_texts
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import listed, pod_notes
-from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
-from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, is_alternative, next_steps
+from kschedctl.reports.suggest.sentences import fits_if, introduced
+from kschedctl.reports.suggest.unverified import (
+    ADVICE_BY_OUTCOME,
+    fallback_clause,
+    is_alternative,
+    next_steps,
+)
 
 _MAX_CONTEXT: Final = 2
 _SUGGESTIONS: Final = 3
@@ -69,7 +74,10 @@ def _actions(report: Explanation) -> list[tuple[str, str]]:
     fixes, steps = report.suggestions[:_SUGGESTIONS], [("next step", text) for text in _next_steps(report)]
     return [
         *steps,
-        *introduced(fits_if(fixes), FALLBACK if steps and is_alternative(report.reasons, fixes) else ""),
+        *introduced(
+            fits_if(fixes),
+            fallback_clause(report.reasons) if steps and is_alternative(report.reasons, fixes) else "",
+        ),
     ]
 
 
@@ -82,7 +90,19 @@ def _next_steps(report: Explanation) -> list[str]:
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
         return [ADVICE_BY_OUTCOME[report.outcome]]
     rejected = report.outcome == "Unschedulable" and not report.feasible
-    return list(next_steps(report.reasons, report.suggestions, report.device_holders)) if rejected else []
+    return (
+        list(
+            next_steps(
+                report.reasons,
+                report.suggestions,
+                report.device_holders,
+                report.holders,
+                report.unrequested_devices,
+            )
+        )
+        if rejected
+        else []
+    )
 
 
 def event_notes(report: Explanation, *, complete: bool = True) -> list[tuple[str, str]]:

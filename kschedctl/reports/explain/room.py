@@ -87,6 +87,15 @@ def room_texts(rooms: Sequence[Room]) -> Iterator[str]:
             yield text
 
 
+def _unit_hint(room: Room) -> str:
+    """Point out a request that would fit exactly with the decimal suffix, as in 512Mi on a 512M node."""
+    for power, suffix in ((2, "M"), (3, "G")):
+        number, rest = divmod(room.needs, 1024**power)
+        if not rest and number * 1000**power == room.largest_node:
+            return f", which is {number}{suffix}. Check the unit: {number}{suffix}i is more than {number}{suffix}"
+    return ""
+
+
 def _text(room: Room) -> str | None:
     name, noun = room.resource, "otherwise eligible node" if room.others else "node"
     nodes_have = f"the only {noun} has" if room.nodes == 1 else f"the {room.nodes} {noun}s have"
@@ -95,7 +104,8 @@ def _text(room: Room) -> str | None:
     )
     match room.verdict:
         case "LargerThanAnyNode" if room.largest_node:
-            return f"The pod requests {needs} {name}, but the largest {noun} has {largest} allocatable"
+            hint = _unit_hint(room)
+            return f"The pod requests {needs} {name}, but the largest {noun} has {largest} allocatable{hint}"
         case "LargerThanAnyNode":
             return f"No {noun} has any allocatable {name}"
         case "Fragmented":

@@ -153,7 +153,7 @@ def preemption_remarks(found: PreemptionReport) -> list[str]:
     if found.nominated is None:
         return []
     return [
-        f"{pod.pod} on {pod.node} has a lower priority ({pod.priority}), but PDB {pod.pdb} protects it"
+        f"{pod.pod} on {pod.node} has a lower priority ({pod.priority}), but evicting it would violate PDB {pod.pdb}"
         for pod in found.spared
     ]
 

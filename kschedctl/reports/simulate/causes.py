@@ -17,21 +17,37 @@ from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.groups import group_fixes
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Rollout, Simulation
 from kschedctl.reports.simulate.other_schedulers import pending_message
-from kschedctl.reports.suggest.sentences import FALLBACK, fits_if, introduced
-from kschedctl.reports.suggest.unverified import ADVICE_BY_OUTCOME, is_alternative, next_steps
+from kschedctl.reports.suggest.sentences import fits_if, introduced
+from kschedctl.reports.suggest.unverified import (
+    ADVICE_BY_OUTCOME,
+    fallback_clause,
+    is_alternative,
+    next_steps,
+)
 
 _MAX_GROUPS_WITH_FIXES: Final = 5
 _MAX_CAUSES: Final = 3
+_SEVERAL_NODE_COUNTS: Final = (
+    "Each node count is for that workload alone, so plan for their sum. To search for the cheapest total, run "
+    "kschedctl plan with the same inputs and --catalogue FILE"
+)
 
 
 def blockers(report: Simulation) -> Iterator[tuple[str, str]]:
-    """Yield the causes outside the scheduler: stuck rollouts, pods that are not created, kubelet rejections."""
+    """Yield the causes outside the scheduler: stuck rollouts, uncreated or rejected pods, stranded victims."""
     for rollout in report.rollouts:
         if rollout.stuck:
             progress = f"{rollout.updated} updated, {rollout.old} old"
             yield "rollout", f"{rollout.workload} is stuck ({progress}): {_why_stuck(rollout, report)}"
     yield from sentences.not_created(report.not_created)
     yield from sentences.refused(report.refused)
+    pending = {group.workload for group in report.pending if group.outcome == "Unschedulable"}
+    victims = [
+        v.workload for v in report.evictions if v.recreated and not v.placed_on and v.workload in pending
+    ]
+    if victims:
+        who = f"{plural(len(victims), 'running pod')} of {listed(list(dict.fromkeys(victims)), 2)}"
+        yield "preempted", f"{who} would be evicted by higher-priority pods and then stay pending"
 
 
 def _why_stuck(rollout: Rollout, report: Simulation) -> str:
@@ -66,7 +82,7 @@ def _causes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
         return
     by_cause: dict[str, dict[str, None]] = {}
     for group in groups:
-        if text := cause_text(group.reasons):
+        if text := cause_text(group.reasons, with_cordons=False):  # usually the simulated drain's own
             by_cause.setdefault(text, {})[group.workload] = None
     for text, workloads in sorted(by_cause.items(), key=lambda item: -len(item[1]))[:_MAX_CAUSES]:
         yield "cause", f"{listed(list(workloads), 2)}: {text}"
@@ -113,13 +129,13 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
         same.setdefault(key if merges else index, []).append(group)
     for first, *others in list(same.values())[:_MAX_GROUPS_WITH_FIXES]:
         is_fallback = first.workload in advised and is_alternative(first.reasons, first.suggestions)
-        clause = FALLBACK if len(steps) == 1 else "If its next step is not an option"
+        clause = fallback_clause(first.reasons) if len(steps) == 1 else "If its next step is not an option"
         for label, text in introduced(fits_if(first.suggestions), clause if is_fallback else ""):
             yield label, f"{first.workload}: {text}" if label else text
         if others:
             yield "", f"The same fix was verified for {listed([group.workload for group in others], 2)}"
     if sum(group.suggestions[0].changes[0].kind == "new-node" for group in groups) > 1:
-        yield "", "Each node count is for that workload alone. For the total: kschedctl plan"
+        yield "", _SEVERAL_NODE_COUNTS
 
 
 def quota_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:
@@ -131,7 +147,8 @@ def quota_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:
 def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]:
     """Yield the next step if a kubelet rejects pods that bypass the scheduler."""
     if workloads := list(dict.fromkeys(group.workload for group in groups)):
-        yield "next step", f"{listed(workloads)}: Remove spec.nodeName to let the scheduler choose a node"
+        step = "Unless the pods need that node's data or hardware, remove spec.nodeName to let the scheduler choose"
+        yield "next step", f"{listed(workloads)}: {step}"
 
 
 def fixes(report: Simulation, workloads: Collection[str] | None = None) -> Iterator[tuple[str, str]]:

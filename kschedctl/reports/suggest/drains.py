@@ -41,7 +41,7 @@ class _Candidate(msgspec.Struct, frozen=True):
 
 @best_effort
 def pdb_fixes(plan: DrainPlan, options: DrainOptions) -> list[SuggestionReport]:
-    """Return at most one fix for each PDB that blocks the drain."""
+    """Return fixes for each PDB that blocks the drain: at most one for ready pods, and one for unready pods."""
     world, fixes = plan.simulator.world, []
     unschedulable = {task.workload for task in plan.unscheduled}  # their PDBs are not the cause
     pods = [held for held in plan.held if len(held.waited_for) == 1 and held.workload not in unschedulable]
@@ -49,31 +49,36 @@ def pdb_fixes(plan: DrainPlan, options: DrainOptions) -> list[SuggestionReport]:
     for held in list(blocked.values())[:_MAX_PDBS]:
         budget = held.waited_for[0]
         workload = world.ownership.workload(world.ownership.scaled_by(held.pod))
-        for candidate in _candidates(world, budget, workload):
-            if nodes := _replacement_nodes(plan, options, budget, candidate):
-                fixes.append(msgspec.structs.replace(_report(candidate, nodes), unblocks=budget.name))
-                break
+        for candidates in _alternatives(world, budget, workload):
+            for candidate in candidates:
+                if nodes := _replacement_nodes(plan, options, budget, candidate):
+                    fixes.append(msgspec.structs.replace(_report(candidate, nodes), unblocks=budget.name))
+                    break
     return fixes
 
 
-def _candidates(world: World, budget: Budget, workload: TopLevel | None) -> Iterator[_Candidate]:
-    pdb = budget.source
-    if budget.healthy < budget.expected:
-        text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
-        operations = [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")]
-        note = (
-            "unready pods lose their protection, so check first why they are unready; "
-            "it helps only while they are unready"
-        )
-        if budget.desired >= budget.expected:
-            note += ". To evict ready pods, the PDB must allow a disruption, as with maxUnavailable: 1"
-        yield _Candidate("pdb", text, pdb, operations, note)
+def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> list[list[_Candidate]]:
+    """Return lists of candidates. The first verified one of each list is suggested."""
+    pdb, relaxed, scaled = budget.source, [], []
     if isinstance(workload, Deployment) and not _is_singleton(workload):
-        yield from _scaled_up(world, workload, max(1, budget.desired - budget.healthy + 1))
+        scaled = list(_scaled_up(world, workload, max(1, budget.desired - budget.healthy + 1)))
     if budget.desired >= budget.expected > 1:
         operations = [] if pdb.spec.min_available is None else [remove("spec", "minAvailable")]
-        text = f"Change PDB {budget.name} to maxUnavailable: 1"
-        yield _Candidate("pdb", text, pdb, [*operations, add(1, "spec", "maxUnavailable")])
+        text = (
+            f"Change PDB {budget.name} to maxUnavailable: 1{' instead of minAvailable' if operations else ''}"
+        )
+        relaxed = [_Candidate("pdb", text, pdb, [*operations, add(1, "spec", "maxUnavailable")])]
+    if budget.healthy >= budget.expected:
+        return [[*scaled, *relaxed]]
+    text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
+    note = "pods can be evicted while they are unready, and only then"
+    policy = _Candidate("pdb", text, pdb, [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note)
+    # The policy alone would leave a PDB that blocks the next drain.
+    note = (
+        "one replica can be down at a time, counting unready ones, so also find out why they are unready. "
+        "This unblocks later drains too"
+    )
+    return [[msgspec.structs.replace(candidate, note=note) for candidate in relaxed], [policy, *scaled]]
 
 
 def _is_singleton(deployment: Deployment) -> bool:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.reports.explain.cause import SHORTAGES, depth, hardest_reasons, reasons_by_node
-from kschedctl.reports.explain.model import DeviceHolder, ReasonGroup
+from kschedctl.reports.explain.model import DeviceHolder, Holder, ReasonGroup
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.suggest.sentences import FALLBACK
 
 ADVICE_BY_OUTCOME: Final[Mapping[str, str]] = {
     "NoProfile": "Check that a scheduler with that name runs in the cluster; without one, the pod stays Pending. "
@@ -24,8 +26,15 @@ _STATUS_TAINTS: Final = ("node.", "karpenter.sh/", "ToBeDeletedByClusterAutoscal
 _NO_POOL: Final = (
     "Check the required labels (kubectl get nodes --show-labels). If they are right, add nodes that have them"
 )
-_NO_DOMAIN: Final = 'Add nodes with other values of the label "{key}", or run fewer of the conflicting pods'
-_LARGER_NODE: Final = "Add a node type with more allocatable {key}, unless the request is a mistake"
+_NO_DOMAIN: Final = (
+    'Add nodes with other values of the label "{key}", one value for each conflicting pod or group, '
+    "or run fewer of them"
+)
+_LARGER_NODE: Final = "If the pod really needs that much {key}, add a larger node type"
+_RESERVED: Final = (
+    ". It requests no {key}, and the taint reserves those nodes for pods that do. "
+    "Tolerate the taint only if the pod must run next to them"
+)
 _UNKNOWN: Final = "Check each node's reasons with: kschedctl explain POD -o wide"
 _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.INSUFFICIENT_RESOURCE: "Check whether other pods on {nodes} can move or finish to free {key}",
@@ -49,7 +58,7 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.PVC_UNUSABLE: "Check the PVC's status and events (kubectl describe pvc)",
     CauseCode.VOLUME_NOT_FOUND: "Check whether the PVC's PersistentVolume still exists (kubectl get pv)",
     CauseCode.VOLUME_TOPOLOGY: "The volume cannot move, so the pod is down until a node can reach it. "
-    "Keep a node available there, or migrate the data first",
+    "Keep a node available there, or accept the downtime",
     CauseCode.VOLUME_IN_USE: "Wait until the other pod releases the volume, or give each pod its own PVC",
     CauseCode.STORAGE_CAPACITY: "Add storage capacity for the StorageClass, or request a smaller volume",
     CauseCode.NO_MATCHING_VOLUME: "Create a PersistentVolume that matches the PVC",
@@ -64,8 +73,13 @@ def next_steps(
     reasons: Sequence[ReasonGroup],
     fixes: Sequence[SuggestionReport] = (),
     holders: Sequence[DeviceHolder] = (),
+    users: Sequence[Holder] = (),
+    unrequested_devices: Sequence[str] = (),
 ) -> Iterator[str]:
-    """Yield what to do about the closest nodes' main reason, unless a verified fix addresses the cause."""
+    """Yield what to do about the closest nodes' main reason, unless a verified fix addresses the cause.
+
+    `holders` and `users` are the pods that occupy devices and other resources, if they are known.
+    """
     if not all(map(_is_last_resort, fixes)):
         return
     if (main := _main_reason(reasons)) is None:
@@ -80,7 +94,17 @@ def next_steps(
         advice = _LARGER_NODE
     elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):
         advice = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
-    elif code in SHORTAGES and not fixes and all(r.cause.code != CauseCode.POD_AFFINITY for r in reasons):
+    elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key in unrequested_devices:
+        selects = any(r.cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) for r in reasons)
+        advice = (
+            "Change the pod's node selection to allow other nodes" if selects else "Add other nodes"
+        ) + _RESERVED
+    elif code in SHORTAGES and any(r.cause.code == CauseCode.POD_AFFINITY for r in reasons):
+        if largest := next((user for user in users if _is_movable(user, reason, nodes)), None):
+            yield _move_advice(largest)
+            return
+        advice += ", except those that the affinity needs"
+    elif code in SHORTAGES and not fixes:
         advice += ", or add capacity that this pod can use"
     yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
 
@@ -93,6 +117,15 @@ def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionRep
     return not adds_node or main[0].cause.code in (*SHORTAGES, CauseCode.DEVICES)
 
 
+def fallback_clause(reasons: Sequence[ReasonGroup]) -> str:
+    """Return the words that introduce an alternative to the next step."""
+    main = _main_reason(reasons)
+    too_large = (
+        main is not None and main[0].too_large and main[0].cause.code == CauseCode.INSUFFICIENT_RESOURCE
+    )
+    return "Otherwise" if too_large else FALLBACK
+
+
 def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
     """Return the closest nodes' hardest reason, and the nodes on which it is the hardest."""
     pairs = hardest_reasons(reasons)
@@ -101,6 +134,22 @@ def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]
     by_node = reasons_by_node(reasons)
     reason = min(by_node.values(), key=lambda own: list(map(depth, own)))[0]
     return reason, [node for node, own in by_node.items() if own[0] is reason]
+
+
+def _is_movable(user: Holder, reason: ReasonGroup, nodes: Sequence[str]) -> bool:
+    return (
+        user.node in nodes
+        and user.resource == reason.cause.key
+        and not (user.stays or user.needed_by_affinity)
+    )
+
+
+def _move_advice(user: Holder) -> str:
+    text = (
+        f"Free {user.resource} on {user.node}, which satisfies the affinity: ask the owner of {user.pod} to move it. "
+        f"To see where else it fits, run kschedctl explain {shlex.quote(user.pod)} on the same cluster input"
+    )
+    return text if user.owner else f"{text}. It has no controller, so an eviction would delete it permanently"
 
 
 def _release_advice(cause: Cause, holders: Sequence[DeviceHolder]) -> str:

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Container, Mapping, Sequence
 from enum import StrEnum
+from fractions import Fraction
+from functools import partial
+from math import ceil
 
 import numpy as np
 import numpy.typing as npt
@@ -16,6 +19,7 @@ from msgspec import Struct
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.go import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
+from kschedctl.objects.units import amount_text
 from kschedctl.objects.well_known import BETA_ZONE, CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 
 PODS = "pods"
@@ -75,6 +79,14 @@ class ResourceUse(Struct, frozen=True):
     def share(self) -> float:
         """The requested fraction, or 0 if nothing is allocatable."""
         return self.requested / self.allocatable if self.allocatable else 0.0
+
+    def shortfall_text(self, resource: str, percent: float) -> str:
+        """Say how much to free or to add so that a percentage is free."""
+        usable, amount = 1 - Fraction(str(percent)) / 100, partial(amount_text, resource)
+        excess = self.requested - usable * self.allocatable
+        added = f", or add nodes with {amount(ceil(excess / usable))}" if usable else ""
+        used = f"pods request {amount(self.requested)} of {amount(self.allocatable)} {resource}"
+        return f"{used}; lower requests by {amount(ceil(excess))}{added} {resource}"
 
 
 class Utilization(Struct, frozen=True):

@@ -105,7 +105,8 @@ class Survival(Struct, frozen=True):
         if not (count := comb(len(domains), at_once)):
             unlabeled = unit is FailureUnit.ZONES and not domains
             why = (
-                f"no node has the label {ZONE_KEYS[0]}; label the nodes, or test the loss of nodes instead"
+                f"no node has the label {ZONE_KEYS[0]}; label them with their real zones, "
+                "or test the loss of nodes instead"
                 if unlabeled
                 else f"the cluster has only {len(domains)}"
             )

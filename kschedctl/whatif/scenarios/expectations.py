@@ -131,7 +131,7 @@ class _Judge:
             title = "all pods are scheduled" if wanted == ALL else "all pods from the manifests are scheduled"
             chosen = set(self._manifests) if wanted == MANIFESTS else None
             if wanted == MANIFESTS and not chosen:
-                findings.append(Finding("the scenario has no manifests with pods"))
+                findings.append(Finding("the scenario has no manifests with pods; pass them with -f"))
         else:
             chosen = {self._key(reference) for reference in wanted}
             title = f"all pods of {', '.join(wanted)} are scheduled"
@@ -236,7 +236,8 @@ class _Judge:
         elif (usage.allocatable - usage.requested) * 100 < Fraction(str(wanted.percent)) * usage.allocatable:
             free = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
             text = f"{free:g}% of {resource} is free{where or ' on schedulable nodes'}, expected {wanted.percent:g}%"
-            findings.append(Finding(text))
+            more = ", plus what the pending pods need" if self._found.pending else ""
+            findings.append(Finding(f"{text} ({usage.shortfall_text(resource, wanted.percent)}{more})"))
         title = f"{wanted.percent:g}% of {resource} stays free{where}"
         return Check(Rule.HEADROOM, title, ("headroom", *wanted.path), tuple(findings))
 

@@ -1,0 +1,55 @@
+"""Default reports name the facts that a reader needs to choose the next step."""
+
+import json
+from pathlib import Path
+
+import pytest
+from builders import HOST, node, pod
+
+from tests.consistency import cli
+
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+def affinity(side, selector):
+    return {side: {REQUIRED: [{"labelSelector": selector, "topologyKey": HOST}]}}
+
+
+def exclusive(name, on=""):
+    expressions = [
+        {"key": "job", "operator": "Exists"},
+        {"key": "job", "operator": "NotIn", "values": [name]},
+    ]
+    return pod(
+        name,
+        on,
+        labels={"job": name},
+        affinity=affinity("podAntiAffinity", {"matchExpressions": expressions}),
+    )
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize(
+    ("running", "new", "text"),
+    [
+        ([], pod("p", memory="512m"), "Did you mean 512Mi?"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "Cause: only a cordon keeps it off n2; not enough"),
+        (
+            [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
+            pod("p", nodeSelector={HOST: "gpu"}),
+            "to allow other nodes. It requests no nvidia.com/gpu",
+        ),
+        ([], pod("p", memory="512Mi"), "Check the unit: 512Mi is more than 512M"),
+        ([exclusive("first", "n1")], exclusive("second"), "Exclusive placement: each group of pods"),
+        (
+            [pod("cache", "n1", labels={"app": "cache"}, cpu="2"), pod("filler", "n1", cpu="1")],
+            pod("p", cpu="2", affinity=affinity("podAffinity", {"matchLabels": {"app": "cache"}})),
+            "ask the owner of default/filler to move it. To see where else it fits",
+        ),
+    ],
+)
+def test_explain_names_the_deciding_fact(running, new, text):
+    items = [node("n1", memory="512M"), node("n2", memory="256M", cordoned=True), *running]
+    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    Path("pod.json").write_text(json.dumps(new))
+    assert text in " ".join(cli.run("explain", "pod.json", "-c", "cluster.json").stdout.split())
