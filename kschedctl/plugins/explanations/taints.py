@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 
 _WORDS = {"Lt": "below ", "Gt": "above "}
 
@@ -14,6 +15,11 @@ _WORDS = {"Lt": "below ", "Gt": "above "}
 def untolerated_text(taint: Taint, tolerations: Sequence[Toleration]) -> str:
     """Name the taint, and any toleration that has its key but a different value or effect."""
     text = f"Untolerated taint {taint}"
+    if taint.key in (
+        NOT_READY_TAINT,
+        UNREACHABLE_TAINT,
+    ):  # every pod tolerates NoExecute, and should not do more
+        return text
     near = dict.fromkeys(
         _meant(toleration, taint) for toleration in tolerations if toleration.key == taint.key
     )
