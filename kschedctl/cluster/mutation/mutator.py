@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from functools import cached_property
 
+from msgspec.msgpack import encode
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted import AdmittedPod
@@ -34,8 +35,10 @@ from kschedctl.objects.platforms import (
     Platform,
 )
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.written import as_read
 from kschedctl.workloads import WorkloadKey
 
+_MAX_UNCHANGED = 10_000
 _Vpas = dict[WorkloadKey, VerticalPodAutoscaler]
 
 
@@ -53,6 +56,7 @@ class PodMutator:
         self._objects, self._evidence = objects, Evidence(objects)
         self._learner = Learner(self._evidence)
         self._vpas: tuple[ObjectStore | None, _Vpas] = None, {}
+        self._unchanged: tuple[object, set[bytes]] = None, set()
         self._last: tuple[object, Draft | Invalid] | None = None
 
     @property
@@ -74,6 +78,13 @@ class PodMutator:
         """
         if existing and not store.all(VerticalPodAutoscaler):
             return admission.admit_existing(pod)
+        bare = None
+        if not (pod.metadata.owner_references or store.all(VerticalPodAutoscaler)):
+            # Notes name a pod without a controller, so equivalent pods share only a result that has none.
+            if self._unchanged[0] != (context := (store, admission, profiles)):
+                self._unchanged = context, set()
+            if (bare := encode((replace(pod.metadata, name=""), as_read(pod.spec)))) in self._unchanged[1]:
+                return admission.admit_candidate(pod)
         # Replicas are created one after another and differ only in name.
         metadata = replace(pod.metadata, name="") if pod.metadata.owner_references else pod.metadata
         key = store, admission, profiles, existing, metadata, pod.spec
@@ -84,6 +95,8 @@ class PodMutator:
             return draft
         admit = admission.admit_existing if existing else admission.admit_candidate
         if not draft.notes:
+            if bare is not None and len(self._unchanged[1]) < _MAX_UNCHANGED:
+                self._unchanged[1].add(bare)
             return admit(pod)
         admitted = admit(replace(pod, spec=draft.spec))
         if isinstance(admitted, Invalid):

@@ -75,6 +75,13 @@ def _used_by(obj: TopLevel) -> _Evidence:
 def _used_by_pod(spec: Field) -> _Evidence:
     for part in (spec, *spec["initContainers"].items, *spec["containers"].items):
         security, limits = part["securityContext"], part["resources"]["limits"]
+        if not (
+            security.is_set
+            or limits.is_set
+            or part["podNetwork"].is_set
+            or part["hostCgroupNamespace"].is_set
+        ):
+            continue
         for name, field, value in (
             ("NetworkIsolatedPods", part["podNetwork"], "Isolated"),
             ("SecurityProfileOCI", security["seccompProfile"]["type"], "OCI"),
