@@ -1,8 +1,8 @@
 """NodeResourcesFit and NodeResourcesBalancedAllocation in one pass, for profiles that score only cpu and memory.
 
-The plugins define the results. This computes the same ones with a quarter of the array operations, because the
+The plugins define the results. This computes the same ones with fewer array operations, because the
 terms that do not depend on the incoming pod are kept in a table. Each formula takes either whole columns or the
-numbers of one node, for which plain arithmetic is ten times as fast as arrays.
+numbers of one node, for which plain arithmetic is faster than arrays.
 """
 
 from __future__ import annotations

@@ -175,9 +175,8 @@ def next_steps(report: Drain) -> Iterator[str]:
     yield from list(dict.fromkeys(steps))[:_MAX_PDBS]
     if any(group.blocked_by_quota for group in report.not_created):
         yield (
-            "The ResourceQuota rejects the replacement even after the old pod is gone, as when it was tightened after "
-            "the pods started. Raise the ResourceQuota to what is used plus what is requested, or relax its rule, "
-            "before draining"
+            "Raise the ResourceQuota before draining, to at least its usage plus the replacement pods' requests. "
+            "It rejects them even after the old pods terminate, so it may have changed since those pods started"
         )
     yield from _nodes_to_keep(report)
     if report.treated("refuse"):
