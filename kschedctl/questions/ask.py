@@ -170,7 +170,7 @@ def questions_of_manifests(
     objects = cluster.objects
     release = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
     found = candidates_of(release, objects, paths)
-    applied = cluster.with_objects(found.applied_to(objects))
+    applied = cluster.with_objects(found.applied_to(objects, lambda: cluster.session))
     found = one_per_daemon_set(found, applied.session)
     pods = [pod for candidate in found.candidates for pod in (candidate.pod, *candidate.siblings)]
     others = (

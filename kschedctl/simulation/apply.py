@@ -17,7 +17,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLED_KINDS
-from kschedctl.simulation.claims import keeps_its_volume
+from kschedctl.simulation.claims import keeps_its_state
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import put_node
 from kschedctl.simulation.replicas import waits_for_its_first_rollout
@@ -40,19 +40,27 @@ def release(world: World, obj: TopLevel, rollout: RolloutMode = RolloutMode.ROLL
         case PersistentVolume() if (old := world.find(PersistentVolume, obj.name)) is not None:
             spec = replace(obj.spec, claim_ref=old.spec.claim_ref or obj.spec.claim_ref)
             world.put(obj if obj.status.phase else replace(obj, spec=spec, status=old.status))
+        case PersistentVolume() if not obj.status.phase:
+            world.put(replace(obj, status=replace(obj.status, phase="Available")))
         case PersistentVolumeClaim():
-            if not keeps_its_volume(world, obj):
-                world.drop(obj)
-            world.create(obj)
+            if not keeps_its_state(world, obj):
+                world.sync_claim(obj)
         case PodDisruptionBudget() | ResourceQuota():
-            live = world.find(
-                type(obj), obj.name, obj.namespace
-            )  # the API server ignores a manifest's status
+            # The API server ignores a manifest's status.
+            live = world.find(type(obj), obj.name, obj.namespace)
             world.put(replace(obj, status=(live or type(obj)()).status))
         case _ if isinstance(obj, WORKLOADS):
             _release_workload(world, obj, rollout)
         case _:
             world.put(obj)
+
+
+def apply_without_pods(world: World, obj: TopLevel) -> None:
+    """Like `release`, but only store a pod or a workload, for a caller that creates the pods itself."""
+    if isinstance(obj, (Pod, *WORKLOADS)):
+        world.put(obj)
+    else:
+        release(world, obj)
 
 
 def delete_workload(world: World, workload: Workload) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from operator import attrgetter
 from typing import Final
 
 from msgspec.structs import replace
@@ -42,50 +43,38 @@ from kschedctl.volumes.provisioning import NO_PROVISIONER
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 BOUND: Final = "pv.kubernetes.io/bind-completed"
+_BY_PHASE: Final = attrgetter("status.phase")
 
 
 def admit_claim(
-    store: Store, claim: PersistentVolumeClaim
+    store: Store, claim: PersistentVolumeClaim, *, provision: bool = True
 ) -> tuple[PersistentVolumeClaim, PersistentVolume | None]:
-    """Give a new PVC the default StorageClass, and provision its volume if the class binds immediately.
+    """Give a PVC the default StorageClass and, unless it waits for a pod, a volume, as upstream syncUnboundClaim does.
 
-    Only the provisioner knows where such a volume ends up, so it is assumed to be reachable from every node that
-    the class allows.
+    An available volume comes first: one reserved for it, or else the smallest. Only the provisioner knows where a
+    new volume ends up, so that is assumed to be reachable from every node that the class allows.
     """
-    storage_class = _class_of(store, claim)
-    if storage_class is None:
-        return claim, None
-    if claim.spec.storage_class_name is None and CLASS_ANNOTATION not in claim.metadata.annotations:
+    storage_class = class_of(store, claim) or StorageClass()
+    if storage_class.name and not class_of_claim(claim):
         claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
-    immediate = (storage_class.volume_binding_mode or "Immediate") == "Immediate"
-    if not immediate or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
+    if storage_class.volume_binding_mode == "WaitForFirstConsumer" and not claim.spec.volume_name:
+        return claim, None
+    available = store.index(PersistentVolume, _BY_PHASE)["Available"].values()
+    if matching := [volume for volume in available if _satisfies(volume, claim)]:
+        volume = min(matching, key=lambda v: (v.spec.claim_ref is None, capacity_of(v).nano, v.name))
+        spec = replace(volume.spec, claim_ref=_reference(claim))
+        return _bound(claim, volume), replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
+    if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
         return claim, None
     terms = [[(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies]
     volume = _provision(claim, storage_class, terms)
     return _bound(claim, volume), volume
 
 
-def binds_immediately(store: Store, claim: PersistentVolumeClaim) -> bool:
-    """Return whether a PVC is bound without waiting for the scheduler to choose a node."""
-    storage_class = _class_of(store, claim)
-    waits = storage_class is not None and storage_class.volume_binding_mode == "WaitForFirstConsumer"
-    return bool(claim.spec.volume_name) or not waits
-
-
-def bind_static(store: Store, claim: PersistentVolumeClaim) -> Iterator[TopLevel]:
-    """Yield a PVC and the available volume that it binds to, if any: one reserved for it, or else the smallest."""
-    matching = [volume for volume in store.all(PersistentVolume) if _satisfies(volume, claim)]
-    if matching:
-        volume = min(matching, key=lambda v: (v.spec.claim_ref is None, capacity_of(v).nano, v.name))
-        spec = replace(volume.spec, claim_ref=_reference(claim))
-        yield replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
-        yield _bound(claim, volume)
-
-
 def _satisfies(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Follow upstream checkVolumeSatisfyClaim. The selector applies only if neither object names the other."""
     spec, reserved = claim.spec, volume.spec.claim_ref
-    if volume.status.phase != "Available" or spec.volume_name not in ("", volume.name):
+    if spec.volume_name not in ("", volume.name):
         return False
     if reserved is not None and (reserved.namespace, reserved.name) != (claim.namespace, claim.name):
         return False
@@ -104,14 +93,13 @@ def _satisfies(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     )
 
 
-def keeps_its_volume(store: Store, obj: TopLevel) -> bool:
-    """Return whether a manifest is a PVC that is already bound in the cluster, so that applying it changes nothing."""
-    if not isinstance(obj, PersistentVolumeClaim):
-        return False
-    old = store.find(PersistentVolumeClaim, obj.name, obj.namespace)
-    return (
-        old is not None and bool(old.spec.volume_name) and obj.spec.volume_name in ("", old.spec.volume_name)
-    )
+def keeps_its_state(store: Store, claim: PersistentVolumeClaim) -> bool:
+    """Return whether applying a PVC changes nothing, because it is already bound or pending with the same request."""
+    old = store.find(PersistentVolumeClaim, claim.name, claim.namespace)
+    if old is None or old.spec.volume_name:
+        return old is not None and claim.spec.volume_name in ("", old.spec.volume_name)
+    defaulted = [name for name in ("storage_class_name", "volume_mode") if getattr(claim.spec, name) is None]
+    return replace(claim.spec, **{name: getattr(old.spec, name) for name in defaulted}) == old.spec
 
 
 def bound_volumes(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
@@ -125,7 +113,7 @@ def bound_volumes(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
         yield _bound(claim, volume)
     for key, name in storage.assumed.node_of_claim.items():
         claim, node = storage.catalog.claims[key], cluster.nodes.objects[cluster.nodes.row_of[name]]
-        storage_class = _class_of(store, claim) or StorageClass()
+        storage_class = class_of(store, claim) or StorageClass()
         labels = node.metadata.labels
         term = [
             (k, (labels[k],)) for k in _topology_keys(store, node, storage_class.provisioner) if k in labels
@@ -135,7 +123,8 @@ def bound_volumes(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
         yield _bound(claim, volume)
 
 
-def _class_of(store: Store, claim: PersistentVolumeClaim) -> StorageClass | None:
+def class_of(store: Store, claim: PersistentVolumeClaim) -> StorageClass | None:
+    """Return the StorageClass of a PVC, or the default class if it names none."""
     name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
     if name is not None:
         return store.find(StorageClass, name)

@@ -202,15 +202,21 @@ class World(Store):
         if not isinstance(obj, PersistentVolumeClaim):
             self.put(obj)
         elif self.find(PersistentVolumeClaim, obj.name, obj.namespace) is None:
-            claim, volume = admit_claim(self, obj)
+            self.sync_claim(obj)
+
+    def sync_claim(self, claim: PersistentVolumeClaim, *, provision: bool = True) -> None:
+        """Store a PVC, bound to an available or a new volume unless it waits for a pod."""
+        claim, volume = admit_claim(self, claim, provision=provision)
+        if volume is not None and self.find(PersistentVolume, volume.name) is None:
+            note = (
+                f"StorageClass {volume.spec.storage_class_name} has volumeBindingMode Immediate; assuming that "
+                "new volumes are reachable from every node that it allows"
+            )
+            self.notes += [] if note in self.notes else [note]
+        if self.find(PersistentVolumeClaim, claim.name, claim.namespace) is not claim:
             self.put(claim)
-            if volume is not None:
-                self.put(volume)
-                note = (
-                    f"StorageClass {volume.spec.storage_class_name} has volumeBindingMode Immediate; assuming that "
-                    "new volumes are reachable from every node that it allows"
-                )
-                self.notes += [] if note in self.notes else [note]
+        if volume is not None:
+            self.put(volume)
 
     def create_pod(self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, admitted: bool = False) -> Task:
         """Request a pod. It is created once admission, quota and its controller allow it (see `pod_creation`).

@@ -7,13 +7,58 @@ from tests.simulation.test_shared_rules import NODES, WEB, manifest, pdb
 from tests.whatif.builders import controlled, node, pod, replica, workload
 
 SMALL = [node("a", cpu="4")]
+SIZE = {"storage": "1Gi"}
+USER = pod("p", cpu="1", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "c"}}])
+QUOTA = manifest("ResourceQuota", spec={"hard": {"pods": "2"}})
+CLASS = manifest("StorageClass", "storage.k8s.io/v1", "fast", provisioner="ebs.csi.aws.com")
+DEFAULT_CLASS = CLASS | {
+    "metadata": {"name": "fast", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+}
+ELSEWHERE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
+AGENT = workload("DaemonSet", "agent", cpu="3")
+AVAILABLE = {"status": {"phase": "Available"}}
 
 
-def test_applied_node_gets_its_daemon_set_pods(ask):
-    cluster = [node("a", cpu="1"), workload("DaemonSet", "agent", cpu="3")]
-    for cpu, code in (("1", 0), ("2", 1)):
-        applied = [node("b", cpu="4"), pod("p", cpu=cpu)]
-        assert ask("simulate -c c.json -f m.json", c=cluster, m=applied)[0] == code
+def pvc(storage_class):
+    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class}
+    return manifest("PersistentVolumeClaim", name="c", spec=spec | {"resources": {"requests": SIZE}})
+
+
+def pv(storage_class, **spec):
+    spec |= {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class, "capacity": SIZE}
+    return manifest("PersistentVolume", name="v", spec=spec)
+
+
+@pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
+@pytest.mark.parametrize(
+    ("cluster", "applied", "code"),
+    [
+        pytest.param([AGENT], [node("b", cpu="8"), pod("p", cpu="5")], 0, id="new node"),
+        pytest.param([AGENT], [node("b", cpu="8"), pod("p", cpu="6")], 1, id="new node runs a DaemonSet"),
+        pytest.param([QUOTA | {"status": {"used": {"pods": "2"}}}], [QUOTA, pod("p")], 1, id="quota usage"),
+        pytest.param([], [pv(""), pvc(""), USER], 0, id="static PV"),
+        pytest.param([], [pvc(""), pv(""), USER], 0, id="static PV after its PVC"),
+        pytest.param([pv("") | AVAILABLE], [pvc(""), USER], 0, id="existing static PV"),
+        pytest.param(
+            [], [pv(""), workload("StatefulSet", "db", 1, volumeClaimTemplates=[pvc("")])], 0, id="template"
+        ),
+        pytest.param(
+            [CLASS, pv("fast", nodeAffinity={"required": ELSEWHERE}) | AVAILABLE],
+            [pvc("fast"), USER],
+            1,
+            id="binding comes before provisioning",
+        ),
+        pytest.param([], [pvc("fast"), CLASS, USER], 0, id="class after its PVC"),
+        pytest.param([pvc("fast")], [CLASS, USER], 0, id="missing class"),
+        pytest.param([pvc(None)], [DEFAULT_CLASS, USER], 0, id="missing default class"),
+        pytest.param([pvc(None), CLASS], [DEFAULT_CLASS, USER], 0, id="class becomes the default"),
+        pytest.param([pvc("fast"), CLASS], [CLASS, USER], 1, id="failing provisioner"),
+        pytest.param([pvc("fast"), CLASS], [pvc("fast"), USER], 1, id="failing provisioner, same PVC"),
+        pytest.param([pvc(""), CLASS], [pvc("fast"), USER], 0, id="recreated PVC"),
+    ],
+)
+def test_every_command_applies_manifests_alike(ask, command, cluster, applied, code):
+    assert ask(f"{command} m.json -c c.json", c=[*SMALL, *cluster], m=applied)[0] == code
 
 
 @pytest.mark.parametrize("option", ["-f", "--patch"])

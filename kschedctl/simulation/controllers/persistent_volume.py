@@ -1,28 +1,24 @@
-"""The PersistentVolume controller's handling of statically provisioned volumes."""
+"""The PersistentVolume controller."""
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, PersistentVolumeStatus
-from kschedctl.simulation.claims import bind_static, binds_immediately
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.simulation.claims import class_of
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.world import World
 from kschedctl.volumes.claims import is_fully_bound
 
 
 class PersistentVolumeController(Controller):
-    """Makes new PersistentVolumes available, and binds the PVCs that do not wait for a pod."""
+    """Retries unbound PVCs when a volume or a StorageClass appears."""
 
     def reconcile(self, world: World) -> None:
-        """Bind new PVCs, or all unbound PVCs if there is a new volume."""
+        """Bind or provision. A PVC whose class already existed gets no new volume: its provisioner is failing."""
         written = [world.find(kind, name, namespace) for kind, (namespace, name) in world.watch.objects]
         claims = [obj for obj in written if isinstance(obj, PersistentVolumeClaim)]
-        for volume in written:
-            if isinstance(volume, PersistentVolume) and not volume.status.phase:
-                world.put(replace(volume, status=PersistentVolumeStatus(phase="Available")))
-                claims = list(world.all(PersistentVolumeClaim))
+        phases = {obj.status.phase for obj in written if isinstance(obj, PersistentVolume)}
+        if "Available" in phases or any(isinstance(obj, StorageClass) for obj in written):
+            claims = world.all(PersistentVolumeClaim)
         for claim in sorted(claims, key=lambda claim: not claim.spec.volume_name):
-            if not is_fully_bound(claim) and binds_immediately(world, claim):
-                for obj in bind_static(world, claim):
-                    world.put(obj)
+            if not is_fully_bound(claim):
+                world.sync_claim(claim, provision=class_of(world.loaded, claim) is None)

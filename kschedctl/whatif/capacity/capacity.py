@@ -16,7 +16,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.apply import release
+from kschedctl.simulation.apply import apply_without_pods, release
 from kschedctl.simulation.bulk.filling import Filling, Supply, fill
 from kschedctl.simulation.bulk.pod_limit import pods_for_all
 from kschedctl.simulation.modes import RolloutMode
@@ -172,7 +172,7 @@ class RepeatedFilling:
             if isinstance(obj, DaemonSet):
                 release(world, obj, RolloutMode.RECREATE)
             else:
-                world.create(obj)
+                apply_without_pods(world, obj)
         for change in question.changes:
             change.apply(world)
         keep_free(world, question.headroom)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING
 
@@ -17,11 +17,8 @@ from kschedctl.objects.kinds import BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.resource import ResourceClaimTemplate
-from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.simulation.claims import admit_claim, keeps_its_volume
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.store import Store
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.older_versions import OLDER
 from kschedctl.whatif.evaluation.explain import judging
@@ -70,21 +67,33 @@ class PodCandidates(Struct, frozen=True):
     generated: tuple[TopLevel, ...] = ()
     files: tuple[str, ...] = ()
 
-    def applied_to(self, objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
-        """Add these objects to a cluster's. Companions replace existing objects; generated ones do not."""
+    def applied_to(
+        self, objects: Sequence[TopLevel], loaded: Callable[[], Session] | None = None
+    ) -> Sequence[TopLevel]:
+        """Apply the companions to a cluster's objects, and add the generated objects that do not exist yet.
+
+        `loaded` returns the cluster's session. With it, DaemonSet and replacement pods follow the applied nodes.
+        """
         if not self.companions and not self.generated:
             return objects
-        stored = Store(obj for obj in objects if isinstance(obj, PersistentVolumeClaim))
-        companions = [obj for obj in self.companions if not keeps_its_volume(stored, obj)]
-        applied = {_identity(obj) for obj in companions}
-        kept = [obj for obj in objects if _identity(obj) not in applied]
-        known = {_identity(obj) for obj in kept} | applied
-        classes = Store(obj for obj in (*kept, *companions) if isinstance(obj, StorageClass))
-        for obj in (*companions, *(obj for obj in self.generated if _identity(obj) not in known)):
-            kept += (
-                filter(None, admit_claim(classes, obj)) if isinstance(obj, PersistentVolumeClaim) else [obj]
-            )
-        return kept
+        # A single pod needs none of these imports.
+        from kschedctl.simulation.apply import apply_without_pods
+        from kschedctl.simulation.controllers.persistent_volume import PersistentVolumeController
+        from kschedctl.simulation.simulator import Simulator
+        from kschedctl.simulation.world import World
+
+        world = World(objects)
+        for obj in self.companions:
+            apply_without_pods(world, obj)
+        for obj in self.generated:
+            if world.find(type(obj), obj.name, obj.namespace) is None:
+                world.create(obj)
+        if loaded is None or not (world.tasks or world.changed_nodes):
+            PersistentVolumeController().reconcile(world)
+            return world.objects_except(world.requested)
+        simulator = Simulator.start(world, loaded(), loaded().scheduler.options, pending=False)
+        simulator.settle()
+        return simulator.objects()
 
 
 def candidates_of(release: Release, objects: Sequence[TopLevel], paths: Sequence[str]) -> PodCandidates:
@@ -165,10 +174,6 @@ def one_per_daemon_set(found: PodCandidates, session: Session) -> PodCandidates:
 def _fits(session: Session, pod: Pod) -> bool:
     with judging(session, pod) as decision:
         return not isinstance(decision, Invalid) and decision.outcome is Outcome.SCHEDULED
-
-
-def _identity(obj: TopLevel) -> tuple[type[TopLevel], str, str]:
-    return type(obj), obj.namespace, obj.name
 
 
 def no_matches(release: Release) -> list[KschedError]:
