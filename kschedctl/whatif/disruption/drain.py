@@ -68,21 +68,33 @@ class DrainPlan(SimulationResult):
         *,
         one_by_one: bool = False,
     ) -> None:
-        simulator.settle()
-        world, started = simulator.world, simulator.loop.seconds
-        self._unrelated = {task for task in world.tasks if task.was_pending and not task.placed}
-        self.nodes, self.pods, self.waves, self.left = tuple(nodes), list[Drained](), 0, list[list[Task]]()
+        self._begin(simulator, options)
+        self.nodes, started = tuple(nodes), simulator.loop.seconds
         for name in nodes:
-            Cordon(name).apply(world)
+            Cordon(name).apply(self.world)
         for batch in [[name] for name in nodes] if one_by_one else [nodes]:
-            drainer = NodeDrainer(world, batch, options, self.waves)
-            simulator.settle(drainer)
-            self.pods += drainer.pods
-            self.waves, self.tasks = drainer.waves, simulator.tasks
+            self._evict(batch)
             self.left.append(self.unscheduled)
-        simulator.explain(self.unscheduled)
-        super().__init__(simulator, plan, loaded)
+        self._finish(plan, loaded)
         self.duration = self.seconds - started
+
+    def _begin(self, simulator: Simulator, options: DrainOptions) -> None:
+        simulator.settle()
+        self.simulator, self.world, self._options = simulator, simulator.world, options
+        self.tasks, self.evictions = simulator.tasks, simulator.world.evictions
+        self.pods, self.waves, self.left = list[Drained](), 0, list[list[Task]]()
+        self._unrelated = {task for task in self.tasks if task.was_pending and not task.placed}
+
+    def _evict(self, nodes: Sequence[str]) -> list[Drained]:
+        drainer = NodeDrainer(self.world, nodes, self._options, self.waves)
+        self.simulator.settle(drainer)
+        self.pods += drainer.pods
+        self.waves, self.tasks = drainer.waves, self.simulator.tasks
+        return drainer.pods
+
+    def _finish(self, plan: Plan, loaded: Session) -> None:
+        self.simulator.explain(self.unscheduled)
+        super().__init__(self.simulator, plan, loaded)
 
     @property
     def unscheduled(self) -> list[Task]:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.controllers.node_drainer import Drained, DrainOptions, NodeDrainer
+from kschedctl.simulation.controllers.node_drainer import Drained, DrainOptions
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.session import Session
@@ -22,7 +22,7 @@ from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.drain import DrainPlan
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
-from kschedctl.whatif.simulate import Plan, SimulationResult
+from kschedctl.whatif.simulate import Plan
 from kschedctl.workloads.controllers import is_daemon, is_static
 
 
@@ -72,22 +72,17 @@ class UpgradePlan(DrainPlan):
         first_zone: int = 0,
         observer: Observer = SILENT,
     ) -> None:
-        simulator.settle()
-        self.simulator, self.world, self.pools = simulator, simulator.world, pools
-        self.tasks, self.evictions = simulator.tasks, simulator.world.evictions
-        self.nodes, self.pods, self.waves, self.left = (), [], 0, []
+        self._begin(simulator, options)
+        self.nodes, self.pools, self._observer = (), pools, observer
         self.obstacles: dict[str, bool] = {}
         self.steps: list[UpgradeStep] = []
         self.step_count, self.recovers = sum(pool.step_count for pool in pools), False
         self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.world, pools)
-        self._options, self._observer = options, observer
-        self._unrelated = {task for task in self.tasks if task.was_pending and not task.placed}
         self._already_pending = {task.workload for task in self._unrelated}
         for pool in pools:
             if not self._upgrade(pool, first_zone):
                 break
-        simulator.explain(self.unscheduled)
-        SimulationResult.__init__(self, simulator, plan, loaded)
+        self._finish(plan, loaded)
         self.duration = max(step.seconds for step in self.steps)
 
     @property
@@ -159,13 +154,10 @@ class UpgradePlan(DrainPlan):
         simulator.settle()
         _cordon(world, nodes)
         self.nodes, started = tuple(node.name for node in nodes), simulator.loop.seconds
-        drainer = NodeDrainer(world, self.nodes, self._options, self.waves)
-        simulator.settle(drainer)
-        self.waves, self.tasks = drainer.waves, simulator.tasks
-        self.pods += drainer.pods
+        pods = self._evict(self.nodes)
         stuck = [pod.full_name for pod in world.pods_on(self.nodes) if pod.is_terminating]
         seconds = simulator.loop.seconds - started
-        self.steps.append(UpgradeStep(pool, added, nodes, removes_surge, drainer.pods, seconds, stuck))
+        self.steps.append(UpgradeStep(pool, added, nodes, removes_surge, pods, seconds, stuck))
 
     def _complete_step(self, take_down: Callable[[World], None], finish: Callable[[World], None]) -> bool:
         """Call `finish` and return True if the drain completed and every pod has a node after `take_down`."""
