@@ -62,7 +62,14 @@ def test_every_kind_has_a_cost_and_a_risk():
 
 
 @pytest.mark.parametrize(
-    "taint", ["node-role.kubernetes.io/control-plane", "CriticalAddonsOnly", GPU, "dedicated=db"]
+    "taint",
+    [
+        "node-role.kubernetes.io/control-plane",
+        "node-role.kubernetes.io/controlplane",
+        "CriticalAddonsOnly",
+        GPU,
+        "dedicated=db",
+    ],
 )
 def test_disruptive_fixes_need_suggest_and_come_last(fixes, taint):
     cluster = [

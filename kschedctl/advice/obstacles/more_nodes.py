@@ -11,7 +11,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.advice.measure import Addition, Measure
-from kschedctl.advice.obstacles.nodes import CONTROL_PLANE, untolerated
+from kschedctl.advice.obstacles.nodes import untolerated
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.situation import Ints, Mask, Situation
 from kschedctl.objects.apps import DaemonSet
@@ -28,7 +28,7 @@ from kschedctl.simulation.world import World
 from kschedctl.volumes.claims import claim_uses
 from kschedctl.volumes.cluster_storage import ClusterStorage
 from kschedctl.volumes.topology import affinity_terms
-from kschedctl.whatif.changes.utilization import POOL_KEYS
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, POOL_KEYS
 from kschedctl.workloads.controllers import is_daemon
 
 _MOST_SHAPES: Final = 4
@@ -149,7 +149,7 @@ def _suitable(situation: Situation, rows: Ints) -> list[int]:
         row
         for row in rows[distance[rows].argsort(kind="stable")].tolist()
         if all(t.key.startswith("node.kubernetes.io/") for t in untolerated(situation, nodes[row]))
-        and not any(key in nodes[row].metadata.labels for key in CONTROL_PLANE)
+        and CONTROL_PLANE_ROLES.isdisjoint(nodes[row].metadata.labels)
     ]
 
 

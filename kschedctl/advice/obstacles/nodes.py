@@ -19,6 +19,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.plugins.node_affinity import required_node_mask
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 
 _MOST_NODES: Final = 3
 _MOST_TAINTS: Final = 8
@@ -43,8 +44,7 @@ _RETIRING: Final = (
     "node.kubernetes.io/out-of-service",
     CORDON_TAINT,
 )
-CONTROL_PLANE: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-_SYSTEM: Final = (*CONTROL_PLANE, "node-role.kubernetes.io/etcd", "CriticalAddonsOnly")
+_SYSTEM: Final = CONTROL_PLANE_ROLES | {"CriticalAddonsOnly"}
 
 
 def node_name(situation: Situation, rows: Ints) -> Iterator[Measure]:
