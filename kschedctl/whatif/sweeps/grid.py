@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cache
@@ -131,8 +132,8 @@ class SweepFile(Struct, frozen=True):
                 settings.insert(0, Setting(BASELINE))
             name = data.get("name") or _name(kind, data[kind])
             axes.append(Axis(name, kind, tuple(settings)))
-            labels = [setting.label for setting in settings]
-            if twice := sorted({label for label in labels if labels.count(label) > 1}):
+            labels = Counter(setting.label for setting in settings)
+            if twice := sorted(label for label, count in labels.items() if count > 1):
                 place = self.document.place("axes", at, kind)
                 problems.append(InputError(f"duplicate value {twice[0]}", place=place))
         names = [axis.name for axis in axes]
