@@ -46,7 +46,7 @@ def parse_headroom(text: str) -> Headroom:
     if resource and _PERCENTAGE.fullmatch(amount) and float(amount[:-1]) <= 100:
         return Headroom(resource, percent=float(amount[:-1]))
     try:
-        if resource and equals and not amount.endswith("%"):
+        if resource and equals and not amount.endswith("%") and parse(amount).nano >= 0:
             return Headroom(resource, amount=parse(amount))
     except QuantityError:
         pass

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import default_node
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.errors import UsageError
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget, PriorityClass, ResourceQuota
 from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
@@ -45,6 +46,7 @@ from kschedctl.workloads import WORKLOADS
 from kschedctl.workloads.controllers import is_daemon, is_static
 from kschedctl.workloads.replicated import with_changed_template
 from kschedctl.workloads.succession import is_replaced_once_gone
+from kschedctl.workloads.workload import Workload, WorkloadKey, key_of
 
 
 class Change(ABC):
@@ -181,7 +183,21 @@ class Scale(Change):
         found = find_object(world, self.workload)
         if not isinstance(found, WORKLOADS):
             raise UsageError(f"cannot scale {self.workload}: not a workload")
-        scale(world, found, self.replicas)
+        owner = _owning_deployment(world, found)
+        if owner and self.replicas < len(world.pods_of(found)):
+            world.unscaled.append(
+                f"{key_of(found)} was not scaled down: {owner} would undo it; scale that instead"
+            )
+        else:
+            scale(world, found, self.replicas)
+
+
+def _owning_deployment(world: World, workload: Workload) -> WorkloadKey | None:
+    owner = workload.metadata.controller
+    deployment = (
+        owner and owner.kind == "Deployment" and world.find(Deployment, owner.name, workload.namespace)
+    )
+    return key_of(deployment) if deployment else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,6 +252,8 @@ class Delete(Change):
                 world.evict_pod(found)
             case _ if isinstance(found, WORKLOADS):
                 delete_workload(world, found)
+                if owner := _owning_deployment(world, found):
+                    world.resized.setdefault(owner)
             case _:
                 world.drop(found)
 
