@@ -55,7 +55,7 @@ def tight_cluster(seed):
 
 
 def disable_shortcuts(monkeypatch):
-    monkeypatch.setattr(ClassCache, "evaluate", lambda *_: None)
+    monkeypatch.setattr(ClassCache, "lookup", lambda *_: None)
     monkeypatch.setattr(PluginWakes, "topics_of_event", PluginWakes.listeners)
 
 
