@@ -48,6 +48,7 @@ from kschedctl.admission.validation.pod_spec import validate_pod
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.groups import CompositePodGroup, PodGroup
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.names import dns_subdomain_problems
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.written import WrittenPodSpec, as_read
 
@@ -109,7 +110,8 @@ class Admission:
 
     def _metadata_problems(self, pod: Pod) -> tuple[FieldProblem, ...]:
         """Validate a pod's metadata. Everything but the name is cached across equivalent pods."""
-        named = tuple(validate_own_name(pod_name(pod.metadata)))
+        is_valid_name = not pod.metadata.generate_name and not dns_subdomain_problems(pod.metadata.name)
+        named = () if is_valid_name else tuple(validate_own_name(pod_name(pod.metadata)))
         shared = replace(pod.metadata, name="", generate_name="", uid="", creation_timestamp=None)
         written = written_metadata(pod.spec)
         key = (_encode(shared), _document_key(written) if written else "")

@@ -41,7 +41,7 @@ from kschedctl.sources.older_versions import OLDER
 from kschedctl.sources.position import Position
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.shape import ShapeError, decode, describe
-from kschedctl.sources.shared_parts import SharedParts
+from kschedctl.sources.shared_parts import SharedParts, SharedSpecs
 from kschedctl.sources.snapshot import Header as SnapshotHeader
 from kschedctl.sources.snapshot import Note, is_snapshot
 
@@ -110,6 +110,7 @@ class Intake(Struct):
     _quantities: QuantityCheck = field(default_factory=QuantityCheck)
     _parts: SharedParts = field(default_factory=SharedParts)
     _in_snapshot: bool = False
+    _specs: SharedSpecs = field(default_factory=SharedSpecs)
 
     def take_json(self, part: JsonPart) -> None:
         """Take the objects of a JSON document."""
@@ -211,9 +212,11 @@ class Intake(Struct):
             head = decode_head(raw)
             decoder = decoder_for(head.api_version, head.kind)
             if decoder is not None:
-                self._add(self._with_digest(decoder.decode(raw), raw), path)
+                self._add(obj := self._with_digest(decoder.decode(raw), raw), path)
                 if self.check_fields:
-                    self._keep_written(msgspec.json.decode(raw), path)
+                    data = msgspec.json.decode(raw)
+                    is_repeated = isinstance(obj, Pod) and self._specs.share(obj, data, raw)
+                    self._keep_written(data, path, spec_is_checked=is_repeated and not self.unknown)
                 return
             if is_snapshot(head.api_version, head.kind):
                 self._take_snapshot(raw, path)
@@ -390,10 +393,10 @@ class Intake(Struct):
             return obj
         return with_autoscaler_command(with_digest(obj, source), source)
 
-    def _keep_written(self, data: Any, path: FieldPath) -> None:
+    def _keep_written(self, data: Any, path: FieldPath, *, spec_is_checked: bool = False) -> None:
         """Attach the source data to the last object for validation, and check it for unknown fields."""
         self.objects[-1] = with_written(self.objects[-1], data)
-        self._check_fields(data, path, type(self.objects[-1]))
+        self._check_fields({**data, "spec": {}} if spec_is_checked else data, path, type(self.objects[-1]))
 
     def _check_fields(self, data: Any, path: FieldPath, type_: type[KubeObject]) -> None:
         from kschedctl.sources.unknown_fields import UnknownField, unknown_fields

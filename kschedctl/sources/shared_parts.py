@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import force_setattr
 
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
 
 _SPEC: Final = ("containers", "init_containers", "affinity", "tolerations", "topology_spread_constraints")
 _METADATA: Final = ("labels", "owner_references")
@@ -35,6 +35,31 @@ class SharedParts:
         force_setattr(spec, "node_name", intern(spec.node_name))
         force_setattr(metadata, "namespace", intern(metadata.namespace))
         force_setattr(status, "phase", intern(status.phase))
+
+
+class _SpecText(Struct):
+    spec: msgspec.Raw = msgspec.Raw()
+
+
+class SharedSpecs:
+    """A cache of the specs of recently read Pod manifests, keyed by their JSON text."""
+
+    def __init__(self) -> None:
+        self._decode = msgspec.json.Decoder(_SpecText).decode
+        self._known: dict[bytes, tuple[PodSpec, Any]] = {}
+
+    def share(self, pod: Pod, data: dict[str, Any], text: msgspec.Raw | memoryview) -> bool:
+        """Replace the spec in a pod and its source data with an earlier equal one. Return whether one exists."""
+        key = bytes(self._decode(text).spec)
+        if key in self._known:
+            spec, data["spec"] = self._known[key]
+            force_setattr(pod, "spec", spec)
+            return True
+        if len(self._known) >= _MOST:
+            self._known.clear()
+        if key:
+            self._known[key] = pod.spec, data["spec"]
+        return False
 
 
 class _Known:

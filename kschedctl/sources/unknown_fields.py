@@ -76,9 +76,10 @@ def _are_known(value: Any, type_: _Type) -> bool:
             field = known.get(name)
             if field is None or (field.type is not None and not _are_known(item, field.type)):
                 return False
-    elif isinstance(value, list):
+        return True
+    if isinstance(value, list):
         return all(_are_known(item, type_) for item in value)
-    return not isinstance(value, Mapping) or isinstance(value, dict)
+    return not isinstance(value, Mapping)
 
 
 def _walk(

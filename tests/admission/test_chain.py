@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.admission.chain import Admission
 from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.validation.document import pod_name
+from kschedctl.admission.validation.metadata import validate_own_name
 from kschedctl.objects.pod import Pod
 
 from .builders import container, existing, limit_range, pod, priority_class
@@ -147,3 +149,12 @@ def test_admitting_an_admitted_pod_changes_nothing(spec: dict[str, Any]) -> None
     first = existing(pod(labels={"app": "x", "tier": "front"}, **spec), CONTEXT)
     again = existing(Pod(metadata=first.metadata, spec=first.spec), CONTEXT)
     assert again.spec == first.spec
+
+
+@pytest.mark.parametrize("prefix", ["", "web-", "Web-"])
+@pytest.mark.parametrize("name", ["", "web.1", "Web", "web\n", pytest.param("a" * 254, id="long")])
+def test_name_problems_equal_those_of_the_validator(name: str, prefix: str) -> None:
+    metadata = msgspec.structs.replace(pod("a").metadata, name=name, generate_name=prefix)
+    result = Admission(CONTEXT).admit_candidate(msgspec.structs.replace(pod("a"), metadata=metadata))
+    problems = tuple(validate_own_name(pod_name(metadata)))
+    assert result == Invalid(problems) if problems else isinstance(result, AdmittedPod)

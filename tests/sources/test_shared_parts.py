@@ -94,3 +94,20 @@ def test_the_whole_text_is_given_back_before_the_items_are_read(tmp_path, monkey
     )
     loaded(tmp_path, replica("a"), replica("b"))
     assert given_back[0] == (0, 0)
+
+
+@pytest.mark.parametrize("typo_in", [None, "spec", "metadata"])
+def test_manifests_that_share_specs_equal_those_read_separately(tmp_path, monkeypatch, typo_in):
+    pods = [replica(f"p{i}", cpu=["1", 1, 1.0][i % 3]) for i in range(12)]
+    for pod in pods[4:] if typo_in else ():
+        pod[typo_in]["typo"] = 1
+    del pods[-1]["spec"], pods[-2]["spec"]
+    path = tmp_path / "list.json"
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pods}))
+    shared = load([str(path)], check_fields=True)
+    monkeypatch.setattr(shared_parts.SharedSpecs, "share", lambda *_: False)
+    separate = load([str(path)], check_fields=True)
+    assert shared.objects[0].spec.written["spec"] is shared.objects[3].spec.written["spec"]
+    assert repr(shared.objects) == repr(separate.objects)
+    assert shared.unknown == separate.unknown
+    assert len(shared.unknown) == {None: 0, "spec": 6, "metadata": 8}[typo_in]
