@@ -124,6 +124,12 @@ class PodClasses:
         return pod_class
 
     @property
+    def resource_count(self) -> int:
+        """The number of columns in `requests`."""
+        self._complete()
+        return len(self.resources.names)
+
+    @property
     def requests(self) -> Ints:
         """int64 (C, resources): the effective requests of one pod of each class."""
         self._complete()

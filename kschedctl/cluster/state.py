@@ -23,6 +23,7 @@ from kschedctl.cluster.present_nodes import PresentNodes
 from kschedctl.cluster.resources import ResourceIndex
 from kschedctl.cluster.store import ObjectStore
 from kschedctl.cluster.usage import Usage
+from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 
 E = TypeVar("E")
@@ -102,6 +103,7 @@ class ClusterState:
         self.unlisted = Unlisted()
         self.next_start = 0
         self.copied_labels: tuple[str, ...] = ()
+        self._last_bound: tuple[ObjectMeta, Mapping[str, str], ObjectMeta] | None = None
         self.looked_at: int | None = None
         self.counts = PodSums(self)
         self._extensions: dict[type[object], object] = {}
@@ -223,14 +225,22 @@ class ClusterState:
         self.changes.append(self._change(row, pod, -1))
         self.pods.exchange(before)
 
+    def bound_metadata(self, metadata: ObjectMeta, row: int) -> ObjectMeta:
+        """Add a node's `copied_labels` to a pod's metadata, as the PodTopologyLabels admission plugin does."""
+        labels, last = self.nodes.labels(row), self._last_bound
+        if last is not None and last[0] is metadata and last[1] is labels:  # binding follows assuming
+            return last[2]
+        copied = {key: labels[key] for key in self.copied_labels if key in labels}
+        if copied.items() <= metadata.labels.items():
+            return metadata
+        self._last_bound = metadata, labels, replace(metadata, labels={**metadata.labels, **copied})
+        return self._last_bound[2]
+
     def _copy_labels(self, pod: PodRecord, row: int) -> None:
-        """Copy `copied_labels` from the node to the pod, as binding does."""
-        if not self.copied_labels:
-            return
-        found = self.nodes.labels(row)
-        copied = {key: found[key] for key in self.copied_labels if key in found}
-        if not copied.items() <= pod.pod.labels.items():
-            metadata = replace(pod.pod.metadata, labels={**pod.pod.labels, **copied})
+        if (
+            self.copied_labels
+            and (metadata := self.bound_metadata(pod.pod.metadata, row)) is not pod.pod.metadata
+        ):
             labelled = replace(pod.pod, metadata=metadata)
             pod_class = self.pods.classes.relabelled(pod.pod_class, labelled)
             self.pods.exchange(PodRecord(pod.id, labelled, pod_class))

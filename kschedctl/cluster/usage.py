@@ -68,7 +68,7 @@ class Usage:
     @property
     def requested(self) -> npt.NDArray[np.int64]:
         """int64 (N, resources): sums of the pods' requests."""
-        columns = self._table.classes.requests.shape[1]
+        columns = self._table.classes.resource_count
         if self._requested.shape[1] < columns:
             self._requested = widened(self._requested, columns)
         return self._requested
@@ -161,7 +161,7 @@ class Usage:
         else:
             requested += amounts if times == 1 else times * amounts
             non_zero += defaulted if times == 1 else times * defaulted
-        self.pod_count[row] += times
+        self.pod_count[row] = len(self.pods[row])
         if classes.resources.may_saturate:
             self._recount(row)
 

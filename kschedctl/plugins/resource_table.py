@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
+from functools import cached_property
+from operator import itemgetter, sub
 from typing import Any, Final
 
 import numpy as np
@@ -27,22 +29,31 @@ _MAX_EXACT: Final = 2**46
 _MAX_SINGLE_UPDATES: Final = 12
 _FREE_PODS, _FREE = 7, 8
 """Positions in the result of `_terms`."""
+_scored_terms: Final = itemgetter(*range(_FREE_PODS))
 
 
 class Arithmetic(Struct, frozen=True):
-    """The functions that differ between numbers and arrays."""
+    """The functions and constants that differ between numbers and arrays.
+
+    NumPy converts a Python float on every call, which is slow for short arrays, so they get 0-d arrays instead.
+    """
 
     minimum: Callable[[Any, Any], Any]
     floor: Callable[[Any], Any]
+    half: Any
+    one: Any
+    hundred: Any
 
 
-NUMBERS: Final = Arithmetic(min, math.floor)
-ARRAYS: Final = Arithmetic(np.minimum, np.floor)
+# The built-in `min` is slower than a comparison.
+NUMBERS: Final = Arithmetic(lambda a, b: a if a < b else b, math.floor, 0.5, 1.0, 100.0)
+ARRAYS: Final = Arithmetic(np.minimum, np.floor, np.array(0.5), np.array(1.0), np.array(100.0))
 
 
 def _balance(cpu: Any, memory: Any, ops: Arithmetic) -> Any:
     """Score two utilization fractions. The order of the operations is upstream's, and decides the last bit."""
-    return ops.floor((1.0 - abs(ops.minimum(cpu, 1.0) - ops.minimum(memory, 1.0)) * 0.5) * 100.0)
+    minimum, one = ops.minimum, ops.one
+    return ops.floor((one - abs(minimum(cpu, one) - minimum(memory, one)) * ops.half) * ops.hundred)
 
 
 def _terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, ops: Arithmetic) -> list[Any]:
@@ -53,7 +64,7 @@ def _terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, ops:
         requested[MEMORY],
     )
     balance = _balance(used_cpu / cpu, used_memory / memory, ops)
-    free = [total - used for total, used in zip(allocatable, requested, strict=True)]
+    free = map(sub, allocatable, requested)
     return [cpu, memory, used_cpu, used_memory, *non_zero, balance - 150, free_pods, *free]
 
 
@@ -119,7 +130,7 @@ class ResourceTable:
             )
 
 
-class ResourceFormula(Struct, frozen=True):
+class ResourceFormula(Struct, frozen=True, dict=True):
     """What the two plugins compute for one pod.
 
     Attributes:
@@ -164,25 +175,35 @@ class ResourceFormula(Struct, frozen=True):
             is_relative=plugin.context.facts.balance_is_relative,
         )
 
+    @cached_property
+    def _as_arrays(self) -> tuple[Any, Any, Any]:
+        """`needs`, `fit` and `balanced` with their amounts as 0-d arrays; see `Arithmetic`."""
+        parts = (*self.needs, self.fit, self.balanced)
+        *needs, fit, balanced = (part and (part[0], *map(np.array, part[1:])) for part in parts)
+        return needs, fit, balanced
+
     def evaluate(self, terms: Any, ops: Arithmetic) -> tuple[Any, Any]:
         """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
-        fits = terms[_FREE_PODS] > 0.0
-        for position, amount in self.needs:
+        needs, fit, balanced = self._as_arrays if ops is ARRAYS else (self.needs, self.fit, self.balanced)
+        fits = terms[_FREE_PODS] >= ops.one
+        for position, amount in needs:
             fits &= terms[position] >= amount
-        cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = terms[:_FREE_PODS]
-        (weight, added_cpu, added_memory), floor = self.fit, ops.floor
+        cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = _scored_terms(terms)
+        (weight, added_cpu, added_memory), floor = fit, ops.floor
         of_cpu = ops.minimum(scored_cpu + added_cpu, cpu)
         of_memory = ops.minimum(scored_memory + added_memory, memory)
         if not self.packs:
             of_cpu, of_memory = cpu - of_cpu, memory - of_memory
-        total = floor((floor(of_cpu * 100.0 / cpu) + floor(of_memory * 100.0 / memory)) * 0.5)
+        total = floor(
+            (floor(of_cpu * ops.hundred / cpu) + floor(of_memory * ops.hundred / memory)) * ops.half
+        )
         if weight != 1:
             total *= weight
-        if self.balanced is not None:
-            weight, added_cpu, added_memory = self.balanced
+        if balanced is not None:
+            weight, added_cpu, added_memory = balanced
             score = _balance((used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, ops)
             if self.is_relative:  # 50 + (50 + after - before) / 2
-                score = floor((score - balance_offset) * 0.5)
+                score = floor((score - balance_offset) * ops.half)
             total += score if weight == 1 else weight * score
         return fits, total
 

@@ -103,7 +103,6 @@ class ApiServer:
         self._controllers = controllers or NoControllers()
         self._exit_after = exit_after
         self._shortest_end = shortest_end
-        self._copied_labels = cluster.copied_labels
         self._clears_nomination = clears_nomination
         self._refused = set(refused_bindings)
         self._created = Counter(self.pods.keys())
@@ -176,17 +175,10 @@ class ApiServer:
         status = replace(
             pod.status, phase="Running", start_time=self._clock.date(), nominated_node_name=nominated
         )
-        self.put_pod(replace(self._labelled(pod, node), status=status, node_name=node))
-        return True
-
-    def _labelled(self, pod: AdmittedPod, node: str) -> AdmittedPod:
-        """Copy the node's topology labels to a pod, as the PodTopologyLabels admission plugin does."""
         row = self._cluster.nodes.row_of.get(node)
-        found = {} if row is None else self._cluster.nodes.labels(row)
-        copied = {label: found[label] for label in self._copied_labels if label in found}
-        if copied.items() <= pod.labels.items():
-            return pod
-        return with_metadata(pod, labels={**pod.labels, **copied})
+        metadata = pod.metadata if row is None else self._cluster.bound_metadata(pod.metadata, row)
+        self.put_pod(replace(pod, metadata=metadata, status=status, node_name=node))
+        return True
 
     def nominate(self, key: str, node: str) -> bool:
         """Set `status.nominatedNodeName`, and return whether it changed."""

@@ -67,17 +67,19 @@ class _Heap(Struct):
     """A heap with lazy deletion: entries of pods that have since moved are skipped."""
 
     pool: Pool
-    _entries: list[tuple[Order, int, int, QueuedPod]] = field(default_factory=list)
+    _entries: list[tuple[Any, ...]] = field(default_factory=list)
+    """The parts of the key, a serial number, the pod's turn and the pod. Flat tuples compare faster."""
     _count: int = 0
 
     def push(self, pod: QueuedPod, key: Order) -> None:
         self._count += 1
-        heapq.heappush(self._entries, (key, self._count, pod._turn, pod))
+        heapq.heappush(self._entries, (*key, self._count, pod._turn, pod))
 
     def peek(self) -> QueuedPod | None:
         while self._entries:
-            _, _, turn, pod = self._entries[0]
-            if pod._turn == turn and pod.pool is self.pool:
+            entry = self._entries[0]
+            pod: QueuedPod = entry[-1]
+            if pod._turn == entry[-2] and pod.pool is self.pool:
                 return pod
             heapq.heappop(self._entries)
         return None

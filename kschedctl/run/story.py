@@ -89,6 +89,8 @@ class Story(Struct):
 
     def end_step(self) -> None:
         """Sort the current step's events and append them to the log."""
+        if not self._step:
+            return
         if len(self._step) == 1:
             self.events.append(self._step.pop()[1])
             return

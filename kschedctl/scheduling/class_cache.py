@@ -263,8 +263,8 @@ class ClassEvaluation(Struct):
         if self._scored_by_pods or len(self.order) < count or cluster.next_start >= count:
             return None
         leaders = self.leaders.among(passes.mask, self.order, cluster.next_start, passes.key)
-        if leaders is None:
-            return None
+        if leaders is None or not asked.scores:
+            return leaders
         scored = any(not result.skip for _, _, result in asked.pre_scores(pod, cluster, leaders.feasible))
         return None if scored else leaders
 
@@ -309,10 +309,10 @@ class ClassCache:
         if pod.pod.node_name:
             return None
         key = (framework.profile.scheduler_name, pod.pod_class.template)
-        if key in self._kept:
-            kept = self._kept.get(key)
-            if kept is None or kept.advance(cluster):
-                return kept
+        kept = self._kept.get(key)
+        is_current = key in self._kept if kept is None else kept.advance(cluster)
+        if is_current:
+            return kept
         made = self._made(framework, pod, cluster)
         self._kept.put(key, made, 0 if made is None else made.nbytes)
         return made

@@ -17,14 +17,12 @@ import numpy.typing as npt
 
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.scheduling.row_answers import RowAnswers
+from kschedctl.scheduling.row_answers import MAX_CHANGED_ROWS, RowAnswers
 from kschedctl.scheduling.tie_break import preorder_rank
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_MANY: Final = 128
-"""Above this many changed rows, a full scan is cheaper."""
 _LINE: Final = 256
 """The maximum number of nodes queued by one scan."""
 _MOST: Final = 4 * MIB
@@ -74,7 +72,7 @@ class Leaders:
     def best(self) -> int:
         """Return the top-scoring row that kube-scheduler would select."""
         changed = self._follower.news()
-        if changed is None or len(changed) > _MANY:
+        if changed is None or len(changed) > MAX_CHANGED_ROWS:
             self._look_at_all()
         else:
             self._take_in(changed)
@@ -164,11 +162,10 @@ class KnownLeaders:
         if self._order is not order or self._start != start:
             self._order, self._start = order, start
             self._known.clear()
-        if key not in self._known:
-            self._known.put(key, None, len(key))
-            return None
         found = self._known.get(key)
-        if found is None:
+        if found is None and key not in self._known:
+            self._known.put(key, None, len(key))
+        elif found is None:
             found = self._leaders(np.roll(order, -start), passes)
             self._known.put(key, found, len(key) + found.nbytes)
         return found

@@ -32,6 +32,8 @@ from kschedctl.plugins.resource_table import ARRAYS, NUMBERS, ResourceFormula, R
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
+MAX_CHANGED_ROWS: Final = 128
+"""Above this many entries in `RowAnswers.changed`, a full scan is cheaper for its readers."""
 _STALE_SHARE: Final = 16
 """With more than one pod move for this many nodes, reevaluating all rows is cheaper."""
 _FEW_MOVES: Final = 8
@@ -87,7 +89,7 @@ class RowAnswers(Struct, eq=False):
             cluster.nodes,
             cluster.objects,
             cluster.changes.follow(),
-            ChangeLog(max(count, 1)),
+            ChangeLog(MAX_CHANGED_ROWS),
             own=np.zeros(count, bool),
             total=np.frombuffer(totals, np.int64),
             totals=totals,
@@ -114,7 +116,7 @@ class RowAnswers(Struct, eq=False):
         if moves is None:
             self._ask_all(cluster)
             return
-        rows = list(dict.fromkeys([move.row for move in moves]))
+        rows = list({move.row: None for move in moves})
         if before is not self.nodes:
             rows = list(dict.fromkeys([*rows, *self.nodes.rows_unlike(before).tolist()]))
         if rows:
@@ -141,15 +143,17 @@ class RowAnswers(Struct, eq=False):
                     self.own[row] = fits
                     self.turns += 1
             return
-        rows, by_kind = np.array(changed), cluster.extension(_ResultsByKind, _ResultsByKind)
+        rows, by_kind = np.array(changed, np.int64), cluster.extension(_ResultsByKind, _ResultsByKind)
         if formula is not None and table is not None:
             passes, totals = formula.evaluate(table.terms.take(rows, axis=1), ARRAYS)
         elif self.odd or not self._read_usage_alone or not by_kind.is_worth_trying():
             passes, totals = self._answers(Rows(cluster, rows))
         else:
             passes, totals = by_kind.lookup(self._answers, cluster, rows)
-        self.turns += bool(np.count_nonzero(self.own[rows] != passes))
-        self.own[rows], self.total[rows] = passes, totals
+        self.total[rows] = totals
+        if self.own[rows].tobytes() != passes.tobytes():
+            self.own[rows] = passes
+            self.turns += 1
 
     def _answers(self, rows: Rows) -> tuple[Mask, Ints]:
         """Return whether rows pass, bool (R,), and their totals, int64 (R,)."""

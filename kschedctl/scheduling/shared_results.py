@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from typing import Any
+from weakref import WeakValueDictionary
 
 import numpy as np
 import numpy.typing as npt
@@ -29,6 +30,8 @@ class SharedResults:
     def __init__(self) -> None:
         self._rows: BoundedCache[Hashable, RowAnswers] = BoundedCache(_MAX_BYTES)
         self._leaders: BoundedCache[Hashable, KnownLeaders] = BoundedCache(_MAX_BYTES)
+        self._live_leaders: WeakValueDictionary[Hashable, KnownLeaders] = WeakValueDictionary()
+        """Also those that `_leaders` has dropped but a template still uses. Sharing them costs no memory."""
         self._taints: BoundedCache[Hashable, tuple[NodeTable, NodeResults]] = BoundedCache(_MAX_BYTES)
 
     def taints(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> NodeResults:
@@ -68,8 +71,8 @@ class SharedResults:
             fixed.tobytes(),
             *((plugin, weight, raw.tobytes()) for plugin, weight, raw in raw_scores),
         )
-        known = self._leaders.get(key)
+        known = self._leaders.get(key) or self._live_leaders.get(key)
         if known is None:
-            known = KnownLeaders(rows, fixed, raw_scores)
+            known = self._live_leaders[key] = KnownLeaders(rows, fixed, raw_scores)
             self._leaders.put(key, known, known.nbytes)
         return known

@@ -11,7 +11,7 @@ from collections import Counter
 from typing import Any
 
 import pytest
-from builders import HOST, ZONE, Data, enter, made, node, pod, profile
+from builders import HOST, ZONE, Data, decide, enter, made, node, pod, profile, session
 from msgspec.structs import replace
 
 from kschedctl.cluster import row_kinds
@@ -19,7 +19,7 @@ from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling import leaders
+from kschedctl.scheduling import leaders, row_answers
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.effects import place
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
@@ -163,7 +163,8 @@ def test_in_one_go_as_one_by_one(seed: int) -> None:
 def test_in_short_lines(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """What is kept of nodes that lead, and of rows, is looked for anew all the time."""
     monkeypatch.setattr(leaders, "_LINE", 2)
-    monkeypatch.setattr(leaders, "_MANY", 5)
+    for module in (leaders, row_answers):
+        monkeypatch.setattr(module, "MAX_CHANGED_ROWS", 5)
     monkeypatch.setattr(row_kinds, "_LEAST", 3)
     monkeypatch.setattr(row_kinds, "_FORESEEN", seed % 4)
     play(seed, ALL_NODES)
@@ -180,3 +181,20 @@ def test_worlds_hold_what_they_are_for() -> None:
     seen = sum((play(seed, ALL_NODES) for seed in range(10, 20)), Counter[str]())
     assert seen["led"] > 200
     assert seen[Outcome.UNSCHEDULABLE] > 50
+
+
+def test_templates_with_equal_requests_share_leaders_in_a_full_cache(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(leaders, "_MOST", 2**40)
+    nodes = [node(f"n{i}", cpu="64") for i in range(30)]
+    cached, uncached = (
+        session(nodes, reuse=reuse, tie_break=TieBreak.UPSTREAM, score_single=False)
+        for reuse in (True, False)
+    )
+    used = set()
+    for i in range(240):
+        data = pod(f"p{i}", cpu=f"{100 + 10 * (i % 12)}m", terminationGracePeriodSeconds=i % 24)
+        first, second = decide(cached, data), decide(uncached, data)
+        assert first.selected == second.selected
+        used.add(first.evaluation.leaders)
+        assert place(first) is place(second) is None
+    assert len(used - {None}) == 12

@@ -3,7 +3,7 @@
 from typing import Any
 
 import pytest
-from builders import decide, feasible, node, pod, session
+from builders import decide, enter, feasible, made, node, pod, session
 
 from kschedctl.framework.versions import Version, version_of
 from kschedctl.scheduling.effects import place
@@ -107,3 +107,14 @@ def test_they_do_not_follow_the_pod_into_another_session() -> None:
     again = asked.with_objects(asked.objects, asked.scheduler.options)
     (waiting,) = again.pending()
     assert waiting.pod.labels == {}
+
+
+def test_same_pod_gets_the_current_labels_of_each_node() -> None:
+    asked = cluster()
+    state, record = asked.cluster, enter(asked, pod("p"))
+    for name, zone in [("n1", "a"), ("n1", "a"), ("n2", "b"), ("n2", "c")]:
+        state.patch_nodes([made(node(name, zone))])
+        with state.fork():
+            state.assume(record.id, row := state.nodes.row_of[name])
+            assert state.pods.records[record.id].pod.labels == {ZONE: zone}
+            assert state.bound_metadata(record.pod.metadata, row).labels == {ZONE: zone}
