@@ -41,8 +41,8 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 
 
 EXAMPLES = """
-kschedctl gate scenario.yaml -c prod.json.gz
-kschedctl gate scenarios/*.yaml -o github --output-file junit=gate.xml
+kschedctl gate scenario.yaml -f release/ -c prod.json.gz
+kschedctl gate scenarios/*.yaml -f release/ --output-file junit=gate.xml
 helm template shop | kschedctl gate scenario.yaml -f -
 """
 

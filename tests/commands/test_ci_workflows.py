@@ -2,7 +2,6 @@
 
 import glob
 import shlex
-import shutil
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -31,8 +30,13 @@ def test_the_gate_of_a_workflow(run, tmp_path, monkeypatch, name, files):
     (tmp_path / "scenarios").mkdir()
     scenario = (ROOT / "fixtures/gate-release/room.yaml").read_text()
     scenario = scenario.replace("cluster: [../release-shop/cluster.yaml, csi-nodes.yaml]\n", "")
-    (tmp_path / "scenarios/room.yaml").write_text(scenario.replace("../release-shop", ".."))
-    shutil.copytree(ROOT / "fixtures/release-shop/manifests", tmp_path / "manifests")
+    (tmp_path / "scenarios/room.yaml").write_text(
+        scenario.replace("manifests:\n  - ../release-shop/manifests\n", "")
+    )
+    release = "\n---\n".join(
+        path.read_text() for path in sorted(ROOT.glob("fixtures/release-shop/manifests/*"))
+    )
+    (tmp_path / "rendered.yaml").write_text(release)
     monkeypatch.chdir(tmp_path)
     cluster = [
         str(ROOT / "fixtures" / path) for path in ("release-shop/cluster.yaml", "gate-release/csi-nodes.yaml")
@@ -45,8 +49,8 @@ def test_the_gate_of_a_workflow(run, tmp_path, monkeypatch, name, files):
     assert run(*arguments).code == 0
     assert all((tmp_path / file).stat().st_size for file in files)
 
-    Path("manifests/custom.yaml").write_text(
-        "{apiVersion: example.com/v1, kind: Database, metadata: {name: db}}"
+    Path("rendered.yaml").write_text(
+        release + "\n---\n{apiVersion: example.com/v1, kind: Database, metadata: {name: db}}"
     )
     assert run(*arguments).code != 0, "a release with workloads that were not read must not pass"
     assert all("Database" in Path(file).read_text() for file in files)
