@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from fractions import Fraction
-from itertools import filterfalse, islice
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -16,11 +15,11 @@ from kschedctl.parallel import ALONE, Workers
 from kschedctl.simulation.task import Eviction, PodOrigin, Task, pod_count
 from kschedctl.sources.lines import FieldPath
 from kschedctl.whatif.changes.targets import find_nodes, find_object
-from kschedctl.whatif.changes.utilization import is_reserved
 from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.drains import check_drainable
+from kschedctl.whatif.scenarios.headroom import check_headroom
 from kschedctl.whatif.scenarios.new_nodes import check_new_nodes
 from kschedctl.whatif.scenarios.purchases import Basis, check_cost, check_nodes_needed
 from kschedctl.whatif.scenarios.scenario import ALL, MANIFESTS, Expectations, OnNodes, PoolHeadroom, Spread
@@ -68,7 +67,7 @@ def check_all(
     checks += [judge.on_nodes(i, wanted) for i, wanted in enumerate(expectations.on_nodes)]
     checks += [judge.spread(i, wanted) for i, wanted in enumerate(expectations.spread)]
     whole = [PoolHeadroom("", name, share, (name,)) for name, share in expectations.headroom.items()]
-    checks += map(judge.headroom, [*whole, *expectations.pool_headroom])
+    checks += [check_headroom(wanted, found) for wanted in (*whole, *expectations.pool_headroom)]
     if expectations.survives_nodes:
         checks.append(
             judge.survives(Survival(nodes=expectations.survives_nodes, mode=expectations.fail_mode))
@@ -224,22 +223,6 @@ class _Judge:
         limits += [f"at least {wanted.min_domains} domains"] if wanted.min_domains is not None else []
         title = f"{key} is spread over {wanted.over}, {', '.join(limits)}"
         return Check(Rule.SPREAD, title, ("spread", index), tuple(findings))
-
-    def headroom(self, wanted: PoolHeadroom) -> Check:
-        resource, world, after = wanted.resource, self._found.world, self._found.after
-        nodes = find_nodes(world, wanted.nodes) if wanted.nodes else filterfalse(is_reserved, world.nodes)
-        usage = after.total({node.name for node in nodes}).get(resource)
-        where = f" on {wanted.nodes}" if wanted.nodes else ""
-        findings: list[Finding] = []
-        if usage is None or not usage.allocatable:
-            findings.append(Finding(f"no schedulable node{where} has any {resource}"))
-        elif (usage.allocatable - usage.requested) * 100 < Fraction(str(wanted.percent)) * usage.allocatable:
-            free = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
-            text = f"{free:g}% of {resource} is free{where or ' on schedulable nodes'}, expected {wanted.percent:g}%"
-            more = ", plus what the pending pods need" if self._found.pending else ""
-            findings.append(Finding(f"{text} ({usage.shortfall_text(resource, wanted.percent)}{more})"))
-        title = f"{wanted.percent:g}% of {resource} stays free{where}"
-        return Check(Rule.HEADROOM, title, ("headroom", *wanted.path), tuple(findings))
 
     def survives(self, survival: Survival) -> Check:
         unit, at_once = (
