@@ -147,6 +147,7 @@ def capacity(
         found.session.entered,
         effects,
         groups=schedules_groups(cluster.session) and not any(map(_is_nested, groups.values())),
+        manifests=lasting.objects,
     )
     head = _with_caveat_of_filling(head, cluster, filling, found)
     texts = texts_of(changes, question.change_texts)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.heads import adds_nodes, caveats_of_pods, texts_of
+from kschedctl.questions.heads import adds_nodes, texts_of
 from kschedctl.questions.inspectors import newly_closed
 from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
 from kschedctl.reports.caveats.drains import bypassed_budget_caveats
@@ -53,11 +53,10 @@ def changed(
     simulator.settle()
     objects = simulator.objects()
     pods = [task.record for task in simulator.tasks if task.record is not None]
+    effects = Effects(new_nodes=adds_nodes(changes), changes=bool(changes))
     caveats = (
         *cluster.change_caveats,
-        *caveats_of_pods(
-            cluster, simulator.session, pods, Effects(new_nodes=adds_nodes(changes), changes=bool(changes))
-        ),
+        *cluster.pod_caveats(simulator.session, pods, effects, simulator=simulator),
         *bypassed_budget_caveats(simulator.world),
         *autoscaler_caveats(simulator.world, changes, cluster.gaps),
         *unmodeled_caveats(simulator.world.scale_up),

@@ -29,6 +29,7 @@ from kschedctl.errors import KschedError, Place, UsageError, shown_path
 from kschedctl.extenders.call import Transport
 from kschedctl.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.framework.configuration.platforms import with_platform_profiles
+from kschedctl.objects.autoscaling import ScaledObject
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import UNDETECTED
 from kschedctl.objects.pod import Pod
@@ -46,6 +47,7 @@ from kschedctl.reports.caveats.created_pods import (
     empty_cluster_caveat,
     millibyte_caveats,
     multi_attach_caveat,
+    multi_attach_caveats,
     namespace_selector_caveats,
 )
 from kschedctl.reports.caveats.groups import shown_gates_caveats
@@ -77,6 +79,7 @@ if TYPE_CHECKING:
 
     from kschedctl.autoscaling.cluster_autoscaler.files import NodeGroupFile
     from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
+    from kschedctl.simulation.simulator import Simulator
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.whatif.changes.changes import Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
@@ -363,23 +366,42 @@ class Cluster(Struct, frozen=True, dict=True):
     def _vpa_caveats(self) -> list[Caveat]:
         return vpa_update_caveats(self.session)
 
-    def kinds_caveats(self, decision: Decision) -> list[Caveat]:
-        """Return the caveats for one decision, such as kinds that it depends on and that the input lacks."""
-        effects = Effects(preempts=decision.preemption is not None and bool(decision.preemption.candidates))
-        scheduler, cluster, pods = self.session.scheduler, decision.cluster, [decision.pod]
-        caveats = absent_kinds_caveats(self.absent, scheduler, cluster, pods, effects)
-        caveats += namespace_selector_caveats(pods, cluster)
+    def pod_caveats(
+        self,
+        session: Session,
+        pods: Sequence[PodRecord],
+        effects: Effects,
+        manifests: Sequence[TopLevel] = (),
+        simulator: Simulator | None = None,
+    ) -> list[Caveat]:
+        """Return the caveats of creating and scheduling pods. Every command gets them from this list."""
+        scheduler, state = session.scheduler, session.cluster
+        caveats = absent_kinds_caveats(self.absent, scheduler, state, pods, effects)
+        readings = readings_of(pods, scheduler, state, self.gaps, effects)
+        caveats += missing_kinds_caveats(self.gaps, readings, changes=effects.changes)
+        caveats += namespace_selector_caveats(pods, state)
         caveats += self.scheduler_caveats(pods)
         caveats += self.version_caveats(pods, preempts=effects.preempts)
-        caveats += millibyte_caveats(pods)
-        caveats += quota_caveats(pods, cluster)
-        caveats += self._vpa_caveats
-        caveats += [*mutation_caveats(pods), *scheduler_name_caveats(pods, self.session)]
+        if pods:
+            caveats += self._vpa_caveats if session is self.session else vpa_update_caveats(session)
+        caveats += millibyte_caveats(pods, self.session.loaded_pods)
+        caveats += multi_attach_caveats(pods, state)
+        caveats += [*mutation_caveats(pods), *scheduler_name_caveats(pods, session)]
+        if state.objects.all(ScaledObject):
+            from kschedctl.reports.caveats.autoscalers import keda_fallback_caveats  # slow to import
+
+            caveats += keda_fallback_caveats(state, pods, manifests, simulator)
+        return caveats
+
+    def kinds_caveats(self, decision: Decision) -> list[Caveat]:
+        """Return `pod_caveats` for one decision, plus what a simulation would find by creating and binding the pod."""
+        effects = Effects(preempts=decision.preemption is not None and bool(decision.preemption.candidates))
+        state, pods = decision.cluster, [decision.pod]
+        caveats = [*self.pod_caveats(self.session, pods, effects), *quota_caveats(pods, state)]
         if decision.selected is not None:
-            shared = multi_attach_caveat(decision.pod, decision.selected, cluster)
-            caveats += [] if shared is None else [shared]
-        readings = readings_of(pods, scheduler, cluster, self.gaps, effects)
-        caveats += missing_kinds_caveats(self.gaps, readings)
+            shared = multi_attach_caveat(decision.pod, decision.selected, state)
+            caveats += [] if shared is None or shared in caveats else [shared]
+        readings = readings_of(pods, self.session.scheduler, state, self.gaps, effects)
         if readings and decision.outcome is Outcome.UNSCHEDULABLE:
             why = why_not_judged(self.gaps, readings, node_reports(decision))
             caveats += not_judged_caveats({decision.pod.full_name: why})

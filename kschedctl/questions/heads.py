@@ -7,12 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from kschedctl.cluster.pods import PodRecord
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.template_digest import ROLLED_KINDS
 from kschedctl.questions.cluster import Cluster
-from kschedctl.reports.caveats.absent_kinds import absent_kinds_caveats
 from kschedctl.reports.caveats.alpha_features import alpha_object_caveats
-from kschedctl.reports.caveats.autoscalers import autoscaler_caveats, keda_fallback_caveat
+from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
 from kschedctl.reports.caveats.cluster import (
     custom_pods_caveat,
     foreign_kinds_caveat,
@@ -20,22 +20,15 @@ from kschedctl.reports.caveats.cluster import (
     unknown_fields_caveat,
     unread_versions_caveats,
 )
-from kschedctl.reports.caveats.created_pods import (
-    millibyte_caveats,
-    multi_attach_caveats,
-    namespace_selector_caveats,
-)
 from kschedctl.reports.caveats.custom_resources import custom_field_caveats
 from kschedctl.reports.caveats.drains import bypassed_budget_caveats, quota_delay_caveats
 from kschedctl.reports.caveats.groups import pod_groups_caveat, release_groups_caveats
 from kschedctl.reports.caveats.helm_hooks import unphased_hooks_caveat
 from kschedctl.reports.caveats.kinds_read import Effects, readings_of
 from kschedctl.reports.caveats.missing_kinds import (
-    missing_kinds_caveats,
     why_not_judged,
     why_refusal_not_judged,
 )
-from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats, vpa_update_caveats
 from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
 from kschedctl.reports.caveats.resizes import without_resize_caveat
@@ -47,6 +40,7 @@ from kschedctl.reports.simulate.inspection import Inspection
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.change_text import text_of
 from kschedctl.whatif.changes.changes import AddNode, Change
@@ -84,27 +78,13 @@ def with_caveats_of_pods(
     effects: Effects,
     *,
     groups: bool = False,
+    manifests: Sequence[TopLevel] = (),
+    simulator: Simulator | None = None,
 ) -> ReportHead:
     """Add the caveats that apply to some pods. `groups` means that group scheduling was simulated."""
-    caveats = caveats_of_pods(cluster, session, pods, effects)
+    caveats = cluster.pod_caveats(session, pods, effects, manifests, simulator)
     aside = None if groups else pod_groups_caveat((r.pod for r in pods), cluster.scheduler.gates)
     return replace(head, cluster=with_caveats(head.cluster, *caveats, aside))
-
-
-def caveats_of_pods(
-    cluster: Cluster, session: Session, pods: Sequence[PodRecord], effects: Effects
-) -> list[Caveat]:
-    """Return the caveats of creating and scheduling some pods."""
-    caveats = absent_kinds_caveats(cluster.absent, session.scheduler, session.cluster, pods, effects)
-    readings = readings_of(pods, session.scheduler, session.cluster, cluster.gaps, effects)
-    caveats += missing_kinds_caveats(cluster.gaps, readings, changes=effects.changes)
-    caveats += namespace_selector_caveats(pods, session.cluster)
-    caveats += cluster.scheduler_caveats(pods)
-    caveats += cluster.version_caveats(pods, preempts=effects.preempts)
-    caveats += vpa_update_caveats(session) if pods else []
-    caveats += millibyte_caveats(pods)
-    caveats += multi_attach_caveats(pods, session.cluster)
-    return [*caveats, *mutation_caveats(pods), *scheduler_name_caveats(pods, session)]
 
 
 def unjudged(cluster: Cluster, session: Session, tasks: Iterable[Task]) -> dict[str, str]:
@@ -137,7 +117,16 @@ def with_caveats_of_run(
         head = replace(head, cluster=without_resize_caveat(head.cluster))
     rejected = [task.pod for task in run.tasks if task.outcome is Outcome.INVALID]
     of_rejected = cluster.version_caveats((), rejected=rejected) if rejected else []
-    head = with_caveats_of_pods(head, cluster, run.session, pods, effects, groups=groups)
+    head = with_caveats_of_pods(
+        head,
+        cluster,
+        run.session,
+        pods,
+        effects,
+        groups=groups,
+        manifests=run.plan.manifests,
+        simulator=run.simulator,
+    )
     summary = replace(
         head.cluster, already_pending=[t.name for t in run.tasks if t.was_pending and not t.placed]
     )
@@ -151,7 +140,6 @@ def with_caveats_of_run(
             *(caveat for caveat in of_rejected if caveat.may_change_answer),
             *bypassed_budget_caveats(run.world),
             *quota_delay_caveats(run),
-            keda_fallback_caveat(run),
             *autoscaler_caveats(run.world, run.plan.changes, cluster.gaps),
             missing_node_pools_caveat(run.session, cluster.gaps) if run.pending else None,
             _rollout_caveat(cluster, run),

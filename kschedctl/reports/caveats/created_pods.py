@@ -53,16 +53,30 @@ def _with_labels(selector: str, cluster: ClusterState) -> str:
     return f"{left} of {nodes} nodes {'has' if left == 1 else 'have'} these labels"
 
 
-def millibyte_caveats(pods: Iterable[PodRecord]) -> Iterator[Caveat]:
-    """Yield a caveat for each memory request such as `512m`, which is valid but means less than one byte."""
-    for record in {record.pod_class.demand: record for record in pods}.values():
-        for container in (*record.pod.spec.init_containers, *record.pod.spec.containers):
-            if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory"))):
-                text = (
-                    f"container {container.name} of {record.full_name} requests memory {request}, which counts as "
-                    f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi?"
-                )
-                yield Caveat(code="memory-in-millibytes", message=text, may_change_answer=False)
+def millibyte_caveats(pods: Iterable[PodRecord], existing: Iterable[PodRecord]) -> Iterator[Caveat]:
+    """Yield a caveat for each memory request such as `512m`, which is valid but means less than one byte.
+
+    The intended request might not fit, so it counts unless an `existing` pod already has that container and request.
+    """
+    requests = _millibyte_requests(pods)
+    known = _millibyte_requests(existing) if requests else {}
+    for key, record in requests.items():
+        _, container, _, request = key
+        text = (
+            f"container {container} of {record.full_name} requests memory {request}, which counts as "
+            f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi?"
+        )
+        yield Caveat(code="memory-in-millibytes", message=text, may_change_answer=key not in known)
+
+
+def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, str], PodRecord]:
+    """Map each namespace, container name, image and millibyte request to one of its pods."""
+    return {
+        (record.namespace, container.name, container.image, request): record
+        for record in {record.pod_class.index: record for record in pods}.values()
+        for container in (*record.pod.spec.init_containers, *record.pod.spec.containers)
+        if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))
+    }
 
 
 def empty_cluster_caveat(cluster: ClusterState, *, pods_absent: bool) -> Caveat | None:

@@ -42,7 +42,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "list-restarted": "A list expired during the snapshot and was read again.",
     "list-truncated": "The input holds only part of a list.",
     "made-up-node": "An extender returned a node that does not exist.",
-    "memory-in-millibytes": "A memory request has the suffix m (thousandths of a byte), which is usually a typo.",
+    "memory-in-millibytes": "A memory request has the suffix m (thousandths of a byte), usually a typo. Counts if it is new.",
     "multi-attach": "A pod's ReadWriteOnce volume is in use on another node.",
     "mutation-unknown": "A webhook or platform probably changes new pods in a way that was not simulated.",
     "namespace-missing": "The pod's namespace does not exist.",
