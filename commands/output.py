@@ -15,7 +15,8 @@ from kschedctl.errors import UsageError
 from kschedctl.observer import Observer
 from kschedctl.reports.caveats.cluster import OTHER_VERSION
 from kschedctl.reports.caveats.not_judged import not_judged
-from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.caveats.registry import CORRECTIONS
+from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.writers.formats import Format, Look
 
 from .errors import ExitCode
@@ -108,9 +109,15 @@ def with_caveats(code: ExitCode, clusters: Iterable[ClusterSummary], options: Re
     ]
     if not options.strict_caveats or not grave:
         return code
-    for caveat in dict.fromkeys(grave):
-        say(f"the answer may be wrong: {caveat.message} (to accept: --allow-caveat {caveat.code})", "error")
+    for text in dict.fromkeys(map(_strict_error, grave)):
+        say(text, "error")
     return ExitCode.FAILED
+
+
+def _strict_error(caveat: Caveat) -> str:
+    if caveat.code in CORRECTIONS:
+        return f"the answer may be wrong (caveat {caveat.code}). {CORRECTIONS[caveat.code]}"
+    return f"the answer may be wrong: {caveat.message} (to accept: --allow-caveat {caveat.code})"
 
 
 def allowing(cluster: ClusterSummary, ids: Collection[str]) -> ClusterSummary:

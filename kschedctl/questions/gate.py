@@ -25,6 +25,7 @@ from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
 from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
+from kschedctl.reports.caveats.cluster import unknown_fields_caveat
 from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
@@ -153,6 +154,8 @@ def _run(
     if disrupts and cluster.autoscales and run.found.session.has_autoscaler:
         caveats.append(CLOUD_CAPACITY)
     summary, messages = run.report.cluster, {caveat.message for caveat in caveats}
+    if expectations.no_unread and (repeated := unknown_fields_caveat(release.unknown)):
+        messages.add(repeated.message)  # the fields are findings, so the scenario fails in any case
     summary = replace(
         summary, caveats=[caveat for caveat in summary.caveats if caveat.message not in messages]
     )

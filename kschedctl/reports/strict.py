@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.reports.caveats.registry import CORRECTIONS
 from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.tone import Tone
@@ -42,7 +43,9 @@ def _blocking(report: Any) -> list[str]:
 
 
 def _withdrawn(document: ReportDocument, ids: Collection[str]) -> ReportDocument:
-    flags = " ".join(f"--allow-caveat {code}" for code in ids)
+    steps = [CORRECTIONS[code] for code in ids if code in CORRECTIONS]
+    if flags := " ".join(f"--allow-caveat {code}" for code in ids if code not in CORRECTIONS):
+        steps.append(f"Resolve the {'other ' if steps else ''}caveats below, or accept them with {flags}")
     return replace(
         document,
         verdict=Headline(
@@ -51,8 +54,8 @@ def _withdrawn(document: ReportDocument, ids: Collection[str]) -> ReportDocument
             f"No verdict (--strict-caveats). If the caveats are accepted: {document.verdict.text}",
         ),
         lead=[
-            f"Next step: Resolve the caveats below, or accept them with {flags}",
-            f"If accepted: {document.verdict.text}",
+            f"Next step: {'. '.join(steps)}",
+            f"{'If accepted' if flags else 'As written'}: {document.verdict.text}",
             *document.lead,
         ],
     )

@@ -47,10 +47,10 @@ expectations: {schedulable: all}
 WARNING = (
     'warning: web.yaml, line 10: spec.template.spec.tolerationz: unknown field; did you mean "tolerations"?\n'
 )
-ACCEPT = "(to accept: --allow-caveat unknown-fields)"
+ERROR = "error: the answer may be wrong (caveat unknown-fields). Correct or remove the unknown fields\n"
 CAVEAT = (
     "ignored unknown fields that the API server would reject: "
-    "spec.template.spec.tolerationz (web.yaml, line 10)"
+    'spec.template.spec.tolerationz (web.yaml, line 10; did you mean "tolerations"?)'
 )
 
 
@@ -89,7 +89,18 @@ class TestEveryVerb:
     def test_fails_where_caveats_count(self, run, arguments):
         done = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")
         assert done.code == 2
-        assert done.err == f"{WARNING}error: the answer may be wrong: {CAVEAT} {ACCEPT}\n"
+        assert done.err == WARNING + ERROR
+
+    def test_next_step_is_the_correction(self, run, arguments):
+        done = run(*arguments, "-c", "cluster.yaml", "--strict-caveats")
+        assert "Next step: Correct or remove the unknown fields" in done.out
+        assert "--allow-caveat" not in done.out
+
+
+def test_no_unread_finding_is_not_repeated_as_a_caveat(run):
+    Path("gate.yaml").write_text(GATE.replace("schedulable: all", "noUnread: true"))
+    done = run("gate", "gate.yaml", "-c", "cluster.yaml", "--strict-caveats")
+    assert (done.code, done.err, done.out.count("tolerationz")) == (1, WARNING, 1)
 
 
 def test_it_is_told_beside_the_candidate_that_has_it(run):
@@ -104,7 +115,9 @@ def test_other_objects_may_change_every_answer(run):
         'warning: service.yaml, line 4: spec.selectors: unknown field; did you mean "selector"?\n'
     )
     (caveat,) = caveats_in(json.loads(done.out))
-    assert caveat["message"].endswith("would reject: spec.selectors (service.yaml, line 4)")
+    assert caveat["message"].endswith(
+        'would reject: spec.selectors (service.yaml, line 4; did you mean "selector"?)'
+    )
 
 
 def test_many_are_counted(run):

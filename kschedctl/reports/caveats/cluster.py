@@ -164,8 +164,8 @@ def unknown_fields_caveat(fields: Sequence[UnknownField]) -> Caveat | None:
     """Return a caveat for unknown fields, since the evaluated pod may not be the intended one."""
     if not fields:
         return None
-    told = listed([f"{f.place.field} ({f.place.without_field})" for f in fields], _LISTED + 1)
-    text = f"ignored unknown fields that the API server would reject: {told}"
+    entries = [f"{f.place.field} ({f.place.without_field}{f'; {f.hint}' if f.hint else ''})" for f in fields]
+    text = f"ignored unknown fields that the API server would reject: {listed(entries, _LISTED + 1)}"
     return Caveat(code="unknown-fields", message=text, may_change_answer=True)
 
 

@@ -83,6 +83,12 @@ CAVEATS: Final[Mapping[str, str]] = {
     "vpa-update-pending": "A VPA may evict or resize running pods to raise their requests.",
 }
 
+CORRECTIONS: Final[Mapping[str, str]] = {
+    "memory-in-millibytes": "Correct the unit of the memory requests that end in m",
+    "unknown-fields": "Correct or remove the unknown fields",
+}
+"""What strict mode advises instead of `--allow-caveat` for mistakes in the manifests."""
+
 
 def check_caveat_id(name: str, place: Place | None = None) -> None:
     """Reject a name that is not a caveat id.
