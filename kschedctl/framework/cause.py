@@ -28,6 +28,7 @@ class CauseCode(StrEnum):
     POD_ANTI_AFFINITY = "PodAntiAffinity"
     EXISTING_POD_ANTI_AFFINITY = "ExistingPodAntiAffinity"
     SPREAD_SKEW = "SpreadSkew"
+    SPREAD_MIN_DOMAINS = "SpreadMinDomains"
     SPREAD_LABEL = "SpreadLabel"
     PVC_UNUSABLE = "PVCUnusable"
     VOLUME_NOT_FOUND = "VolumeNotFound"

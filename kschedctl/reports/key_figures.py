@@ -9,6 +9,7 @@ from kschedctl.objects.units import amount_texts
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.money import money
 from kschedctl.reports.rooms.eligible import eligible_nodes
+from kschedctl.reports.simulate.sentences import rollout_state
 from kschedctl.reports.tone import Tone
 
 if TYPE_CHECKING:
@@ -57,7 +58,10 @@ def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
     return [
         KeyFigure("Pods scheduled", f"{report.placed} of {report.wanted}"),
         *_pod_problems(report),
-        *_problem("Stuck rollouts", sum(bool(rollout.stuck) for rollout in report.rollouts)),
+        *_problem(
+            "Stuck rollouts" if rollout_state(report) == "stuck" else "Waiting rollouts",
+            sum(bool(rollout.stuck) for rollout in report.rollouts),
+        ),
         *_problem("Pods lost", len(report.lost)),
         *_utilization(report.load),
     ]

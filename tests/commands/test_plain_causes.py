@@ -28,6 +28,21 @@ def exclusive(name, on=""):
     )
 
 
+def spread(name, on=""):
+    constraint = {"topologyKey": HOST, "maxSkew": 1, "minDomains": 3, "whenUnsatisfiable": "DoNotSchedule"}
+    selector = {"labelSelector": {"matchLabels": {"app": "web"}}}
+    return pod(name, on, labels={"app": "web"}, topologySpreadConstraints=[constraint | selector])
+
+
+NEVER = {
+    "apiVersion": "scheduling.k8s.io/v1",
+    "kind": "PriorityClass",
+    "metadata": {"name": "never"},
+    "value": 0,
+    "preemptionPolicy": "Never",
+}
+
+
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     ("running", "new", "text"),
@@ -40,6 +55,13 @@ def exclusive(name, on=""):
             "to allow other nodes. It requests no nvidia.com/gpu",
         ),
         ([], pod("p", memory="512Mi"), "Check the unit: 512Mi is more than 512M"),
+        ([spread("a", "n1"), spread("b", "n2")], spread("p"), "fewer nodes than its minDomains"),
+        ([spread("a", "n1")], spread("p"), "too unevenly across nodes"),
+        (
+            [NEVER, pod("pause", "n1", cpu="4", priority=-10)],
+            pod("p", cpu="1", priorityClassName="never"),
+            "cannot evict default/pause, although that pod has a lower priority. If it is a placeholder",
+        ),
         ([exclusive("first", "n1")], exclusive("second"), "Exclusive placement: each group of pods"),
         (
             [pod("cache", "n1", labels={"app": "cache"}, cpu="2"), pod("filler", "n1", cpu="1")],

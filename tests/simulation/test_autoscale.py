@@ -15,6 +15,7 @@ from kschedctl.whatif.capacity import growth
 from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.consistency.autoscalers import AUTOSCALERS, karpenter
+from tests.mutation.clusters import deployment, running
 
 SIMULATE = "simulate -c cluster.json -f web.json"
 
@@ -272,3 +273,11 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
         "sweep s.json --jobs 1", s=sweep, cluster=cluster(zones="ab"), web=web(1, nodeSelector={m.ZONE: "a"})
     )
     assert [trial["passed"] for trial in report["trials"]] == [False, True, False, True]
+
+
+@pytest.mark.parametrize(("spare", "state"), [(3, "waiting for new nodes"), (0, "stuck")])
+def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
+    ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))
+    text = cli.run(*SIMULATE.split()).stdout
+    assert text.startswith(f"✗ Rollout of Deployment/web is {state}")
+    assert ("stuck" in text) is (state == "stuck")

@@ -60,10 +60,19 @@ def _skew_detail(hard: HardCounts, code: int, count: int, skew: int) -> Detail:
     return Detail(
         plugin=PLUGIN,
         reason=REASON_SKEW,
-        cause=Cause(CauseCode.SPREAD_SKEW, constraint.key),
+        cause=Cause(
+            CauseCode.SPREAD_MIN_DOMAINS if _needs_domain(hard) else CauseCode.SPREAD_SKEW, constraint.key
+        ),
         subject=subject,
         text=f"{subject}: {here}, {_least(hard, least)}, {then} {skew}",
     )
+
+
+def _needs_domain(hard: HardCounts) -> bool:
+    """Check whether minDomains rules out even the emptiest domain."""
+    if _too_few(hard) is None or not hard.present.any():
+        return False
+    return int(hard.counts[hard.present].min()) + hard.own > hard.constraint.max_skew
 
 
 def _pods(count: int, constraint: SpreadConstraint) -> str:

@@ -55,7 +55,7 @@ def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath
             yield _largest_request(spec, cause.key)
         case CauseCode.NODE_SELECTOR:
             yield ("nodeSelector", cause.key)
-        case CauseCode.SPREAD_SKEW | CauseCode.SPREAD_LABEL:
+        case CauseCode.SPREAD_SKEW | CauseCode.SPREAD_MIN_DOMAINS | CauseCode.SPREAD_LABEL:
             for index, constraint in enumerate(spec.topology_spread_constraints):
                 if (constraint.topology_key, constraint.when_unsatisfiable) == (cause.key, HARD):
                     yield ("topologySpreadConstraints", index)

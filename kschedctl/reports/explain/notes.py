@@ -46,6 +46,7 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
         rows.append(("hint", report.advice))
     if report.preemption is not None and (complete or _preemption_matters(report.preemption)):
         rows.append(("preemption", sentences.preemption(report.preemption)))
+        rows += [("", text) for text in sentences.not_preempted(report)]
         rows += [("", text) for text in sentences.preemption_remarks(report.preemption)]
         rows += [
             ("" if i else "effect", text)

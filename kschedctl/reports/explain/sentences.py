@@ -132,6 +132,23 @@ def tie(report: Explanation) -> str | None:
     return f"{report.selected_node} is {taken} (--tie-break {ties.rule}); kube-scheduler may pick another"
 
 
+def not_preempted(report: Explanation) -> list[str]:
+    """Name a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
+    if report.preemption is None or report.preemption.message != NEVER:
+        return []
+    running = (holder for holder in report.holders if not (holder.terminating or holder.stays))
+    lowest = min(running, key=lambda holder: holder.priority, default=None)
+    if lowest is None or lowest.priority >= (report.pod.priority or 0):
+        return []
+    text = f"So it cannot evict {lowest.pod}, although that pod has a lower priority"
+    if lowest.priority < 0:  # the convention for overprovisioning
+        text += (
+            f". If it is a placeholder that reserves capacity, give {report.pod.full_name} "
+            "a PriorityClass with preemptionPolicy: PreemptLowerPriority"
+        )
+    return [text]
+
+
 def preemption(found: PreemptionReport) -> str:
     """Say whether and where preemption helps."""
     if not found.eligible:

@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 from kschedctl._version import __version__
 from kschedctl.errors import InputErrors, KschedError, Place
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.caveats.allowed import allowed_by
 from kschedctl.reports.gate.deciding import Deciding, deciding_field, told
 from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SchedulerSummary, SourcePlace
 from kschedctl.reports.simulate.model import Simulation
-from kschedctl.reports.suggest.unverified import next_steps
+from kschedctl.reports.suggest.unverified import failed_domain_step, next_steps
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scenarios.checks import Check, Finding
 from kschedctl.whatif.scenarios.scenario import Scenario
+
+_FAILED_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = {
+    ("survives", "nodes"): (HOSTNAME,),
+    ("survives", "zones"): (HOSTNAME, *ZONE_KEYS),
+}
+"""The topology keys of which an expectation fails a whole domain."""
 
 
 def gate_report(scenarios: Sequence[ScenarioResult], scheduler: SchedulerSummary) -> Gate:
@@ -61,27 +70,28 @@ def _expectation(scenario: Scenario, check: Check, release: Release) -> Expectat
         title=check.title,
         passed=check.passed,
         source=own,
-        findings=[_finding(finding, own, release) for finding in check.findings],
+        findings=[_finding(finding, check, own, release) for finding in check.findings],
     )
 
 
-def _finding(finding: Finding, own: SourcePlace, release: Release) -> GateFinding:
+def _finding(finding: Finding, check: Check, own: SourcePlace, release: Release) -> GateFinding:
     place = _place(finding, release)
     return GateFinding(
         message=_message(finding),
         workload=None if finding.workload is None else str(finding.workload),
         source=own if place is None else SourcePlace.of(place),
         already_pending=finding.already_pending,
-        next_step=_next_step(finding),
+        next_step=_next_step(finding, check),
     )
 
 
-def _next_step(finding: Finding) -> str:
+def _next_step(finding: Finding, check: Check) -> str:
     if (task := finding.task) is None:
         return ""
-    return next(
-        (f"{task.workload}: {step}" for step in next_steps(getattr(task.inspected, "reasons", ()))), ""
-    )
+    reasons = getattr(task.inspected, "reasons", ())
+    failed_keys = _FAILED_KEYS.get(check.field, ())
+    step = failed_domain_step(reasons, task.pod.spec, failed_keys) or next(next_steps(reasons), "")
+    return step and f"{task.workload}: {step}"
 
 
 def _message(finding: Finding) -> str:

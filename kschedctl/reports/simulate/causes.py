@@ -38,7 +38,10 @@ def blockers(report: Simulation) -> Iterator[tuple[str, str]]:
     for rollout in report.rollouts:
         if rollout.stuck:
             progress = f"{rollout.updated} updated, {rollout.old} old"
-            yield "rollout", f"{rollout.workload} is stuck ({progress}): {_why_stuck(rollout, report)}"
+            yield (
+                "rollout",
+                f"{rollout.workload} is {sentences.rollout_state(report)} ({progress}): {_why_stuck(rollout, report)}",
+            )
     yield from sentences.not_created(report.not_created)
     yield from sentences.refused(report.refused)
     pending = {group.workload for group in report.pending if group.outcome == "Unschedulable"}

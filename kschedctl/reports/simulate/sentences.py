@@ -54,8 +54,15 @@ def verdict(report: Simulation) -> str:
     counts = ", ".join(parts)
     if stuck := [update.workload for update in report.rollouts if update.stuck]:
         subject = f"Rollout of {stuck[0]} is" if len(stuck) == 1 else f"{len(stuck)} rollouts are"
-        return f"{subject} stuck: {counts[0].lower()}{counts[1:]}"
+        return f"{subject} {rollout_state(report)}: {counts[0].lower()}{counts[1:]}"
     return counts
+
+
+def rollout_state(report: Simulation) -> str:
+    """Describe the rollouts that cannot continue on the simulated nodes."""
+    scale_up = report.cluster.scale_up
+    resumes = scale_up is not None and not scale_up.counted and scale_up.verdict == "fits-with-new-nodes"
+    return "waiting for new nodes" if resumes else "stuck"
 
 
 def _already_pending(report: Simulation, pending: int) -> str:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from kschedctl.framework.cause import Cause, CauseCode
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.explain.cause import SHORTAGES, depth, hardest_reasons, reasons_by_node
 from kschedctl.reports.explain.model import DeviceHolder, Holder, ReasonGroup
 from kschedctl.reports.node_names import nodes_phrase
@@ -54,6 +56,7 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.SPREAD_SKEW: "Check why the {key} domain with the fewest pods cannot take another. "
     "By default, failed and cordoned nodes still count for the spread; "
     "to ignore them, set nodeTaintsPolicy: Honor in the constraint",
+    CauseCode.SPREAD_MIN_DOMAINS: "Lower minDomains in the spread constraint, or add nodes in another {key} domain",
     CauseCode.SPREAD_LABEL: "Check the spelling of topologyKey {key}, and why the nodes lack that label",
     CauseCode.PVC_UNUSABLE: "Check the PVC's status and events (kubectl describe pvc)",
     CauseCode.VOLUME_NOT_FOUND: "Check whether the PVC's PersistentVolume still exists (kubectl get pv)",
@@ -107,6 +110,29 @@ def next_steps(
     elif code in SHORTAGES and not fixes:
         advice += ", or add capacity that this pod can use"
     yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
+
+
+def failed_domain_step(reasons: Sequence[ReasonGroup], spec: PodSpec, failed_keys: Collection[str]) -> str:
+    """Return advice if a spread constraint counts a domain of `failed_keys` whose nodes are all unreachable."""
+    main = _main_reason(reasons)
+    if (
+        main is None
+        or main[0].cause.code != CauseCode.SPREAD_SKEW
+        or (key := main[0].cause.key) not in failed_keys
+    ):
+        return ""
+    if not any(reason.cause.key == UNREACHABLE_TAINT for reason in reasons):
+        return ""
+    for constraint in spec.topology_spread_constraints:
+        is_deciding = (constraint.topology_key, constraint.when_unsatisfiable) == (key, "DoNotSchedule")
+        if is_deciding and constraint.node_taints_policy != "Honor":
+            domain = "node" if key == HOSTNAME else "zone"
+            also = f", and keep minDomains at or below the number of remaining {domain}s"
+            return (
+                f"Set nodeTaintsPolicy: Honor in its spread constraint{also if constraint.min_domains else ''}. "
+                f"The failed {domain} still counts, with 0 replicas, so any other {domain} would exceed maxSkew"
+            )
+    return ""
 
 
 def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionReport]) -> bool:
