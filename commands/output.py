@@ -115,7 +115,7 @@ def with_caveats(code: ExitCode, clusters: Iterable[ClusterSummary], options: Re
 
 
 def _strict_error(caveat: Caveat) -> str:
-    if caveat.code in CORRECTIONS:
+    if caveat.code == "unknown-fields":  # a warning has already named each field
         return f"the answer may be wrong (caveat {caveat.code}). {CORRECTIONS[caveat.code]}"
     return f"the answer may be wrong: {caveat.message} (to accept: --allow-caveat {caveat.code})"
 

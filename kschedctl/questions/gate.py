@@ -26,9 +26,11 @@ from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
 from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
 from kschedctl.reports.caveats.cluster import unknown_fields_caveat
+from kschedctl.reports.caveats.unused_manifests import unused_manifests_caveats
 from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.scale_up.build import CLOUD_CAPACITY, unmodeled_caveats
 from kschedctl.reports.summaries import scheduler_summary, with_caveats
 from kschedctl.scheduling.options import SchedulingOptions
@@ -81,14 +83,21 @@ def gate(
 
     scenarios = load_scenarios(files, stdin)
     stream = _KeptStream(None if STDIN in files else stdin)
-    results = []
+    results, unused = [], unused_manifests_caveats(manifests, scenarios)
     for done, scenario in enumerate(scenarios):
         observer.progress("scenarios", done, len(scenarios))
         try:
             asked = scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
             asked = replace(asked, ignore_pending=ignore_pending or asked.ignore_pending)
             results.append(
-                _run(asked, cluster_of(scenario.cluster, scenario.autoscaling), stream, observer, workers)
+                _run(
+                    asked,
+                    cluster_of(scenario.cluster, scenario.autoscaling),
+                    stream,
+                    observer,
+                    workers,
+                    unused,
+                )
             )
         except KschedError as error:
             results.append(broken_scenario(scenario, error))
@@ -122,7 +131,12 @@ class _KeptStream:
 
 
 def _run(
-    scenario: Scenario, cluster: Cluster, stream: _KeptStream, observer: Observer, workers: Workers
+    scenario: Scenario,
+    cluster: Cluster,
+    stream: _KeptStream,
+    observer: Observer,
+    workers: Workers,
+    extra_caveats: Sequence[Caveat],
 ) -> ScenarioResult:
     release = read_manifests(
         cluster,
@@ -150,6 +164,11 @@ def _run(
     caveats += unmodeled_caveats(
         run.found.world.scale_up
     )  # the checks may rely on more than the simulation did
+    caveats += extra_caveats
+    if any(finding.drained for check in checks for finding in check.findings):
+        from kschedctl.questions.blocked_drains import with_drain_advice  # slow to import
+
+        checks = [with_drain_advice(c, expectations.upgradable, run.found, cluster, release) for c in checks]
     disrupts = expectations.drains or expectations.survives_nodes or expectations.survives_zones
     if disrupts and cluster.autoscales and run.found.session.has_autoscaler:
         caveats.append(CLOUD_CAPACITY)

@@ -9,6 +9,8 @@ from .files import scenario
 
 HOST = "kubernetes.io/hostname"
 HALF = {"cpu": "50%"}
+QUOTA = manifest("v1", "ResourceQuota", hard={"pods": "1"})
+ONLY_LIMITS = {"containers": [{"name": "c", "image": "app", "resources": {"limits": {"cpu": "1"}}}]}
 ON_A = [{"nodes": "a", "cpu": "50%"}]
 
 
@@ -17,7 +19,8 @@ ON_A = [{"nodes": "a", "cpu": "50%"}]
     [
         (HALF, [], deployment(2, cpu="5"), 1, "2 unscheduled pods"),
         (HALF, [], deployment(1, cpu="6"), 0, "1 unscheduled pod"),
-        (HALF, [manifest("v1", "ResourceQuota", hard={"pods": "1"})], deployment(7), 1, "6 unscheduled pods"),
+        (HALF, [QUOTA], deployment(7), 1, "6 unscheduled pods"),
+        (HALF, [QUOTA], deployment(7, pod=ONLY_LIMITS), 1, "6 unscheduled pods"),
         (HALF, [pod("unrelated", cpu="9")], deployment(1), 0, ""),
         ({"pods": "50%"}, [], deployment(400, cpu="5"), 1, "400 unscheduled pods"),
         (ON_A, [], pod("p", cpu="5", nodeSelector={HOST: "a"}), 1, "1 unscheduled pod"),

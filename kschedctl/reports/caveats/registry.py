@@ -42,7 +42,8 @@ CAVEATS: Final[Mapping[str, str]] = {
     "list-restarted": "A list expired during the snapshot and was read again.",
     "list-truncated": "The input holds only part of a list.",
     "made-up-node": "An extender returned a node that does not exist.",
-    "memory-in-millibytes": "A memory request has the suffix m (thousandths of a byte), usually a typo. Counts if it is new.",
+    "manifests-unused": "A gate ignored `-f` or `-k`, because every scenario names its own manifests.",
+    "memory-in-millibytes": "A memory request has the suffix m (thousandths of a byte). It counts if it is new.",
     "multi-attach": "A pod's ReadWriteOnce volume is in use on another node.",
     "mutation-unknown": "A webhook or platform probably changes new pods in a way that was not simulated.",
     "namespace-missing": "The pod's namespace does not exist.",
@@ -87,7 +88,7 @@ CORRECTIONS: Final[Mapping[str, str]] = {
     "memory-in-millibytes": "Correct the unit of the memory requests that end in m",
     "unknown-fields": "Correct or remove the unknown fields",
 }
-"""What strict mode advises instead of `--allow-caveat` for mistakes in the manifests."""
+"""The next step in strict mode, instead of `--allow-caveat`, for mistakes in the manifests."""
 
 
 def check_caveat_id(name: str, place: Place | None = None) -> None:

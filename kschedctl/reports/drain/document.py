@@ -62,29 +62,12 @@ def document(report: Drain, context: Context) -> ReportDocument:
 
 
 def _blocks(report: Drain) -> Iterator[Block]:
-    # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
-    waiting = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
     upgrade = list(upgrade_facts(report.upgrade))
     yield Only(BRIEF, lambda: FactList.of([*upgrade, *sentences.blockers(report, brief=True)]))
     yield Only(FULL, lambda: FactList.of([*upgrade, *sentences.blockers(report)]))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
-    yield FactList.of(
-        [
-            *upgrade_outlook(report.upgrade),
-            *(
-                row
-                for _, fixes in groupby(report.suggestions, lambda fix: fix.unblocks)
-                for row in fits_if(list(fixes))
-            ),
-            *rejection_fixes(report.refused),
-            *group_fixes(report.groups),
-            *(("next step", text) for text in sentences.next_steps(report)),
-            *pending_fixes(
-                [_with_timing(group) for group in report.pending if not waiting.issuperset(group.pods)]
-            ),
-        ]
-    )
+    yield FactList.of([*upgrade_outlook(report.upgrade), *drain_fixes(report)])
     yield FactList.of(sentences.notes(report))
     if report.scale_down:
         yield scale_down_facts(report.scale_down, len(report.nodes))
@@ -99,6 +82,20 @@ def _blocks(report: Drain) -> Iterator[Block]:
         yield from timeline_blocks(report.timeline, report.seconds)
     if not report.blocked:  # the figures would omit the pods that stay on the cordoned nodes
         yield from load_blocks(report)
+
+
+def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
+    """Yield labeled rows with the fixes and next steps."""
+    for _, fixes in groupby(report.suggestions, lambda fix: fix.unblocks):
+        yield from fits_if(list(fixes))
+    yield from rejection_fixes(report.refused)
+    yield from group_fixes(report.groups)
+    yield from (("next step", text) for text in sentences.next_steps(report))
+    # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
+    waiting = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
+    yield from pending_fixes(
+        [_with_timing(group) for group in report.pending if not waiting.issuperset(group.pods)]
+    )
 
 
 def _with_timing(group: PendingGroup) -> PendingGroup:

@@ -46,6 +46,7 @@ def checked_scenario(
         expectations=[_expectation(scenario, check, release) for check in checks],
         simulation=simulation.brief(),
         nodes=[node.name for node in simulation.rooms],
+        unchanged=not (scenario.manifests or simulation.changes),
     )
 
 
@@ -71,6 +72,7 @@ def _expectation(scenario: Scenario, check: Check, release: Release) -> Expectat
         passed=check.passed,
         source=own,
         findings=[_finding(finding, check, own, release) for finding in check.findings],
+        next_steps=list(check.next_steps),
     )
 
 
@@ -98,6 +100,8 @@ def _message(finding: Finding) -> str:
     """Put the pod's detailed reasons before the event, which only counts nodes."""
     if finding.task is None or not (reasons := told(finding.task)):
         return finding.message
+    if finding.other_drains:
+        reasons = f"when draining {finding.drained[0]}: {reasons}"
     return finding.message.replace(finding.task.cause, f"{reasons}. Event: {finding.task.cause}", 1)
 
 

@@ -49,6 +49,7 @@ class Expectation(ReportObject, frozen=True):
     passed: Annotated[bool, doc("Whether it is met.")]
     source: Annotated[SourcePlace, doc("Its location in the scenario file.")]
     findings: Annotated[list[GateFinding], doc("Why it failed. Empty if it passed.")]
+    next_steps: Annotated[list[str], doc("What to do about the first few blocked drains.")] = []
 
 
 class ScenarioResult(ReportObject, frozen=True):
@@ -69,6 +70,7 @@ class ScenarioResult(ReportObject, frozen=True):
             "Whether it would pass with `autoscale`. Null unless it fails without, and there is an autoscaler."
         ),
     ] = None
+    unchanged: Annotated[bool, doc("Whether it has neither manifests nor changes.")] = False
 
     @property
     def findings(self) -> list[GateFinding]:

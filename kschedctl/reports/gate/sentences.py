@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.drain.document import drain_fixes
+from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.head import already_pending_facts
 from kschedctl.reports.model import SourcePlace
 from kschedctl.reports.next_steps import ADVICE_BY_RULE, FAILURE_COMMAND
+from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
+from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
 
 _RULES_ON_ALL_PODS = frozenset({"max-pending", "nodes-needed", "cost"})
 
@@ -47,7 +53,30 @@ def _next_steps(expectation: Expectation) -> list[str]:
     """Return advice for the rules that the simulation's own fixes do not cover."""
     if expectation.rule == "survives" and (step := expectation.findings[0].next_step):
         return [step, FAILURE_COMMAND]
-    return [ADVICE_BY_RULE[expectation.rule]] if expectation.rule in ADVICE_BY_RULE else []
+    if expectation.next_steps and len(expectation.findings) == 1:
+        return expectation.next_steps
+    return [*expectation.next_steps, *filter(None, [ADVICE_BY_RULE.get(expectation.rule)])]
+
+
+def drain_steps(reports: Iterable[Drain]) -> list[str]:
+    """Return the next steps of blocked drains. Each names the first drain that it was found for."""
+    first_drain: dict[str, str] = {}
+    for report in reports:
+        steps: list[str] = []
+        for label, text in drain_fixes(report):
+            steps.append(text if label or not steps else f"{steps.pop()}; {text}")
+        for step in steps:
+            first_drain.setdefault(step, nodes_phrase(report.nodes))
+    return [f"To drain {nodes}: {step}" for step, nodes in first_drain.items()]
+
+
+def surge_step(surge: int, strategy: str) -> str:
+    """Advise the surge with which an upgrade completes."""
+    if surge and (platform := WITHOUT_SURGE_SETTING.get(strategy)):
+        return (
+            f"{platform} has no maxSurge setting: add temporary nodes in another pool, and test with add-node"
+        )
+    return f"Set maxSurge to {surge} for the node pool and in the scenario (verified)"
 
 
 def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:
@@ -64,6 +93,8 @@ def outcome(scenario: ScenarioResult) -> str:
     """Summarize a scenario's simulation, or say why it could not be run."""
     if scenario.simulation is None:
         return f"could not be run: {scenario.error}"
+    if scenario.unchanged and not (scenario.simulation.wanted or scenario.simulation.removed):
+        return "No manifests or changes; checked the cluster as it is"
     return with_new_nodes(simulation_verdict(scenario.simulation), scenario.simulation.cluster)
 
 

@@ -24,7 +24,7 @@ _PROCEDURES: Final = {
     "aks": "AKS rolling upgrade",
     "openshift": "OpenShift in-place update",
 }
-_WITHOUT_SURGE_SETTING: Final = {"eks": "EKS", "openshift": "OpenShift"}
+WITHOUT_SURGE_SETTING: Final = {"eks": "EKS", "openshift": "OpenShift"}
 
 
 def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
@@ -100,7 +100,7 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     else:
         text = f"Use --max-surge {surge}, the smallest that works"
         pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
-        if surge and (platform := _WITHOUT_SURGE_SETTING.get(pool.strategy)):
+        if surge and (platform := WITHOUT_SURGE_SETTING.get(pool.strategy)):
             text += f". {platform} has no such setting: add temporary nodes in another pool, and test with --add-node"
         yield "next step", text
 

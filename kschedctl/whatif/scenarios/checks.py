@@ -43,6 +43,8 @@ class Finding(Struct, frozen=True):
         place: where it stands, where that is known.
         task: one of the pods that it is about, of which the report tells more.
         already_pending: Whether only pods that were pending before any change cause it.
+        drained: The nodes of the first drain that it blocks.
+        other_drains: Whether it blocks other drains too.
     """
 
     message: str
@@ -52,6 +54,8 @@ class Finding(Struct, frozen=True):
     place: Place | None = None
     task: Task | None = None
     already_pending: bool = False
+    drained: tuple[str, ...] = ()
+    other_drains: bool = False
 
 
 class Check(Struct, frozen=True):
@@ -63,6 +67,8 @@ class Check(Struct, frozen=True):
         field: Its path under `expectations`.
         findings: The violations. Empty if it passed.
         upgrade: The upgrade that it simulated, which has caveats of its own.
+        smallest_surge: The smallest surge with which a failed upgrade works, if any.
+        next_steps: The fixes that were searched for after the check.
     """
 
     rule: Rule
@@ -70,6 +76,8 @@ class Check(Struct, frozen=True):
     field: tuple[str | int, ...]
     findings: tuple[Finding, ...] = ()
     upgrade: UpgradePlan | None = None
+    smallest_surge: int | None = None
+    next_steps: tuple[str, ...] = ()
 
     @property
     def passed(self) -> bool:

@@ -23,20 +23,29 @@ _MOST = 20
 
 
 class _Blocker(Struct):
-    """A reason that prevents draining `nodes`, with the workload and PDB involved, if any."""
+    """A reason that blocks `drains`, with the workload, PDB and pod involved, if any."""
 
     why: str
     workload: WorkloadKey | None = None
     budget: PodDisruptionBudget | None = None
-    nodes: list[str] = field(default_factory=list)
+    task: Task | None = None
+    drains: list[list[str]] = field(default_factory=list)
 
     def finding(self) -> Finding:
         """Convert to a finding that points at the PDB, if there is one."""
-        text = f"{names_text(self.nodes, _NAMED)} cannot be drained: {self.why}"
+        nodes = [node for drain in self.drains for node in drain]
+        text = f"{names_text(nodes, _NAMED)} cannot be drained: {self.why}"
+        finding = Finding(
+            text,
+            self.workload,
+            task=self.task,
+            drained=tuple(self.drains[0]),
+            other_drains=len(self.drains) > 1,
+        )
         if self.budget is None:
-            return Finding(text, self.workload)
+            return finding
         rule = "minAvailable" if self.budget.spec.max_unavailable is None else "maxUnavailable"
-        return Finding(text, self.workload, about=key_of(self.budget), field=("spec", rule))
+        return replace(finding, about=key_of(self.budget), field=("spec", rule))
 
 
 def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observer = SILENT) -> Check:
@@ -56,7 +65,7 @@ def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observ
             plan = DrainPlan(fork, found.plan, found.session, together)
         for blocker in _blockers(plan, budgets):
             known = blockers.setdefault(blocker.why, blocker)
-            known.nodes += together
+            known.drains.append(together)
     findings = [blocker.finding() for blocker in [*blockers.values()][:_MOST]]
     if (more := len(blockers) - _MOST) > 0:
         findings.append(Finding(f"{plural(more, 'more drain blocker')} not shown"))
@@ -66,7 +75,7 @@ def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observ
 def drain_findings(plan: DrainPlan, nodes: list[str]) -> list[Finding]:
     """Describe each blocker of one drain of `nodes`."""
     budgets = {pdb.full_name: pdb for pdb in plan.world.all(PodDisruptionBudget)}
-    return [replace(blocker, nodes=nodes).finding() for blocker in _blockers(plan, budgets)]
+    return [replace(blocker, drains=[nodes]).finding() for blocker in _blockers(plan, budgets)]
 
 
 def _title(wanted: Drainable, nodes: Sequence[str]) -> str:
@@ -101,7 +110,11 @@ def _blockers(plan: DrainPlan, budgets: Mapping[str, PodDisruptionBudget]) -> It
     for task in plan.unscheduled:
         waiting.setdefault((task.workload, task.cause), []).append(task)
     for (workload, reason), tasks in waiting.items():
-        yield _Blocker(f"{plural(len(tasks), 'pod')} of {workload} cannot be rescheduled: {reason}", workload)
+        yield _Blocker(
+            f"{plural(len(tasks), 'pod')} of {workload} cannot be rescheduled: {reason}",
+            workload,
+            task=tasks[0],
+        )
     for task in plan.returning:
         why = f"{task.name} would return because it tolerates the cordon or sets spec.nodeName"
         yield _Blocker(why, task.workload)

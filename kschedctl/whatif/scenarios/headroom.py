@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator
 from fractions import Fraction
 from itertools import filterfalse
 
+from kschedctl.admission.invalid import Invalid
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.plugins.node_affinity import required_node_mask
-from kschedctl.scheduling.decision import Outcome
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ResourceUse, is_reserved
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
@@ -55,10 +55,12 @@ def _unscheduled_requests(
     cluster = result.session.cluster
     rows = None if pool is None else [cluster.nodes.row_of[name] for name in pool]
     for task in result.unscheduled:
-        if task.was_pending or task.outcome is Outcome.INVALID:
+        if task.was_pending:
             continue
-        spec = task.record.pod.spec if task.record else task.pod.spec
-        request = pod_requests(spec).get(resource)
+        pod = task.record.pod if task.record else result.session.admit(task.pod)
+        if isinstance(pod, Invalid):
+            continue
+        request = pod_requests(pod.spec).get(resource)
         amount = int(resource == PODS) if request is None else to_saturated_units(resource, request)
-        if amount and (rows is None or required_node_mask(spec, cluster)[rows].any()):
+        if amount and (rows is None or required_node_mask(pod.spec, cluster)[rows].any()):
             yield 1 + task.counted, amount

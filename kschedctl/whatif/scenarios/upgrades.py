@@ -30,7 +30,7 @@ def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Obs
     trials = UpgradeTrials(
         result.simulator.fork, result.plan, result.session, [wanted.nodes], observer=observer
     )
-    plan, findings = trials.run(settings), []
+    plan, findings, surge = trials.run(settings), [], None
     if not plan.possible:
         blockers = drain_findings(plan, [node.name for node in plan.steps[-1].nodes])
         blockers += map(Finding, plan.karpenter_blockers)
@@ -41,4 +41,4 @@ def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Obs
         if (more := len(blockers) - _MAX_FINDINGS) > 0:
             findings.append(Finding(f"{plural(more, 'more blocker')} not shown"))
     title = f"{'every node pool' if wanted.nodes == EVERY_NODE else wanted.nodes} can be upgraded"
-    return Check(Rule.UPGRADABLE, title, ("upgradable",), tuple(findings), upgrade=plan)
+    return Check(Rule.UPGRADABLE, title, ("upgradable",), tuple(findings), upgrade=plan, smallest_surge=surge)

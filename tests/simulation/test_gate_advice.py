@@ -1,0 +1,82 @@
+"""A gate says what it checked, why that failed and what to do."""
+
+import pytest
+
+from tests.consistency import cli
+from tests.mutation.clusters import EKS, container, deployment, manifest, nodes, running
+
+from .files import caveats, scenario
+
+GATE = "gate s.json -c c.json"
+WEB = {"matchLabels": {"app": "web"}}
+FULL = running("abc", template={"containers": [container(cpu="3")]})
+PROTECTED = [*running("a"), manifest("policy/v1", "PodDisruptionBudget", selector=WEB, minAvailable=1)]
+DRAINABLE = {"drainable": "*"}
+UPGRADABLE = {"upgradable": {"nodes": "*", "maxSurge": 0, "maxUnavailable": 1}}
+
+
+def printed(command):
+    return " ".join(cli.run(*command.split()).stdout.split())
+
+
+@pytest.mark.parametrize(
+    ("expectations", "workloads", "cause", "fix"),
+    [
+        (DRAINABLE, FULL, "Insufficient cpu: requests 3, 1 free", "Add 1 node"),
+        (UPGRADABLE, FULL, "Insufficient cpu: requests 3, 1 free", "Set maxSurge to 1"),
+        (
+            DRAINABLE,
+            PROTECTED,
+            "allows no disruption",
+            "Scale Deployment default/web to 2 replicas (verified",
+        ),
+        (
+            UPGRADABLE,
+            PROTECTED,
+            "allows no disruption",
+            "Scale Deployment default/web to 2 replicas (verified",
+        ),
+    ],
+)
+def test_blocked_drain_has_a_cause_and_a_fix(ask, expectations, workloads, cause, fix):
+    _, report = ask(GATE, s=scenario(expectations), c=[*nodes(), *workloads])
+    assert cause in report["scenarios"][0]["expectations"][0]["findings"][0]["message"]
+    assert fix in printed(GATE)
+
+
+@pytest.mark.parametrize(
+    ("fields", "step"),
+    [
+        ({}, "Set nodeTaintsPolicy: Honor in its spread constraint."),
+        ({"minDomains": 3}, "and keep minDomains at or below"),
+        ({"minDomains": 3, "nodeTaintsPolicy": "Honor"}, "Lower minDomains"),
+    ],
+)
+def test_spread_over_a_failed_zone(ask, fields, step):
+    spread = {"topologyKey": "topology.kubernetes.io/zone", "maxSkew": 1, "labelSelector": WEB}
+    spec = {"topologySpreadConstraints": [spread | {"whenUnsatisfiable": "DoNotSchedule"} | fields]}
+    gate = scenario({"survives": {"zones": 1}}, failMode="unreachable")
+    ask(GATE, s=gate, c=[*nodes(), *running("abc", template=spec)])
+    assert step in printed(GATE)
+
+
+def test_gate_without_manifests_says_so(ask):
+    ask(GATE, s=scenario({"schedulable": "all"}), c=nodes(), m=deployment(0))
+    assert "No manifests or changes" in printed(GATE)
+    assert "No manifests or changes" not in printed(f"{GATE} -f m.json")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "unused"),
+    [("-f other.json", True), ("-f ./m.json", False), ("t.json -f other.json", False)],
+)
+def test_manifests_that_no_scenario_uses_are_a_caveat(ask, arguments, unused):
+    gate = scenario({"schedulable": "all"}, metadata={"name": "without manifests"})
+    own = scenario({"schedulable": "all"}, manifests=["m.json"])
+    _, report = ask(f"{GATE} {arguments}", s=own, t=gate, c=nodes(), m=deployment(1), other=deployment(99))
+    assert ("manifests-unused" in caveats(report["scenarios"][0]["simulation"])) is unused
+
+
+def test_surge_is_not_advised_on_a_platform_without_the_setting(ask):
+    ask(GATE, s=scenario(UPGRADABLE), c=[*nodes(EKS), *FULL])
+    assert "Next step: EKS has no maxSurge setting" in printed(GATE)
