@@ -118,7 +118,7 @@ def _checklist(block: Checklist) -> Iterator[str]:
     lines = [f"**{escaped(block.answer.text)}**", ""]
     for check in block.checks:
         if not check.passed:
-            lines.append(f"- expected: {escaped(check.text)}")
+            lines.append(f"- {escaped(check.text)}")
             lines += [f"  - {escaped(text)} ({_code(place)})" for text, place in check.findings]
     if len(lines) > 2:
         yield "\n".join(lines)

@@ -23,7 +23,7 @@ def printed(command):
     ("expectations", "workloads", "cause", "fix"),
     [
         (DRAINABLE, FULL, "Insufficient cpu: requests 3, 1 free", "Add 1 node"),
-        (UPGRADABLE, FULL, "Insufficient cpu: requests 3, 1 free", "Set maxSurge to 1"),
+        (UPGRADABLE, FULL, "Insufficient cpu: requests 3, 1 free", "Set maxSurge to 3"),
         (
             DRAINABLE,
             PROTECTED,
