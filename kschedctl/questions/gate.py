@@ -26,8 +26,8 @@ from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
 from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
 from kschedctl.reports.caveats.cluster import unknown_fields_caveat
+from kschedctl.reports.caveats.expectations import expectation_caveats
 from kschedctl.reports.caveats.unused_manifests import unused_manifests_caveats
-from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.model import Caveat
@@ -160,7 +160,7 @@ def _run(
     run = run_question(cluster, question, release, drains=expectations.drains)
     basis = Basis(cluster.session, options_of(cluster, question), plan_of(question, release))
     checks = check_all(expectations, run.found, release, basis, observer, workers)
-    caveats = [caveat for check in checks if check.upgrade for caveat in upgrade_caveats(check.upgrade)]
+    caveats = list(expectation_caveats(checks, run.found))
     caveats += unmodeled_caveats(
         run.found.world.scale_up
     )  # the checks may rely on more than the simulation did

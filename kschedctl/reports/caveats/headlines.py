@@ -13,6 +13,7 @@ _QUALIFIERS: Final = {
     "multi-attach": "but a volume is in use on another node",
     "namespace-node-selector": "uncertain: the namespace may add a node selector",
     "scheduler-differs": "uncertain: the cluster's scheduler is configured differently",
+    "unscheduled-not-counted": "but some pods are not scheduled",
     KINDS_NOT_EVALUATED: "some custom resources not counted",
     FIELDS_IGNORED: "some custom resource fields ignored",
 }

@@ -75,6 +75,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "unknown-fields": "The manifests have fields that the API does not define.",
     "unknown-scheduler": "No profile matches a pod's `schedulerName`.",
     "unknown-version": "The Kubernetes version is not supported, so the nearest one was simulated.",
+    "unscheduled-not-counted": "An expectation passed without the pods that the change leaves unscheduled.",
     "upgrade-assumed": "A node pool upgrade was simulated in one node order, and assumes that new nodes start.",
     "upgrade-restricted": "A Karpenter NodePool's limits, status or disruption settings restrict an upgrade.",
     "upgrade-timeout": "A step of a node pool upgrade may outlast the platform's drain timeout.",
