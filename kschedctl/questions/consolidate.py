@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types.files import load_instance_types
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.disruption_caveats import disruption_caveats
 from kschedctl.questions.heads import adds_nodes, head_of, texts_of, with_caveats_of_run
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.reports.caveats.kinds_read import Effects
@@ -121,6 +122,9 @@ def consolidate(
         drains=True,
         new_nodes=adds_nodes(question.changes),
         changes=True,
+    )
+    head = replace(
+        head, cluster=with_caveats(head.cluster, *disruption_caveats(cluster, shrunk.found, wish.survival))
     )
     if shrunk.drains:
         head = with_caveats_of_run(head, cluster, shrunk.found, effects)

@@ -22,16 +22,15 @@ from kschedctl.errors import KschedError
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers
 from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.disruption_caveats import scenario_caveats
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
 from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
 from kschedctl.reports.caveats.cluster import unknown_fields_caveat
-from kschedctl.reports.caveats.expectations import expectation_caveats
 from kschedctl.reports.caveats.unused_manifests import unused_manifests_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.scale_up.build import CLOUD_CAPACITY, unmodeled_caveats
 from kschedctl.reports.summaries import scheduler_summary, with_caveats
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
@@ -160,18 +159,11 @@ def _run(
     run = run_question(cluster, question, release, drains=expectations.drains)
     basis = Basis(cluster.session, options_of(cluster, question), plan_of(question, release))
     checks = check_all(expectations, run.found, release, basis, observer, workers)
-    caveats = list(expectation_caveats(checks, run.found))
-    caveats += unmodeled_caveats(
-        run.found.world.scale_up
-    )  # the checks may rely on more than the simulation did
-    caveats += extra_caveats
+    caveats = [*scenario_caveats(cluster, run.found, expectations, checks), *extra_caveats]
     if any(finding.drained for check in checks for finding in check.findings):
         from kschedctl.questions.blocked_drains import with_drain_advice  # slow to import
 
         checks = [with_drain_advice(c, expectations.upgradable, run.found, cluster, release) for c in checks]
-    disrupts = expectations.drains or expectations.survives_nodes or expectations.survives_zones
-    if disrupts and cluster.autoscales and run.found.session.has_autoscaler:
-        caveats.append(CLOUD_CAPACITY)
     summary, messages = run.report.cluster, {caveat.message for caveat in caveats}
     if expectations.no_unread and (repeated := unknown_fields_caveat(release.unknown)):
         messages.add(repeated.message)  # the fields are findings, so the scenario fails in any case

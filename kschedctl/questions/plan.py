@@ -22,6 +22,7 @@ from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.disruption_caveats import disruption_caveats
 from kschedctl.questions.heads import adds_nodes, head_of, texts_of, with_caveats_of_run
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.reports.caveats.attach_limits import attach_limits_caveat
@@ -33,6 +34,7 @@ from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.disruption.survival import Survival
 from kschedctl.whatif.fleet.catalogue import catalogue_for
 from kschedctl.whatif.fleet.mix import cheapest_fleet
 from kschedctl.whatif.fleet.wish import Wish
@@ -128,7 +130,9 @@ def plan(
         new_nodes=adds_nodes(question.changes) or bool(templates),
         changes=True,
     )
-    head = replace(head, cluster=with_caveats(head.cluster, attach_limits_caveat(found.world)))
+    survival = Survival(question.survive_nodes, question.survive_zones, question.fail_mode)
+    caveats = attach_limits_caveat(found.world), *disruption_caveats(cluster, found, survival)
+    head = replace(head, cluster=with_caveats(head.cluster, *caveats))
     return plan_report(
         fleet,
         wish,

@@ -20,9 +20,8 @@ from kschedctl.framework.configuration import Extender
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.disruption_caveats import scenario_caveats
 from kschedctl.questions.simulate import SimulationQuestion, caveats_of_run, options_of, plan_of, run_of
-from kschedctl.reports.caveats.expectations import expectation_caveats
-from kschedctl.reports.scale_up.build import unmodeled_caveats
 from kschedctl.reports.sweep.model import SweepTrial
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.scheduling.options import TieBreak
@@ -111,8 +110,7 @@ def _run(cluster: Cluster, release: Release, trial: Trial) -> SweepTrial:
     caveats, unjudged = caveats_of_run(
         cluster, found, release, trial.question, drains=trial.expectations.drains
     )
-    caveats += expectation_caveats(checks, found)
-    caveats += [caveat for caveat in unmodeled_caveats(found.world.scale_up) if caveat not in caveats]
+    caveats += [c for c in scenario_caveats(decided, found, trial.expectations, checks) if c not in caveats]
     failed = any(task.outcome in (Outcome.INVALID, Outcome.ERROR) for task in found.unscheduled)
     return SweepTrial(
         values=list(trial.values),

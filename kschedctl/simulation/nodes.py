@@ -11,9 +11,10 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.meta import Condition, ObjectMeta
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.phrases import names_text
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.resource import ResourceSlice
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.tolerations import tolerates
@@ -39,7 +40,8 @@ _TRANSIENT_TAINTS: Final = (
 """Key prefixes of taints that describe the state of one node, so that a new node of its pool lacks them."""
 _NODE_NAME_LABELS: Final = ("/node", "/nodename", "/nodeid", "/hostname")
 """Key suffixes of labels in which local storage drivers repeat the node's name to pin their volumes."""
-_UNREACHABLE: Final = tuple(Taint(key=UNREACHABLE_TAINT, effect=e) for e in ("NoSchedule", "NoExecute"))
+UNREACHABLE: Final = Taint(key=UNREACHABLE_TAINT, effect="NoExecute")
+_NOT_READY: Final = (Condition(type="Ready", status="False"),)
 
 
 def add_nodes(world: World, shape: Node, count: int, like: Node | None = None) -> list[Node]:
@@ -213,8 +215,14 @@ def remove_nodes(world: World, nodes: Sequence[Node], mode: FailMode = FailMode.
     names = {node.name for node in nodes}
     if mode is FailMode.UNREACHABLE:
         for node in nodes:
-            world.put(with_taint(with_taint(node, _UNREACHABLE[0]), _UNREACHABLE[1]))
-        evict_intolerant(world, names, _UNREACHABLE[1], Shutdown.STUCK)
+            world.put(with_taint(with_taint(node, replace(UNREACHABLE, effect="NoSchedule")), UNREACHABLE))
+        evict_intolerant(world, names, UNREACHABLE, Shutdown.STUCK)
+        staying = [p for p in world.pods_on(names) if not (p.is_terminating or is_daemon(p) or is_static(p))]
+        for pod in staying:
+            world.put(replace(pod, status=replace(pod.status, conditions=_NOT_READY)))
+        if staying:
+            pods = names_text([pod.full_name for pod in staying])
+            world.notes.append(f"not replaced, because of a toleration for unreachable nodes: {pods}")
         return
     for pod in world.pods_on([*names, ""]):
         if is_daemon(pod) or is_static(pod):
@@ -232,10 +240,10 @@ def evict_intolerant(world: World, nodes: Collection[str], taint: Taint, shutdow
     DaemonSet pods are left to their controller.
     """
     for pod in world.pods_on(nodes):
-        first = next((t for t in pod.spec.tolerations if tolerates(t, taint)), None)
-        if (
-            (first is None or first.toleration_seconds is not None)
-            and not is_daemon(pod)
-            and not is_static(pod)
-        ):
+        if not (tolerates_forever(pod.spec, taint) or is_daemon(pod) or is_static(pod)):
             world.evict_pod(pod, shutdown)
+
+
+def tolerates_forever(spec: PodSpec, taint: Taint) -> bool:
+    """Return whether the first toleration that matches a NoExecute taint has no tolerationSeconds."""
+    return next((t.toleration_seconds is None for t in spec.tolerations if tolerates(t, taint)), False)

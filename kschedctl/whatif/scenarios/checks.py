@@ -10,6 +10,7 @@ from kschedctl.errors import Place
 from kschedctl.simulation.task import Task
 from kschedctl.sources.lines import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradePlan
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
 
@@ -69,6 +70,7 @@ class Check(Struct, frozen=True):
         upgrade: The upgrade that it simulated, which has caveats of its own.
         smallest_surge: The smallest surge with which a failed upgrade works, if any.
         next_steps: The fixes that were searched for after the check.
+        with_new_nodes: A simulation with the nodes that it added, which has caveats of its own.
     """
 
     rule: Rule
@@ -78,6 +80,7 @@ class Check(Struct, frozen=True):
     upgrade: UpgradePlan | None = None
     smallest_surge: int | None = None
     next_steps: tuple[str, ...] = ()
+    with_new_nodes: SimulationResult | None = None
 
     @property
     def passed(self) -> bool:

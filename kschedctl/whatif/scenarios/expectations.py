@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import and_more, names_text, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers
 from kschedctl.simulation.task import Eviction, PodOrigin, Task, pod_count
@@ -281,18 +282,15 @@ class _Judge:
         return [Finding(f"no pod of {key} is scheduled: {first.cause}", key, task=first)]
 
     def _pods_of(self, key: WorkloadKey) -> dict[str, str]:
-        """Map a workload's bound pods to their final nodes."""
-        cluster = self._found.session.cluster
-        workload = {t.record.id: t.workload for t in self._found.tasks if t.record is not None}
-        names = cluster.nodes.names
-        found = {}
-        for record in cluster.pods.records:
-            row, source = int(cluster.pods.node[record.id]), record.pod.source
-            if row < 0 or source is None:
-                continue
-            if workload.get(record.id) == key or self._is_of(source, key):
-                found[record.full_name] = names[row]
-        return found
+        """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
+        world = self._found.world
+        nodes = (
+            n.name for n in world.nodes if all(taint.key != UNREACHABLE_TAINT for taint in n.spec.taints)
+        )
+        pods = (
+            pod for pod in world.pods_on(nodes) if pod.namespace == key.namespace and not pod.is_terminating
+        )
+        return {pod.full_name: pod.spec.node_name for pod in pods if self._is_of(pod, key)}
 
     def _domains(self, label: str) -> dict[str, str]:
         """Map the nodes that have a label to its value."""

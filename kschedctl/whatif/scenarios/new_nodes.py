@@ -42,9 +42,9 @@ def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pe
         findings.append(
             Finding(f"autoscaling adds {plural(len(nodes), 'node')}, expected at most {maximum} ({where})")
         )
-    pending = [task for task in result.pending if basis.scope is None or basis.scope(task)]
+    pending = [*filter(basis.scope, (*result.pending, *result.not_created, *result.refused))]
     if len(pending) > max_pending:
-        if not result.session.has_autoscaler:
+        if pending[0].pending and not result.session.has_autoscaler:
             raise UsageError(
                 "maxNewNodes requires a node autoscaler, but the input shows none",
                 hint="Include the NodePools or the cluster-autoscaler-status ConfigMap, or set nodeGroups.",

@@ -23,7 +23,7 @@ from kschedctl.whatif.fleet.mix import cheapest_fleet
 from kschedctl.whatif.fleet.wish import Fleet, Wish
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.scenario import Cost, Expectations, NodesNeeded
-from kschedctl.whatif.simulate import Plan, simulate
+from kschedctl.whatif.simulate import Plan, SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey
 
 
@@ -57,21 +57,22 @@ def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = S
         InputError: The node file is invalid.
     """
     shape = wanted.loaded or _shape(wanted)
-    lacking = _lacking(basis, 0, shape)
-    left, tried = lacking, 0
+    trial, tried = simulate(basis.loaded, basis.options, basis.plan), 0
+    lacking, total = _unscheduled(trial, basis)
 
     def gained(count: int) -> int:
-        nonlocal left, tried
+        nonlocal trial, tried
         observer.progress("clusters filled", tried, None)
-        left, tried = _lacking(basis, count, shape), tried + 1
-        return len(lacking) - len(left)
+        plan = replace(basis.plan, changes=(*basis.plan.changes, dataclasses.replace(shape, count=count)))
+        trial, tried = simulate(basis.loaded, basis.options, plan), tried + 1
+        return total - _unscheduled(trial, basis)[1]
 
     title = f"needs at most {plural(wanted.at_most, 'more node')} like {wanted.shape.removeprefix('like=')}"
     finding = None
     if lacking:
-        found = fewest_nodes(gained, len(lacking))
+        found = fewest_nodes(gained, total)
         if found.nodes is None:
-            more = plural(found.tried, "more node")
+            more, (left, _) = plural(found.tried, "more node"), _unscheduled(trial, basis)
             finding = Finding(
                 f"adding nodes of this type is not enough: with {more}, {_describe(left)}", _whose(left)
             )
@@ -80,7 +81,9 @@ def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = S
             finding = Finding(f"{text}. Without new nodes, {_describe(lacking)}", _whose(lacking))
     if finding is not None:
         finding = replace(finding, already_pending=all(task.was_pending for task in lacking))
-    return Check(Rule.NODES_NEEDED, title, ("nodesNeeded",), () if finding is None else (finding,))
+    return Check(
+        Rule.NODES_NEEDED, title, ("nodesNeeded",), (finding,) if finding else (), with_new_nodes=trial
+    )
 
 
 def check_cost(wanted: Cost, basis: Basis, observer: Observer = SILENT) -> Check:
@@ -110,7 +113,7 @@ def check_cost(wanted: Cost, basis: Basis, observer: Observer = SILENT) -> Check
     if finding is not None and basis.loaded.pending():
         unscheduled = list(filter(basis.scope, simulate(basis.loaded, basis.options, basis.plan).unscheduled))
         finding = replace(finding, already_pending={task.was_pending for task in unscheduled} == {True})
-    return Check(Rule.COST, title, ("cost",), () if finding is None else (finding,))
+    return Check(Rule.COST, title, ("cost",), (finding,) if finding else (), with_new_nodes=fleet.found)
 
 
 def _shape(wanted: NodesNeeded) -> AddNode:
@@ -129,11 +132,11 @@ def _whose(tasks: Sequence[Task]) -> WorkloadKey | None:
     return workloads.pop() if len(workloads) == 1 else None
 
 
-def _lacking(basis: Basis, count: int, shape: AddNode) -> list[Task]:
-    """Return the pods that stay unscheduled after adding `count` nodes."""
-    added = [dataclasses.replace(shape, count=count)] if count else []
-    plan = replace(basis.plan, changes=(*basis.plan.changes, *added))
-    return list(filter(basis.scope, simulate(basis.loaded, basis.options, plan).unscheduled))
+def _unscheduled(result: SimulationResult, basis: Basis) -> tuple[list[Task], int]:
+    """Return the unscheduled pods, and their number plus the old pods that their rollouts have yet to replace."""
+    tasks = list(filter(basis.scope, result.unscheduled))
+    workloads = {task.workload for task in tasks}
+    return tasks, len(tasks) + sum(rollout.old for rollout in result.stuck if rollout.workload in workloads)
 
 
 def _describe(tasks: Sequence[Task]) -> str:
