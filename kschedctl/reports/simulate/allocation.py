@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import accumulate
+from operator import mul
 from typing import Annotated, Final
 
 from kschedctl.objects.go import INT64_MAX
@@ -36,25 +38,19 @@ def allocation_samples(tasks: Sequence[Task], after: Utilization) -> list[Alloca
     """Sample the allocation evenly over the arrivals. The last sample equals the final utilization."""
     if len(tasks) < _FEW:
         return []
-    amounts = [{} if task.record is None else {**task.record.pod_class.requests, PODS: 1} for task in tasks]
-    names = [name for name in after.resources if any(one.get(name) for one in amounts)]
-    used = after.total()
-    placed = {
-        name: sum(one.get(name, 0) for one, task in zip(amounts, tasks, strict=True) if task.placed)
-        for name in names
-    }
-    asked = {name: max(0, used[name].requested - placed[name]) for name in names}
-    allocated = dict(asked)
-    step = -(-len(tasks) // _SAMPLES)
-    found = [AllocationSample(0, dict(asked), dict(allocated))]
-    for number, (one, task) in enumerate(zip(amounts, tasks, strict=True), 1):
-        for name in names:
-            amount = one.get(name, 0)
-            asked[name] = min(asked[name] + amount, INT64_MAX)
-            allocated[name] = min(allocated[name] + (amount if task.placed else 0), INT64_MAX)
-        if number % step == 0 or number == len(tasks):
-            found.append(AllocationSample(number, dict(asked), dict(allocated)))
-    return found
+    requests = [{} if task.record is None else {**task.record.pod_class.requests, PODS: 1} for task in tasks]
+    placed, used, step = [task.placed for task in tasks], after.total(), -(-len(tasks) // _SAMPLES)
+    samples = [AllocationSample(count, {}, {}) for count in (*range(0, len(tasks), step), len(tasks))]
+    for name in after.resources:
+        if not any(amounts := [request.get(name, 0) for request in requests]):
+            continue
+        granted = list(map(mul, amounts, placed))
+        before = max(0, used[name].requested - sum(granted))
+        asked, allocated = (list(accumulate(column, initial=before)) for column in (amounts, granted))
+        for sample in samples:
+            sample.asked[name] = min(asked[sample.pods], INT64_MAX)
+            sample.allocated[name] = min(allocated[sample.pods], INT64_MAX)
+    return samples
 
 
 def allocation_figures(samples: Sequence[AllocationSample], room: dict[str, int]) -> list[Curves]:

@@ -277,18 +277,26 @@ def placement(task: Task, *, detail: bool = False) -> PodPlacement:
 
 
 def _workload(key: WorkloadKey, tasks: Sequence[Task], place: Place | None) -> WorkloadPlacement:
-    nodes = sorted(task.node for task in tasks if task.node is not None)
+    nodes: dict[str, int] = {}
+    wanted = pending = not_created = refused = 0
+    for task in tasks:  # one pass, because every bare pod is a workload
+        wanted += (count := 1 + task.counted)
+        pending += count if task.pending else 0
+        not_created += count if task.waits_for else 0
+        refused += count if task.refusal is not None else 0
+        if task.node is not None:
+            nodes[task.node] = nodes.get(task.node, 0) + 1
     return WorkloadPlacement(
         kind=key.kind,
         namespace=key.namespace,
         name=key.name,
         source=source_place(place),
-        wanted=pod_count(tasks),
-        placed=len(nodes),
-        pending=pod_count(task for task in tasks if task.pending),
-        not_created=pod_count(task for task in tasks if task.waits_for),
-        refused=pod_count(task for task in tasks if task.refusal is not None),
-        nodes=dict(Counter(nodes)),
+        wanted=wanted,
+        placed=sum(nodes.values()),
+        pending=pending,
+        not_created=not_created,
+        refused=refused,
+        nodes=dict(sorted(nodes.items())),
     )
 
 
