@@ -9,9 +9,10 @@ from types import MappingProxyType
 from typing import Final
 
 from msgspec.structs import replace
+from rich.cells import cell_len, set_cell_size
 from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderResult
 from rich.segment import Segment
-from rich.table import Table as Grid
+from rich.style import Style
 from rich.text import Text
 
 from kschedctl.reports.document import (
@@ -188,17 +189,15 @@ def _facts(facts: Sequence[Fact], medium: Medium, width: int) -> RenderableType 
     if not rows:
         return None
     beside = width - GAP - max(len(title) for title, _ in rows)
-    if any(beside < len(word) <= width - _INDENT for _, entry in rows for word in entry.text.split()):
+    if beside < 1 or any(
+        beside < len(word) <= width - _INDENT for _, entry in rows for word in entry.text.split()
+    ):
         # Labels get their own lines if that keeps a long name whole.
         return Group(
             *(part for title, entry in rows for part in (Text(title, "dim"), _indented(entry)) if part)
         )
-    grid = Grid.grid(padding=(0, GAP))
-    grid.add_column(no_wrap=True, style="dim")
-    grid.add_column(overflow="fold")
-    for title, entry in rows:
-        grid.add_row(Text(title), entry)
-    return grid
+    columns = GAP + max(cell_len(title) for title, _ in rows)
+    return Group(*(_Indented(entry, columns, title) for title, entry in rows))
 
 
 def _fact_lines(fact: Fact, medium: Medium) -> Iterator[str]:
@@ -210,15 +209,17 @@ def _fact_lines(fact: Fact, medium: Medium) -> Iterator[str]:
 
 
 class _Indented:
-    """Indents a part. Unlike rich's Padding, it does not crop long lines."""
+    """Indents a part, with an optional label in the margin. Unlike rich's Padding, it does not crop long lines."""
 
-    def __init__(self, part: RenderableType, columns: int) -> None:
-        self._part, self._columns = part, columns
+    def __init__(self, part: RenderableType, columns: int, label: str = "") -> None:
+        self._part, self._columns, self._label = part, columns, label
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         inner = options.update(width=max(1, options.max_width - self._columns))
+        label = self._label
         for line in Segment.split_lines(console.render(self._part, inner)):
-            yield Segment(" " * self._columns)
+            yield Segment(set_cell_size(label, self._columns), Style(dim=True) if label else None)
+            label = ""
             yield from line
             yield Segment.line()
 
