@@ -22,15 +22,16 @@ _UNSAFE: Final = (
 _LOGGING_COMMAND: Final = r"#(?=#(?:vso)?\[)"
 """CI logging commands that take effect anywhere in a line: `##[group]`, `##vso[task.setvariable]`."""
 _ANY_UNSAFE: Final = re.compile(f"[{_UNSAFE}]|{_LOGGING_COMMAND}")
-_UNSAFE_IN_LINES: Final = re.compile(f"(?!\n)[{_UNSAFE}]|{_LOGGING_COMMAND}")
-_UNSAFE_IN_JSON: Final = re.compile(rf"\\u[0-9a-f]{{4}}|\\[bfnrt]|(?!\n)[{_UNSAFE}]|{_LOGGING_COMMAND}")
+# Compiled on first use, because most runs need neither.
+_UNSAFE_IN_LINES: Final = f"(?!\n)[{_UNSAFE}]|{_LOGGING_COMMAND}"
+_UNSAFE_IN_JSON: Final = rf"\\u[0-9a-f]{{4}}|\\[bfnrt]|(?!\n)[{_UNSAFE}]|{_LOGGING_COMMAND}"
 _WORKFLOW_COMMAND: Final = re.compile(r"^([ \t]*):(?=:[A-Za-z].*::)", re.MULTILINE)
 """GitHub workflow commands, which take effect at the start of a line, even if indented: `::error title=x::`."""
 
 
 def safe_text(text: str, *, lines: bool = False) -> str:
     r"""Replace each unsafe character with an escape such as `\u{1b}`. Keep newlines only if `lines` is set."""
-    return (_UNSAFE_IN_LINES if lines else _ANY_UNSAFE).sub(_shown, text)
+    return (re.compile(_UNSAFE_IN_LINES) if lines else _ANY_UNSAFE).sub(_shown, text)
 
 
 def without_commands(text: str) -> str:
@@ -50,12 +51,12 @@ def safe_command(text: str, mark: str) -> str:
 
 def safe_json(text: str) -> str:
     r"""Escape unsafe characters in JSON text as `\u202e`. The decoded value is unchanged."""
-    return _UNSAFE_IN_LINES.sub(_escaped, text)
+    return re.sub(_UNSAFE_IN_LINES, _escaped, text)
 
 
 def is_safe_json(text: str) -> bool:
     """Return whether JSON text is free of unsafe characters, escaped or not."""
-    return _UNSAFE_IN_JSON.search(text) is None
+    return re.search(_UNSAFE_IN_JSON, text) is None
 
 
 def with_safe_text(value: T) -> T:

@@ -30,7 +30,6 @@ from kschedctl.plugins.affinity_counts import (
     TermCounter,
 )
 from kschedctl.plugins.existing_terms import ExistingTerms
-from kschedctl.plugins.hints.affinity import AffinityHints
 from kschedctl.plugins.signatures import Fragments
 from kschedctl.plugins.term_namespaces import TermNamespaces
 
@@ -63,6 +62,8 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on added, deleted and relabeled pods, and on nodes that change domain."""
+        from kschedctl.plugins.hints.affinity import AffinityHints
+
         return AffinityHints(self.context.facts).interests()
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[FilterState]:
@@ -197,10 +198,13 @@ class InterPodAffinity(Plugin[FilterState, Ints]):
         self, pod: PodRecord, cluster: ClusterState, state: FilterState | None, feasible: Ints | None
     ) -> tuple[Background, ...]:
         """List the matching pods of each term by domain."""
+        is_scored = feasible is not None and not self.pre_score(pod, cluster, feasible).skip
+        if state is None and not is_scored:
+            return ()
         from kschedctl.plugins.explanations.affinity import filter_backgrounds, score_backgrounds
 
         found = [] if state is None else [*filter_backgrounds(state, cluster)]
-        if feasible is not None and not self.pre_score(pod, cluster, feasible).skip:
+        if is_scored:
             hard_weight = self.context.args.hard_pod_affinity_weight
             towards = cluster.extension(ExistingTerms, ExistingTerms).towards(pod)
             points = [

@@ -27,7 +27,6 @@ from kschedctl.objects.pod_requests import (
 from kschedctl.objects.units import amount_texts
 from kschedctl.plugins.device_backed import DeviceBackedResources
 from kschedctl.plugins.explanations.usage import usage_gap
-from kschedctl.plugins.hints.resources import ResourceHints
 from kschedctl.plugins.packing import SCORERS, Packing, scored_requests
 from kschedctl.plugins.placement_packing import placement_score
 from kschedctl.plugins.signatures import Fragments, of_requests
@@ -105,6 +104,8 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on freed resources and on new or larger nodes."""
+        from kschedctl.plugins.hints.resources import ResourceHints
+
         gates = self.context.gates
         hints = ResourceHints(
             self._devices,

@@ -29,7 +29,6 @@ from kschedctl.framework.status import Background, Code, Detail, Status
 from kschedctl.framework.verdicts import Verdicts, first_of
 from kschedctl.objects.selectors import SelectorError
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.plugins.hints.spread import SpreadHints
 from kschedctl.plugins.signatures import Fragments
 from kschedctl.plugins.spread_constraints import HARD, ConstraintBuilder, SpreadConstraint
 from kschedctl.plugins.spread_counts import (
@@ -74,6 +73,8 @@ class PodTopologySpread(Plugin[tuple[HardCounts, ...], SoftState]):
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to the pods and nodes that a constraint counts."""
+        from kschedctl.plugins.hints.spread import SpreadHints
+
         return SpreadHints(
             partial(self._constraints.applying, action=HARD),
             nominations=self.context.facts.nominations_wake_by_topology,

@@ -46,7 +46,6 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.rollout import predecessors_report
-from kschedctl.reports.rooms.build import rooms_now
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Decision, Outcome
@@ -202,6 +201,8 @@ def _explain(
                 searched="fully" if suggest is FULL else "briefly",
             )
         if rooms and report.nodes:
+            from kschedctl.reports.rooms.build import rooms_now
+
             report = msgspec.structs.replace(report, rooms=rooms_now(found.cluster))
         if nodes is not None:
             report = msgspec.structs.replace(report, stories=stories_of(question, found, nodes, costs))

@@ -6,6 +6,7 @@ Every decision takes this path, whether its plugin results are fresh or reused f
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 import numpy as np
 import numpy.typing as npt
@@ -22,11 +23,13 @@ from kschedctl.framework.status import Code, Status
 from kschedctl.preemption.result import PreemptionResult
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.evaluation import Evaluation
-from kschedctl.scheduling.leaders import Leaders
 from kschedctl.scheduling.node_search import NodeSearch, search
 from kschedctl.scheduling.policy import SchedulingPolicy
 from kschedctl.scheduling.post_filter import ASK_ALL, PostFilterResult, PostFilterRule, run_post_filter
 from kschedctl.scheduling.rebuilt import score_rebuilt
+
+if TYPE_CHECKING:
+    from kschedctl.scheduling.leaders import Leaders
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]

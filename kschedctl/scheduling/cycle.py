@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
@@ -17,7 +17,6 @@ from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.fit_error import NO_NODES
 from kschedctl.framework.runtime import Framework, PreFilterPhase
-from kschedctl.scheduling.class_cache import ClassCache
 from kschedctl.scheduling.conclusion import conclude
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.evaluation import Evaluation, evaluate
@@ -26,6 +25,9 @@ from kschedctl.scheduling.made_up import unless_made_up
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.scheduling.policy import SchedulingPolicy
 from kschedctl.scheduling.post_filter import ASK_ALL, PostFilterRule
+
+if TYPE_CHECKING:
+    from kschedctl.scheduling.class_cache import ClassCache
 
 Ints = npt.NDArray[np.int64]
 
@@ -51,7 +53,8 @@ class Scheduler:
         self.extenders = Extenders(configuration.extenders, transport)
         self._policy = SchedulingPolicy(configuration, self.options, self.extenders)
         self._known_of: ClusterState | None = None
-        self._classes, self._failures = ClassCache(), KnownFailures()
+        self._class_cache: ClassCache | None = None
+        self._failures = KnownFailures()
         self._frameworks = {
             profile.scheduler_name: Framework(
                 profile, configuration.registry, configuration.version, configuration.gates
@@ -132,7 +135,7 @@ class Scheduler:
     ) -> Decision:
         """Decide for a pod without a nomination, reusing results from equivalent pods if possible."""
         if self._known_of is not cluster:
-            self._known_of, self._classes, self._failures = cluster, ClassCache(), KnownFailures()
+            self._known_of, self._class_cache, self._failures = cluster, None, KnownFailures()
         asks_all = post_filter is ASK_ALL
         known = self._failures.find(framework, pod, cluster) if asks_all else None
         if known is not None and known.evaluation is not None:
@@ -188,6 +191,14 @@ class Scheduler:
         return unless_made_up(
             conclude(self._policy, framework, pod, cluster, evaluation, post_filter=post_filter, ranks=ranks)
         )
+
+    @property
+    def _classes(self) -> ClassCache:
+        if self._class_cache is None:
+            from kschedctl.scheduling.class_cache import ClassCache  # `explain` does not need it
+
+            self._class_cache = ClassCache()
+        return self._class_cache
 
     @property
     def _every(self) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import gc
-import gzip
 import io
 import mmap
 import os
@@ -140,6 +139,8 @@ class Input:
         return content
 
     def _unpacked(self, raw: Buffer, limit: int) -> bytearray:
+        import gzip
+
         content = bytearray()
         try:
             with gzip.GzipFile(fileobj=io.BytesIO(raw)) as packed:

@@ -105,6 +105,7 @@ def test_help_imports_nothing_heavy(module):
         "kschedctl.questions.simulate",
         "kschedctl.reports.explain.figures",
         "kschedctl.run.run",
+        "kschedctl.scheduling.class_cache",
         "kschedctl.whatif.changes.changes",
     ],
 )

@@ -10,11 +10,11 @@ from kschedctl.objects.names import dns_subdomain_problems
 _MAX_GMSA_KIB = 64
 _MAX_DOMAIN = 256
 _MAX_USER = 104
-_NET_BIOS = re.compile(r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}')
+_NET_BIOS = r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}'
 _DOMAIN_LABEL = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
-_DOMAIN = re.compile(rf"{_DOMAIN_LABEL}(?:\.{_DOMAIN_LABEL})*")
-_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
-_NOT_OF_A_USER = re.compile(r'["/\\:;|=,+*?<>@\[\]]')
+_DOMAIN = rf"{_DOMAIN_LABEL}(?:\.{_DOMAIN_LABEL})*"
+_CONTROL = r"[\x00-\x1f\x7f]"
+_NOT_OF_A_USER = r'["/\\:;|=,+*?<>@\[\]]'
 
 _SYSTEMS = ("linux", "windows")
 _POD_FIELDS_OF_LINUX = (
@@ -54,7 +54,7 @@ def _user_problems(text: str) -> list[str]:
     """Return the errors for a `runAsUserName`: a user, optionally preceded by a domain and a backslash."""
     if not text:
         return [" cannot be an empty string"]
-    if _CONTROL.search(text):
+    if re.search(_CONTROL, text):
         return [" cannot contain control characters"]
     if text.count("\\") > 1:
         return [" cannot contain more than one backslash"]
@@ -62,7 +62,7 @@ def _user_problems(text: str) -> list[str]:
     problems = []
     if len(domain.encode()) >= _MAX_DOMAIN:
         problems.append(f"'s Domain length must be under {_MAX_DOMAIN} characters")
-    if backslash and not (_NET_BIOS.fullmatch(domain) or _DOMAIN.fullmatch(domain)):
+    if backslash and not (re.fullmatch(_NET_BIOS, domain) or re.fullmatch(_DOMAIN, domain)):
         problems.append("'s Domain doesn't match the NetBios nor the DNS format")
     if not user:
         problems.append("'s User cannot be empty")
@@ -70,7 +70,7 @@ def _user_problems(text: str) -> list[str]:
         problems.append(f"'s User length must not be longer than {_MAX_USER} characters")
     if user and not user.strip(". "):
         problems.append("'s User cannot contain only periods or spaces")
-    if _NOT_OF_A_USER.search(user):
+    if re.search(_NOT_OF_A_USER, user):
         problems.append("""'s User cannot contain the following characters: "/\\:;|=,+*?<>@[]""")
     return problems
 
