@@ -45,6 +45,7 @@ MIB, GIB = 2**20, 2**30
         ("Pods that", f"{SUPPORTED_PODS:,}"),
         ("feature gates", f"{_MOST_WORK:,}"),
         ("selector cost", f"{cel_budget.COST_LIMIT:,}"),
+        ("selector iterations", f"{cel_budget.MAX_LIST_ITERATIONS:,}"),
         ("string size", f"{2**cel_budget._MOST_BITS // MIB} MiB"),
         ("Device placements", f"{search.MAX_STEPS:,}"),
         ("Table width", f"{_WIDEST:,}"),

@@ -7,8 +7,9 @@ from functools import cached_property, partial
 from typing import Any, TypeVar
 
 from kschedctl.dra import semver
-from kschedctl.dra.cel_budget import BUDGET, may_grow_beyond_memory
+from kschedctl.dra.cel_budget import BUDGET, EXCEEDED, may_grow_beyond_memory
 from kschedctl.dra.cel_derived import as_attribute, derived_type_problem
+from kschedctl.dra.cel_loops import with_counted_loops
 from kschedctl.dra.cel_operators import with_checked_operators
 from kschedctl.dra.cel_text import (
     LOOKUP,
@@ -50,7 +51,7 @@ class _Program:
 
     def _compiled(self, text: str) -> Any:
         try:
-            return self._environment.compile(text)
+            return self._environment.compile(with_counted_loops(text))
         except RuntimeError as error:
             raise UnsupportedError(f"cannot evaluate device selector {text}") from error
 
@@ -166,7 +167,8 @@ def _answer(
     data, expression = _device_data(device), program.on(device)
     domains = [*program.rewritten.strings, device.driver]
     while True:
-        answer = read(_run(program, expression, data | _all_domains(data, domains)))
+        result = _run(program, expression, data | _all_domains(data, domains))
+        answer = result if isinstance(result, CelProblem) else read(result)
         missing = missing_key(answer.text) if isinstance(answer, CelProblem) else None
         if missing is None:
             return answer
@@ -208,6 +210,8 @@ def _run(program: _Program, expression: Any, data: dict[str, Any]) -> Any:
         BUDGET.end()
     except MemoryError as error:  # values too large, or too much work
         failure = error
+    if BUDGET.is_exceeded:  # cel-go cancels the evaluation, so `|| true` cannot absorb this error
+        return CelProblem("runtime", EXCEEDED)
     if failure is not None:
         raise too_costly(program.rewritten.text) from failure
     return result
@@ -217,7 +221,7 @@ def too_costly(expression: str) -> UnsupportedError:
     """Return the error for an expression that is too costly here, though kube-scheduler may evaluate it."""
     return UnsupportedError(
         f"a device selector is too costly to be evaluated: {_shown(expression)}",
-        hint="write the selector without nested iterations and repeated replacements",
+        hint="write the selector without long or nested iterations and repeated replacements",
     )
 
 

@@ -14,6 +14,11 @@ from kschedctl.dra.cel_text import Token, tokens
 COST_LIMIT: Final = 1_000_000
 """The runtime cost that kube-scheduler allows an expression."""
 EXCEEDED: Final = "operation cancelled: actual cost limit exceeded"
+MAX_LIST_ITERATIONS: Final = 2_500
+"""The limit for `map` and `filter` together.
+
+The CEL library keeps a copy of the partial result for each iteration, so 10,000 of them take 1.6 GB.
+"""
 
 _MOST_WORK: Final = 10_000_000
 """A local step limit of about two seconds per evaluation, independent of kube-scheduler's cost."""
@@ -34,13 +39,20 @@ class CostBudget:
     def __init__(self) -> None:
         self._left: float = COST_LIMIT
         self._work_left = _MOST_WORK
+        self._list_iterations = 0
         self.interruption: BaseException | None = None
 
     def begin(self) -> None:
         """Start another evaluation."""
         self._left = COST_LIMIT
         self._work_left = _MOST_WORK
+        self._list_iterations = 0
         self.interruption = None
+
+    @property
+    def is_exceeded(self) -> bool:
+        """Whether the evaluation has cost more than kube-scheduler allows."""
+        return self._left < 0
 
     def charge(self, cost: float) -> None:
         """Deduct the cost of an upcoming operation.
@@ -49,7 +61,7 @@ class CostBudget:
             ValueError: The cost limit is exceeded. The message matches kube-scheduler's.
         """
         self._left -= cost
-        if self._left < 0:
+        if self.is_exceeded:
             raise ValueError(EXCEEDED)
 
     def work(self, steps: int) -> None:
@@ -62,6 +74,16 @@ class CostBudget:
         if self._work_left < 0:
             raise MemoryError
 
+    def count_list_iteration(self) -> None:
+        """Count one iteration of `map` or `filter`.
+
+        Raises:
+            MemoryError: MAX_LIST_ITERATIONS is exceeded.
+        """
+        self._list_iterations += 1
+        if self._list_iterations > MAX_LIST_ITERATIONS:
+            raise MemoryError
+
     def end(self) -> None:
         """Re-raise the saved interruption, if any."""
         if self.interruption is not None:
@@ -72,8 +94,12 @@ class CostBudget:
 
         @wraps(call)
         def paid(*arguments: Any) -> Any:
+            if self.is_exceeded or self.interruption is not None:
+                raise ValueError(EXCEEDED)
             try:
                 self.charge(cost_of(name, arguments))
+                # The library converts every element of a list argument, however cheap the function is.
+                self.work(sum(len(argument) for argument in arguments if isinstance(argument, list)))
                 return call(*arguments)
             except MemoryError as error:
                 self.interruption = error

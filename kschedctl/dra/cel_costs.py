@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
+from kschedctl.dra.cel_loops import ITERATION
 from kschedctl.dra.cel_operators import EQUAL, ORDERED, UNEQUAL
 
 Cost = Callable[..., float]
@@ -100,6 +101,7 @@ _TABLE: Final[Mapping[str, Cost]] = MappingProxyType(
         "sets.contains": _both(1),
         "sets.intersects": _both(1),
         "sets.equivalent": _both(2),
+        ITERATION: _free,
         EQUAL: _compared,
         UNEQUAL: _compared,
         ORDERED: _free,  # the comparison itself is left to the library

@@ -14,6 +14,7 @@ from cel_expr_python import cel
 
 from kschedctl.dra import semver
 from kschedctl.dra.cel_budget import BUDGET
+from kschedctl.dra.cel_loops import ITERATION
 from kschedctl.dra.cel_operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects import regex
@@ -271,6 +272,12 @@ def _ordered(one: Sequence[Any]) -> Any:
     return one[0]
 
 
+def _iteration(builds_list: bool) -> bool:
+    if builds_list:
+        BUDGET.count_list_iteration()
+    return False
+
+
 def _contains(items: Sequence[Any], wanted: Sequence[Any]) -> bool:
     return all(one in items for one in wanted)
 
@@ -314,6 +321,7 @@ def _other_functions() -> list[Any]:
                 for other in (*_SCALARS, _SEMVER)
             ],
         ),
+        _declare(ITERATION, [(_T.BOOL, [_T.BOOL], _iteration)], member=False),
         _declare(EQUAL, [(_T.BOOL, [items], _equal)], member=False),
         _declare(UNEQUAL, [(_T.BOOL, [items], _unequal)], member=False),
         _declare(ORDERED, [(_T.DYN, [items], _ordered)], member=False),

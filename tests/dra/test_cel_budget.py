@@ -1,12 +1,13 @@
 """Selectors that would run without end or fill the memory, and interrupts while one runs."""
 
-import time
+from unittest.mock import Mock
 
 import pytest
+from call_limit import max_calls
 
 from kschedctl.dra import cel_library
 from kschedctl.dra.cel import DeviceSelectors
-from kschedctl.dra.cel_budget import EXCEEDED, may_grow_beyond_memory
+from kschedctl.dra.cel_budget import EXCEEDED, MAX_LIST_ITERATIONS, CostBudget, may_grow_beyond_memory
 from kschedctl.dra.devices import DeviceFacts
 from kschedctl.dra.problem import CelProblem
 from kschedctl.errors import UnsupportedError
@@ -27,21 +28,70 @@ def binding(first, count, step="{0}+{0}"):
     [
         "lists.range(100000).distinct().size() > 0",
         "sets.contains(lists.range(50000), lists.range(50000))",
-        "sets.intersects(lists.range(50000), lists.range(50000).map(x, -1))",
+        "sets.intersects(lists.range(50000), lists.range(100000).slice(50000, 100000))",
         "sets.equivalent(lists.range(50000), lists.range(50000))",
         "lists.range(9000).map(x, lists.range(9000)).size() > 0",
         "lists.range(2000000).size() > 0",
         "lists.range(9000).map(x, lists.range(500)).flatten().size() > 0",
     ],
 )
-def test_a_function_stops_at_the_cost_limit(expression):
-    start = time.process_time()
-    try:
-        answer = DeviceSelectors().matches(expression, GPU)
-    except UnsupportedError as error:
-        answer = error
-    assert answer == CelProblem("runtime", EXCEEDED) or "too costly" in str(answer)
-    assert time.process_time() - start < 5
+@pytest.mark.parametrize("context", ["{}", "{} || true", "!({} && false)", "[1, 2].exists(i, i == 2 || {})"])
+def test_a_function_stops_at_the_cost_limit(expression, context):
+    with max_calls(100_000 if ".map(" in expression else 5_000):
+        assert DeviceSelectors().matches(context.format(expression), GPU) == CelProblem("runtime", EXCEEDED)
+
+
+def test_cost_is_charged_before_the_function_runs():
+    function = Mock()
+    with pytest.raises(ValueError, match=EXCEEDED):
+        CostBudget().charged("distinct", function)([0] * 1_000)
+    function.assert_not_called()
+
+
+@pytest.mark.parametrize(
+    "loop", ["map(x, {})", "map(x, true, {})", "filter(x, {})", " map // a, b\n ((x), {})"]
+)
+def test_loop_that_builds_a_list_stops_at_its_limit(monkeypatch, loop):
+    calls = []
+    monkeypatch.setattr(cel_library, "is_quantity", lambda text: calls.append(text) or True)
+    loop = loop.format("isQuantity('1')")
+    with pytest.raises(UnsupportedError, match="too costly"):
+        DeviceSelectors().matches(f"sets.intersects([1], lists.range(50000).{loop})", GPU)
+    assert len(calls) == MAX_LIST_ITERATIONS
+
+
+@pytest.mark.parametrize("macro", ["all", "exists", "exists_one", "map", "filter"])
+def test_loop_skips_its_body_after_the_cost_limit(monkeypatch, macro):
+    """`sign` has no cost, so only the loop can keep it from running."""
+    compare = Mock(return_value=1)
+    monkeypatch.setattr(cel_library, "_compare", compare)
+    loop = f"lists.range(100).{macro}(x, q.sign() == lists.range(2000000).size())"
+    answer = DeviceSelectors().matches(f"cel.bind(q, quantity('1'), dyn({loop}))", GPU)
+    assert (answer, compare.call_count) == (CelProblem("runtime", EXCEEDED), 1)
+
+
+def test_cheap_calls_with_long_lists_count_as_work(monkeypatch):
+    monkeypatch.setattr("kschedctl.dra.cel_budget._MOST_WORK", 10_000)
+    with pytest.raises(UnsupportedError, match="too costly"):
+        DeviceSelectors().matches("cel.bind(l, lists.range(200), l.all(x, l.slice(0, 1) == [0]))", GPU)
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        f"lists.range({MAX_LIST_ITERATIONS}).filter(x, x == 7) == [7]",
+        "lists.range(9000).all(x, x >= 0)",
+        "[1u, 2u].map(x, x > 1u ? x : 0u).map(x, x + 1u) == [1u, 3u]",
+        "[1, 2].map(x, x > 1, [x, 3].filter(y, y > x)) == [[3]]",
+        "{'map': 1, 'all': 2}.exists_one(key, key == 'map')",
+        "[0, 1].exists(x, 1 / x == 1)",
+        "size('.map(x, y)') == 10",
+        "['1.0.0'].map(v, semver(v)).all(v, v == semver('1.0.0'))",
+        "['1Gi'].map(q, quantity(q))[0].isLessThan(quantity('2Gi'))",
+    ],
+)
+def test_counting_iterations_does_not_change_results(expression):
+    assert DeviceSelectors().matches(expression, GPU) is True
 
 
 @pytest.mark.parametrize(
