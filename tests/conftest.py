@@ -10,11 +10,14 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
+from live import clock
 
 # A merge must not depend on luck or on a slow machine: every run tries the same examples, without a time
 # limit. `pytest --hypothesis-profile explore` looks for new ones.
-settings.register_profile("repeatable", derandomize=True, deadline=None, database=None)
+settings.register_profile(
+    "repeatable", derandomize=True, deadline=None, database=None, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.register_profile("explore", deadline=None, max_examples=1000)
 settings.load_profile("repeatable")
 
@@ -87,6 +90,22 @@ def _check_each_schema_once():
             Draft202012Validator, "check_schema", staticmethod(lambda schema: check_text(json.dumps(schema)))
         )
         yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _disable_short_timers():
+    """Keep a slow machine from timing out a connection or moving a sweep to other processes."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("kschedctl.live.connection._CONNECT_SECONDS", clock.NEVER)
+        patch.setattr("kschedctl.extenders.http._left", lambda deadline: clock.NEVER)
+        patch.setattr("kschedctl.parallel.monotonic", lambda: 0.0)
+        yield
+
+
+@pytest.fixture
+def retry_clock(monkeypatch):
+    """Simulated time for requests to an API server, so that retries do not sleep."""
+    return clock.install(monkeypatch)
 
 
 @pytest.fixture

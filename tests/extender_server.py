@@ -4,6 +4,9 @@ import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+NO_RESPONSE = object()
+"""An answer that makes the server wait until the client disconnects."""
+
 
 class Server:
     """Answers by the last part of the path.
@@ -20,6 +23,7 @@ class Server:
 
         class Handler(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True
 
             def setup(self):
                 super().setup()
@@ -31,6 +35,9 @@ class Server:
                 outer.requests.append((verb, body))
                 answer = outer.answers[verb]
                 answer = answer(body) if callable(answer) else answer
+                if answer is NO_RESPONSE:
+                    self.rfile.read()
+                    return
                 code, content = answer if isinstance(answer, tuple) else (200, answer)
                 content = content if isinstance(content, bytes) else json.dumps(content).encode()
                 self.send_response(code)

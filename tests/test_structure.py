@@ -104,8 +104,6 @@ def test_the_first_command_of_readme_answers():
     command = shlex.split(COMMANDS[0].rsplit("&&", 1)[1])
     program = shutil.which("kschedctl", path=str(Path(sys.executable).parent))
     assert program, "the project is not installed in this environment"
-    done = subprocess.run(
-        [program, *command[1:]], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
-    )
+    done = subprocess.run([program, *command[1:]], cwd=ROOT, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     assert "shop/web-5 can be scheduled on worker-5" in done.stdout

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 from advice_scratch import group_holds
 from builders import made, node, pod, session
+from call_limit import max_calls
 from gang_builders import GATES, composite, group, members
 
 from kschedctl.advice.groups import group_suggestions
@@ -54,9 +53,8 @@ def test_a_smaller_minimum_is_the_largest_that_fits(version):
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=lambda version: version.minor)
 def test_a_minimum_of_billions_is_not_gone_through_one_by_one(version):
     objects = [*(node(f"n{i}", cpu="2") for i in range(3)), group("g", 2**31 - 1, version=version.minor)]
-    start = time.process_time()
-    _advice(objects, members("g", 5, cpu="2"), version=version)
-    assert time.process_time() - start < 5
+    with max_calls(500_000):
+        _advice(objects, members("g", 5, cpu="2"), version=version)
 
 
 def test_what_every_member_gives_up():

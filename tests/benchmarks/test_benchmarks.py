@@ -1,6 +1,6 @@
 """The benchmarks run, on clusters so small that it costs next to nothing; nothing here is about time."""
 
-import sys
+from dataclasses import replace
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -155,23 +155,24 @@ def test_every_question_about_a_large_cluster_is_asked(capsys: pytest.CaptureFix
     ]
 
 
-def test_loops_beside_another_program(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The other program takes half a second of the processor for more pods than one."""
-    program = tmp_path / "other"
-    program.write_text(
-        f"#!{sys.executable}\n"
-        "import sys, time\n"
-        "while '-n' not in sys.argv and time.process_time() < 0.5: pass\n"
-    )
-    program.chmod(0o755)
+def test_loops_beside_another_program(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The other program takes half a second more for all pods than for one."""
+    execute = loops.execute
 
-    loops.main(["--share", "0.002", "--repeat", "1", "--only", "mixed", "--upstream", str(program)])
+    def with_fixed_time(*command: str):
+        return replace(execute(*command), processor=0.25 if "-n" in command else 0.75)
+
+    monkeypatch.setattr(loops, "execute", with_fixed_time)
+
+    loops.main(["--share", "0.002", "--repeat", "1", "--only", "mixed", "--upstream", "true"])
 
     rows = [
         [cell.strip() for cell in line.split("|")[1:-1]] for line in capsys.readouterr().out.splitlines()[2:]
     ]
     assert [row[:3] for row in rows] == [["200 classes, shapes mixed", "10", "10"]]
-    assert all(15 < float(row[5]) < 30 for row in rows)
+    assert float(rows[0][5]) == 20
 
 
 @pytest.mark.parametrize(

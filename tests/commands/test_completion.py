@@ -37,7 +37,7 @@ def test_kubectl_is_given_completions():
         pytest.skip("needs an installed kschedctl")
     environment = {**os.environ, "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
     done = subprocess.run(
-        [FOLDER / KUBECTL, "snap"], env=environment, capture_output=True, text=True, timeout=60, check=False
+        [FOLDER / KUBECTL, "snap"], env=environment, capture_output=True, text=True, check=False
     )
     first, *_, last = done.stdout.splitlines()
     assert (first.split("\t")[0], last) == ("snapshot", ":0")
@@ -88,9 +88,7 @@ def complete(shell, words):
     }
     code = "import sys; sys.argv[0] = 'kschedctl'; from commands.main import run; run()"
     command = [sys.executable, "-c", code]
-    return subprocess.run(
-        command, env=environment, capture_output=True, text=True, timeout=60, check=False
-    ).stdout
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stdout
 
 
 @pytest.mark.parametrize("words", ["kschedctl explain -o ", "kschedctl preempt -o "])

@@ -1,11 +1,11 @@
 """Numbers that no cluster holds: an answer where they need not be counted out, else an error that names them."""
 
 import json
-import time
 from pathlib import Path
 
 import pytest
 from builders import node, pod
+from call_limit import max_calls
 
 from kschedctl.workloads import limits
 
@@ -70,9 +70,8 @@ def fewer_generated_pods(monkeypatch, request):
 
 
 def asked(run, *arguments):
-    start = time.process_time()
-    done = run(*arguments)
-    assert time.process_time() - start < 10
+    with max_calls(15_000_000):
+        done = run(*arguments)
     assert "internal error" not in done.err
     return done
 

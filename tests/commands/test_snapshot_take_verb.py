@@ -5,13 +5,12 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 from builders import node, pod
 from live.proxy import closed_port
-from live.server import CERTIFICATE, TOKENS, Reply, items, running, status
+from live.server import CERTIFICATE, TOKENS, items, running, status
 
 from kschedctl.sources.load import load
 
@@ -19,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 
 
 @pytest.fixture
-def server():
+def server(retry_clock):
     with running() as api:
         yield api
 
@@ -121,14 +120,12 @@ def test_a_cluster_that_refuses_leaves_no_file(run, context, message):
 
 
 def test_an_interrupt_leaves_no_file(server):
-    server.always("/api/v1/pods", Reply(200, {}, delay=20.0))
+    requested = server.hang("/api/v1/pods")
     words = ["snapshot", "take", "--kubeconfig", "config", "-o", "s.json"]
     process = subprocess.Popen([sys.executable, "-m", "kschedctl", *words], stderr=subprocess.PIPE, env=env())
-    deadline = time.monotonic() + 20
-    while not server.paths("/api/v1/pods") and time.monotonic() < deadline:
-        time.sleep(0.05)
+    requested.wait()
     process.send_signal(signal.SIGINT)
-    _, err = process.communicate(timeout=10)
+    _, err = process.communicate()
     assert process.returncode == 130
     assert b"Traceback" not in err
     assert files() == ["config"]
@@ -243,7 +240,7 @@ class TestStderr:
             change(content["clusters"][0]["cluster"], content["users"][0]["user"])
             Path("config").write_text(json.dumps(content))
             command = [sys.executable, "-m", "kschedctl", "explain", "pod/e1", "--kubeconfig", "config"]
-            return subprocess.run([*command, *words], capture_output=True, text=True, env=env(), timeout=30)
+            return subprocess.run([*command, *words], capture_output=True, text=True, env=env())
 
         return run_with
 
@@ -274,17 +271,16 @@ class TestStderr:
         plugin = {
             "apiVersion": "client.authentication.k8s.io/v1",
             "command": "sh",
-            "args": ["-c", "sleep 60"],
+            "args": ["-c", "sleep 3600"],
         }
-        done = explain(lambda cluster, user: (user.clear(), user.update(exec=plugin)), "--timeout", "1")
+        done = explain(lambda cluster, user: (user.clear(), user.update(exec=plugin)), "--timeout", "0.1")
         assert done.returncode == 2
-        assert "`sh` timed out after 1s" in done.stderr
+        assert "`sh` timed out after 0.1s" in done.stderr
 
     def test_a_server_that_is_down(self, explain):
-        begin = time.monotonic()
         with closed_port() as address:
             done = explain(lambda cluster, user: cluster.update(server=f"https://{address}"))
-        assert time.monotonic() - begin < 10
+        assert "retrying" not in done.stderr
         assert (done.returncode, done.stdout) == (2, "")
         assert done.stderr.splitlines()[:2] == [
             f"reading context admin (https://{address})",

@@ -43,9 +43,7 @@ def shell(line, *arguments):
     """Run `line`, in which "$@" is the program with its arguments."""
     command = ["sh", "-c", line, "sh", *PROGRAM, *arguments]
     environment = {**os.environ, "COLUMNS": "80"}
-    return subprocess.run(
-        command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False, timeout=120
-    )
+    return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
 
 
 @pytest.fixture(params=COMMANDS)
@@ -90,7 +88,7 @@ def test_an_interrupt_is_one_line_and_130():
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout.readline()
         process.send_signal(signal.SIGINT)
-        _, err = process.communicate(timeout=60)
+        _, err = process.communicate()
     assert (process.returncode, err) == (130, b"interrupted\n")
 
 
@@ -104,6 +102,6 @@ def test_an_interrupted_file_is_not_there(tmp_path):
             process.stdin.write(b"# " + b"x" * 16000 + b"\n")
             process.stdin.flush()
         process.send_signal(signal.SIGINT)
-        _, err = process.communicate(timeout=60)
+        _, err = process.communicate()
     assert (process.returncode, err) == (130, b"interrupted\n")
     assert list(tmp_path.iterdir()) == []

@@ -1,7 +1,6 @@
 """Extenders on this machine, and what carries calls to them."""
 
 import ssl
-import time
 from pathlib import Path
 
 import pytest
@@ -38,9 +37,3 @@ def transport():
     made = HttpTransport()
     yield made
     made.close()
-
-
-def late(body):
-    """An answer that comes too late for a timeout of 50 ms."""
-    time.sleep(0.3)
-    return {}

@@ -8,11 +8,13 @@ from pathlib import Path
 import pytest
 from builders import column, decide, feasible, node, pod, session
 from extender_builders import extender, names, with_extenders
+from extender_server import NO_RESPONSE
 
+from kschedctl.extenders.http import _left as real_time_left
 from kschedctl.extenders.http import hosts
 from kschedctl.scheduling.decision import Outcome
 
-from .conftest import TLS, late
+from .conftest import TLS
 
 NODES = [node("n1"), node("n2")]
 
@@ -64,7 +66,7 @@ def test_a_connection_that_the_server_closes_is_opened_again(server, transport):
         pytest.param(b"<html>", "invalid character '<' in the reply: Expecting value", id="rubbish"),
         pytest.param(b"", "EOF", id="nothing"),
         pytest.param(
-            late,
+            NO_RESPONSE,
             'Post "URL/filter": context deadline exceeded (Client.Timeout exceeded while awaiting headers)',
             id="timeout",
         ),
@@ -75,9 +77,10 @@ def test_a_connection_that_the_server_closes_is_opened_again(server, transport):
         ),
     ],
 )
-def test_a_server_without_a_usable_answer(server, answer, message, decision_of):
+def test_a_server_without_a_usable_answer(server, answer, message, decision_of, monkeypatch):
+    monkeypatch.setattr("kschedctl.extenders.http._left", real_time_left)
     server.answers = {"filter": answer}
-    decision = decision_of(server.url, httpTimeout="50ms" if answer is late else "5s")
+    decision = decision_of(server.url, httpTimeout="50ms" if answer is NO_RESPONSE else "1h")
     assert (decision.outcome, decision.message) == (
         Outcome.ERROR,
         message.replace("URL/", f"{server.url}/").replace('"URL"', f'"{server.url}"'),

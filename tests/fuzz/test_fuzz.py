@@ -1,8 +1,9 @@
-"""Some hostile inputs of each generator in every run; the same ones, and no more than half a minute of them."""
+"""Some hostile inputs of each generator in every run, always the same ones."""
 
 import random
 
 import pytest
+from call_limit import max_calls
 
 from .__main__ import main
 from .campaign import campaign, generators
@@ -12,6 +13,13 @@ from .seeds import seeds
 from .values import Maker, any_kind
 
 INPUTS = {"typed": 100, "damaged": 100, "read": 700, "bytes": 700, "served": 25}
+
+
+@pytest.fixture(autouse=True)
+def _without_time_limits(monkeypatch, retry_clock):
+    """Replace a campaign's time limit per input with a limit on function calls."""
+    for module in ("program", "campaign"):
+        monkeypatch.setattr(f"{__package__}.{module}.limited", lambda seconds: max_calls(10_000_000))
 
 
 @pytest.mark.parametrize("name", generators())

@@ -8,11 +8,12 @@ import pytest
 
 from kschedctl.live import Connection, connect
 
+from .clock import RetryClock
 from .server import CERTIFICATE, TOKENS, ApiServer, running
 
 
 @pytest.fixture
-def server(request: pytest.FixtureRequest) -> Iterator[ApiServer]:
+def server(request: pytest.FixtureRequest, retry_clock: RetryClock) -> Iterator[ApiServer]:
     """The recording of 1.36, or the one that a test names as parameter."""
     with running(getattr(request, "param", "responses")) as api:
         yield api

@@ -36,7 +36,6 @@ class Reply:
     headers: dict[str, str] = field(default_factory=dict)
     cut: bool = False
     """Close the connection in the middle of the body."""
-    delay: float = 0.0
 
     @property
     def content(self) -> bytes:
@@ -135,6 +134,18 @@ class ApiServer:
     def always(self, path: str, reply: Reply) -> None:
         self._always[path] = reply
 
+    def hang(self, path: str) -> threading.Event:
+        """Hold requests for a path until the server closes. Return an event that the first one sets."""
+        requested = threading.Event()
+
+        def hold(seen: Seen) -> None:
+            if seen.path == path:
+                requested.set()
+                self.closing.wait()
+
+        self.hook = hold
+        return requested
+
     def paths(self, path: str) -> list[dict[str, str]]:
         """The queries of all requests for a path."""
         return [seen.query for seen in self.seen if seen.path == path]
@@ -175,7 +186,7 @@ def _wait_for_clients() -> None:
     """Readers that were given up finish their last request; a reset would leak a socket of theirs."""
     for thread in threading.enumerate():
         if thread.name == READER:
-            thread.join(10)
+            thread.join(60)  # bounded, because the watchdog does not cover the teardown of a failed test
 
 
 class _Server(ThreadingHTTPServer):
@@ -208,7 +219,6 @@ class _Handler(BaseHTTPRequestHandler):
         headers = {key.lower(): value for key, value in self.headers.items()}
         seen = Seen(self.command, parts.path, query, headers)
         reply = self.server.api.reply(seen)
-        self.server.api.closing.wait(reply.delay)  # type: ignore[attr-defined]
         content = reply.content
         self.send_response(reply.status)
         for name, value in {"Content-Type": "application/json", **reply.headers}.items():

@@ -11,6 +11,7 @@ from kschedctl.errors import ClusterError
 from kschedctl.live import Connection, exec_plugin
 from kschedctl.live import kubeconfig as loader
 
+from .clock import NEVER
 from .server import CERTIFICATE, DATA, TOKENS, status
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
@@ -27,7 +28,7 @@ def load(path):
 
 def test_connection_from_api_client(configure, server):
     connection = Connection(ApiClient(load(configure())), "admin", as_user="jo", as_groups=["dev"])
-    assert connection.get("/version", {}, 10).status == 200
+    assert connection.get("/version", {}, NEVER).status == 200
     assert (connection.server, connection.context, connection.acts_as) == (server.url, "admin", "jo, dev")
     headers = server.seen[-1].headers
     assert (headers["authorization"], headers["impersonate-user"]) == (f"Bearer {TOKENS['admin']}", "jo")
@@ -38,7 +39,7 @@ def test_rotated_token_is_sent_and_masked(configure, server, tmp_path):
     connection = Connection(ApiClient(load(configure({"tokenFile": "token"}))))
     (tmp_path / "token").write_text(SECRET)
     server.always("/version", status(401, "Unauthorized", f"rejected {SECRET}"))
-    assert b"rejected ***" in connection.get("/version", {}, 10).body
+    assert b"rejected ***" in connection.get("/version", {}, NEVER).body
     assert server.seen[-1].headers["authorization"] == f"Bearer {SECRET}"
 
 
@@ -46,7 +47,7 @@ def test_invalid_token_is_not_quoted(configure):
     configuration = load(configure({}))
     configuration.api_key["authorization"] = f"Bearer {SECRET}\n"
     with pytest.raises(ClusterError) as caught:
-        Connection(ApiClient(configuration)).get("/version", {}, 10)
+        Connection(ApiClient(configuration)).get("/version", {}, NEVER)
     assert SECRET not in "".join(traceback.format_exception(caught.value))
 
 
@@ -54,7 +55,7 @@ def test_client_certificate_is_loaded(configure, server):
     server.tls.load_verify_locations(CERTIFICATE)
     server.tls.verify_mode = ssl.CERT_REQUIRED
     path = configure({"client-certificate": str(CERTIFICATE), "client-key": str(DATA / "server-key.pem")})
-    Connection(ApiClient(load(path))).get("/version", {}, 10)
+    Connection(ApiClient(load(path))).get("/version", {}, NEVER)
     assert "authorization" not in server.seen[-1].headers
 
 
@@ -86,5 +87,5 @@ def test_plugin_errors_omit_credentials(tmp_path, args):
 
 
 def test_extra_headers_are_sent(configure, server):
-    Connection(ApiClient(load(configure())), "admin", [("Impersonate-User", "jo")]).get("/version", {}, 10)
+    Connection(ApiClient(load(configure())), "admin", [("Impersonate-User", "jo")]).get("/version", {}, NEVER)
     assert server.seen[-1].headers["impersonate-user"] == "jo"

@@ -3,8 +3,7 @@
 import base64
 import json
 import os
-import sys
-import time
+import subprocess
 from datetime import UTC, datetime
 
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from kschedctl.errors import ClusterError
 from kschedctl.live import connect, take_snapshot
 
+from .clock import NEVER
 from .server import CERTIFICATE, TOKENS
 
 API = "client.authentication.k8s.io/v1"
@@ -122,24 +122,20 @@ class TestBad:
             connect(path)
         assert caught.value.hint == "brew install no-such-plugin"
 
-    def test_one_that_hangs_is_ended_with_all_that_it_has_started(self, with_plugin, tmp_path):
-        path = with_plugin(f"{sys.executable} -c 'import time; time.sleep(60)' & echo $! > child; wait")
-        begin = time.monotonic()
-        with pytest.raises(ClusterError, match="timed out after 1s"):
-            connect(path, timeout=1.0)
-        assert time.monotonic() - begin < 10
-        child = int((tmp_path / "child").read_text())
-        while time.monotonic() - begin < 10 and _runs(child):
-            time.sleep(0.01)
-        assert not _runs(child)
+    def test_one_that_hangs_is_ended_with_all_that_it_has_started(self, with_plugin, tmp_path, monkeypatch):
+        os.mkfifo(tmp_path / "pipe")
+        path = with_plugin("sleep 3600 > pipe & wait")
+        communicate, pipes = subprocess.Popen.communicate, []
 
+        def communicate_after_child_starts(process, **options):
+            pipes.append((tmp_path / "pipe").open())  # blocks until the child opens the other end
+            return communicate(process, **options)
 
-def _runs(process):
-    try:
-        with open(f"/proc/{process}/stat") as file:
-            return file.read().split()[2] != "Z"
-    except FileNotFoundError:
-        return False
+        monkeypatch.setattr(subprocess.Popen, "communicate", communicate_after_child_starts)
+        with pytest.raises(ClusterError, match=r"timed out after 0\.01s"):
+            connect(path, timeout=0.01)
+        with pipes[0] as pipe:
+            assert pipe.read() == ""  # blocks while the child lives
 
 
 def test_the_environment_is_passed_on(with_plugin, monkeypatch):
@@ -153,7 +149,7 @@ def test_expired_token_is_renewed(with_plugin, tmp_path, year, renewed):
     output = credential(token="t", expirationTimestamp=f"{year}-01-01T00:00:00Z")
     connection = connect(with_plugin(f"touch ran; echo '{output}'"), timeout=float("inf"))
     (tmp_path / "ran").unlink()
-    connection.get("/version", {}, 30)
+    connection.get("/version", {}, NEVER)
     assert (tmp_path / "ran").exists() == renewed
 
 
@@ -172,4 +168,4 @@ def test_login_prompt_reaches_the_terminal_if_stdin_is_a_pipe(with_plugin, capfd
 def test_timeout_works_without_process_groups(with_plugin, monkeypatch):
     monkeypatch.delattr(os, "killpg")
     with pytest.raises(ClusterError, match=r"/plugin` timed out after 0.1s$"):
-        connect(with_plugin("exec sleep 60", args=["--secret=hidden"]), timeout=0.1)
+        connect(with_plugin("exec sleep 3600", args=["--secret=hidden"]), timeout=0.1)

@@ -1,12 +1,11 @@
 """Whatever a server does, at whatever question: a snapshot that says what it lacks, or an error; never more."""
 
-import time
 from random import Random
 
 import pytest
 
 from kschedctl.errors import ClusterError
-from kschedctl.live import TakeOptions, patience, take_snapshot
+from kschedctl.live import TakeOptions, take_snapshot
 from kschedctl.objects.kinds import KINDS
 from kschedctl.sources.snapshot import Snapshot
 
@@ -43,36 +42,34 @@ FAULTS = {
     "a length of which nothing comes": Reply(200, b"{}", {"Content-Length": "100"}),
 }
 PLACES = ["/version", PODS, PDBS, "/apis/resource.k8s.io"]
+TIMEOUT = 20.0
 
 
-@pytest.fixture(autouse=True)
-def impatient(monkeypatch):
-    """Pauses of hundredths of a second."""
-    monkeypatch.setattr(patience, "_FIRST_PAUSE", 0.01)
-    monkeypatch.setattr(patience, "_LONGEST_PAUSE", 0.02)
-    monkeypatch.setattr(patience, "_OPTIONAL_SECONDS", 0.1)
-    monkeypatch.setattr(patience, "_FAILURES_SECONDS", 0.2)
+@pytest.fixture
+def outcome(retry_clock):
+    """A function that returns a snapshot or the error, and checks that the timeout was kept."""
+    retry_clock.latency = 0.25  # so that an endless list reaches the timeout
 
+    def take(connection):
+        try:
+            return take_snapshot(connection, NOW, TakeOptions(timeout=TIMEOUT))
+        except ClusterError as error:
+            return error
+        finally:
+            assert retry_clock.latest < TIMEOUT
 
-def outcome(connection, seconds=3.0):
-    begin = time.monotonic()
-    try:
-        return take_snapshot(connection, NOW, TakeOptions(timeout=seconds))
-    except ClusterError as error:
-        return error
-    finally:
-        assert time.monotonic() - begin < seconds + 7
+    return take
 
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("fault", FAULTS)
-def test_once(admin, server, place, fault):
+def test_once(admin, server, outcome, place, fault):
     server.plan(place, FAULTS[fault])
     assert isinstance(outcome(admin), Snapshot | ClusterError)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_for_ever(admin, server, fault):
+def test_for_ever(admin, server, outcome, fault):
     for kind in KINDS:
         for version in kind.api_versions:
             server.always(f"/{'apis' if kind.group else 'api'}/{version}/{kind.plural}", FAULTS[fault])
@@ -82,7 +79,7 @@ def test_for_ever(admin, server, fault):
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_in_any_order(admin, server, seed):
+def test_in_any_order(admin, server, outcome, seed):
     rng = Random(seed)
     for kind in KINDS:
         path = f"/{'apis' if kind.group else 'api'}/{kind.api_versions[0]}/{kind.plural}"

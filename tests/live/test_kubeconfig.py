@@ -13,6 +13,7 @@ from kschedctl.errors import ClusterError
 from kschedctl.live import connect
 from kschedctl.live.addresses import proxy_for
 
+from .clock import NEVER
 from .proxy import proxy_to
 from .server import CERTIFICATE, DATA
 
@@ -24,7 +25,7 @@ JWT = "e30.e30.c2ln"
 @pytest.fixture
 def headers(server):
     def send(connection):
-        connection.get("/version", {}, 30)
+        connection.get("/version", {}, NEVER)
         return server.seen[-1].headers
 
     return send

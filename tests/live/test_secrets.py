@@ -9,7 +9,7 @@ import pytest
 
 from commands.main import run
 from kschedctl.errors import ClusterError
-from kschedctl.live import TakeOptions, connect, patience, take_snapshot
+from kschedctl.live import TakeOptions, connect, take_snapshot
 
 from .proxy import closed_port, proxy_to
 from .server import CERTIFICATE, TOKENS, Reply, status
@@ -20,15 +20,13 @@ API = "client.authentication.k8s.io/v1"
 
 
 @pytest.fixture
-def fails(capfd, tmp_path, monkeypatch):
+def fails(capfd, tmp_path, monkeypatch, retry_clock):
     """Check that the library and the command line fail with a message, and without the secret."""
-    monkeypatch.setattr(patience, "_FAILURES_SECONDS", 0.05)
-    monkeypatch.setattr(patience, "_FIRST_PAUSE", 0.01)
     monkeypatch.delenv("KSCHEDCTL_CLUSTER", raising=False)
 
     def check(path, message):
         with pytest.raises(ClusterError) as caught:
-            take_snapshot(connect(path), datetime.now(UTC), TakeOptions(workers=1))
+            take_snapshot(connect(path), datetime(2026, 3, 1, tzinfo=UTC), TakeOptions(workers=1))
         with pytest.raises(SystemExit, match="2"):
             run(["explain", "--kubeconfig", path, "--debug", "-v"])
         printed = "".join(capfd.readouterr())
@@ -134,6 +132,6 @@ def test_library_error_quotes_a_header(configure, fails, monkeypatch):
 def test_snapshot_header(configure, server):
     server.always("/api/v1/services", status(403, "Forbidden", f"denied for {TOKENS['admin']}"))
     path = configure(cluster={"server": server.url.replace("//", f"//jane:{SECRET}@")})
-    header = repr(take_snapshot(connect(path), datetime.now(UTC)).header)
+    header = repr(take_snapshot(connect(path), datetime(2026, 3, 1, tzinfo=UTC)).header)
     assert "denied for ***" in header
     assert SECRET not in header

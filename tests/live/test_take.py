@@ -4,7 +4,7 @@ import gzip
 import json
 import re
 import threading
-import time
+from _thread import interrupt_main
 from collections import Counter
 from datetime import UTC, datetime
 from pathlib import Path
@@ -263,34 +263,30 @@ class TestTrouble:
         server.plan(PODS, Reply(200, whole.body, cut=True))
         assert kinds(take(admin)) == recorded()
 
-    def test_there_is_a_pause_and_the_server_may_ask_for_a_longer_one(self, admin, server):
+    def test_there_is_a_pause_and_the_server_may_ask_for_a_longer_one(self, admin, server, retry_clock):
         server.plan(PODS, Reply(429, {}, {"Retry-After": "2"}))
-        begin = time.monotonic()
         take(admin)
-        assert time.monotonic() - begin >= 2
+        assert retry_clock.pauses == [2]
 
-    def test_a_slow_answer_is_waited_for(self, admin, server):
-        slow = server.recording.find("admin", PDBS)
-        server.plan(PDBS, Reply(slow.status, slow.body, delay=1.0))
-        assert kinds(take(admin)) == recorded()
+    def test_a_slow_answer_is_waited_for(self, admin, server, retry_clock):
+        assert kinds(take(admin, timeout=120.0)) == recorded()
+        assert set(retry_clock.request_timeouts.values()) == {30}
 
-    def test_it_is_given_up_after_the_time(self, admin, server):
+    def test_it_is_given_up_after_the_time(self, admin, server, retry_clock):
         server.always(PODS, status(429, "TooManyRequests", "the apiserver is overloaded"))
-        begin = time.monotonic()
         with pytest.raises(ClusterError, match="GET /api/v1/pods timed out after 2s") as caught:
             take(admin, timeout=2.0)
         assert "429 the apiserver is overloaded" in str(caught.value)
         assert "--timeout" in caught.value.hint
-        assert time.monotonic() - begin < 4
+        assert retry_clock.pauses == [0.5, 1]
 
-    def test_a_group_whose_server_is_down_is_left_out(self, admin, server):
+    def test_a_group_whose_server_is_down_is_left_out(self, admin, server, retry_clock):
         for kind in KINDS:
             if kind.group == "resource.k8s.io":
                 for version in kind.api_versions:
                     server.always(f"/apis/{version}/{kind.plural}", Reply(503, b"service unavailable\n"))
-        begin = time.monotonic()
         snapshot = take(admin)
-        assert time.monotonic() - begin < 15
+        assert retry_clock.latest < 8
         missing = {
             entry.resource: entry for entry in snapshot.header.missing if entry.reason == "Unavailable"
         }
@@ -304,12 +300,12 @@ class TestTrouble:
         assert not any(obj.kind == "ResourceClaim" for obj in snapshot.objects)
         assert kinds(snapshot)["Pod"] == 230
 
-    def test_an_answer_that_never_comes_does_not_hold_it_up(self, admin, server):
-        server.always(PODS, Reply(200, {}, delay=5.0))
-        begin = time.monotonic()
-        with pytest.raises(ClusterError, match="timed out after 1s"):
-            take(admin, timeout=1.0)
-        assert time.monotonic() - begin < 4
+    def test_an_answer_that_never_comes_does_not_hold_it_up(self, admin, server, retry_clock):
+        server.hang(PODS)
+        retry_clock.expiring.add(PODS)
+        with pytest.raises(ClusterError, match=r"GET /api/v1/pods timed out after 0\.05s"):
+            take(admin, timeout=0.05)
+        assert retry_clock.request_timeouts[PODS] == 0.05
 
     def test_a_login_page_is_no_list(self, admin, server):
         server.always(PODS, Reply(200, b"<html>Please log in</html>", {"Content-Type": "text/html"}))
@@ -370,11 +366,15 @@ class TestTrouble:
 
             def note(self, text): ...
 
-        server.always(PDBS, Reply(200, {}, delay=5.0))
-        begin = time.monotonic()
+        server.hang(PDBS)
         with pytest.raises(KeyboardInterrupt):
             take_snapshot(admin, NOW, observer=Interrupts())
-        assert time.monotonic() - begin < 4
+
+    def test_interrupt_does_not_wait_for_a_request_in_flight(self, admin, server):
+        requested = server.hang(PDBS)
+        threading.Thread(target=lambda: requested.wait() and interrupt_main(), daemon=True).start()
+        with pytest.raises(KeyboardInterrupt):
+            take(admin)
 
 
 class TestNodesThatJoin:
@@ -410,7 +410,7 @@ class TestNodesThatJoin:
 
 
 def test_kinds_are_listed_at_the_same_time(admin, server):
-    together = threading.Barrier(3, timeout=5)
+    together = threading.Barrier(3)
 
     def hook(seen):
         if seen.path in (PODS, NODES, "/api/v1/services") and "continue" not in seen.query:

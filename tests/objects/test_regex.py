@@ -1,7 +1,6 @@
 """Searching for regular expressions: what Python finds, in a time that grows with the text alone."""
 
 import re
-import time
 
 import pytest
 from hypothesis import given, settings
@@ -71,9 +70,8 @@ def test_all(pattern, text, found):
     "pattern", ["(a+)+$", "(a|aa)+$", "(a*)*b", "(a|a|a)*b", "a*a*a*a*a*b", "(.*)(.*)(.*)x"]
 )
 def test_the_time_grows_with_the_text_alone(pattern):
-    start = time.process_time()
-    assert find(pattern, "a" * 2_000 + "!") is None
-    assert time.process_time() - start < 2
+    """A backtracking engine would need at least 10^15 steps."""
+    assert find(pattern, "a" * 200_000 + "!") is None
 
 
 @pytest.mark.parametrize(

@@ -55,10 +55,10 @@ def test_a_pipe_is_written_and_stays_one(tmp_path, name):
     path = tmp_path / name
     os.mkfifo(path)
     got = []
-    reader = threading.Thread(target=lambda: got.append(path.read_bytes()))
+    reader = threading.Thread(target=lambda: got.append(path.read_bytes()), daemon=True)
     reader.start()
     write(path)
-    reader.join(timeout=10)
+    reader.join()
     assert path.is_fifo()
     assert (gzip.decompress(got[0]) if name.endswith(".gz") else got[0]) == b"new"
 

@@ -16,9 +16,7 @@ def _axe():
     flags = ("--prefer-offline", "--ignore-scripts", "--no-package-lock", "--no-audit", "--no-fund")
     with open(__file__) as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # another worker may be installing it
-        subprocess.run(
-            ["npm", "install", *flags, "--no-update-notifier"], cwd=folder, check=True, timeout=300
-        )
+        subprocess.run(["npm", "install", *flags, "--no-update-notifier"], cwd=folder, check=True)
         return (folder / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8")
 
 

@@ -216,8 +216,14 @@ def test_the_report_behind_a_page_can_be_saved(browser, page, capsys):
     assert loads(browser.run("saved.text()")) == loads(capsys.readouterr().out)
 
 
-SECONDS_TO_LOAD, SECONDS_TO_FILTER = 10, 2
-"""Generous limits for a busy machine."""
+def browser_work(browser):
+    """Return the page's number of layouts, and how often its busiest script block ran."""
+    metrics = {metric["name"]: metric["value"] for metric in browser.ask("Performance.getMetrics")["metrics"]}
+    scripts = browser.ask("Profiler.takePreciseCoverage")["result"]
+    functions = [function for script in scripts for function in script["functions"]]
+    return metrics["LayoutCount"], max(
+        block["count"] for function in functions for block in function["ranges"]
+    )
 
 
 def test_five_thousand_nodes(browser, tmp_path, page):
@@ -225,18 +231,24 @@ def test_five_thousand_nodes(browser, tmp_path, page):
     cluster.write_text(
         dumps({"kind": "List", "apiVersion": "v1", "items": [node(f"n{i}") for i in range(5000)]})
     )
+    browser.ask("Performance.enable")
+    browser.ask("Profiler.enable")
+    browser.ask("Profiler.startPreciseCoverage", callCount=True, detailed=True)
     browser.open(page("explain", str(manifest), "-c", str(cluster), "-o", "html"))
     assert browser.run("document.querySelectorAll('.grid i').length") == 5000
-    loaded = browser.run("performance.getEntriesByType('navigation')[0].loadEventEnd")
-    filtered = browser.run(
+    browser.run(
         """(() => {
-          const filter = document.querySelector("#filter"), begun = performance.now();
+          const filter = document.querySelector("#filter");
           filter.value = "n4999";
           filter.dispatchEvent(new Event("input"));
           document.body.offsetHeight;
-          return performance.now() - begun;
         })()"""
     )
+    layouts, repetitions = browser_work(browser)
+    browser.ask("Profiler.disable")
+    browser.ask("Performance.disable")
     assert browser.run("document.querySelectorAll('.grid i:not([data-out])').length") == 1
-    assert loaded < 1000 * SECONDS_TO_LOAD
-    assert filtered < 1000 * SECONDS_TO_FILTER
+    # A page is slow if it lays out once per node, loops over pairs of nodes, or has too many elements.
+    assert 0 < layouts < 2500
+    assert 5000 <= repetitions < 20 * 5000
+    assert browser.run("document.querySelectorAll('*').length") < 20 * 5000
