@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl._compat.runners import Created
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -14,6 +15,7 @@ from kschedctl.simulation.disruption_budgets import Budget, DisruptionBudgets
 from kschedctl.simulation.replacement import successor
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.simulation.world import World
 from kschedctl.sources.redaction.derived import Derived
@@ -23,8 +25,15 @@ from kschedctl.workloads import succession
 from kschedctl.workloads.claims_of_pods import claims_made_for
 from kschedctl.workloads.stateful_set import ordinal_of
 
+created = property(lambda self: [Created(t.pod, t.origin) for t in self.watch.created if not t.running_on])
+came_from = property(lambda self: {pod_key(t.pod): t.running_on for t in self.tasks if t.running_on})
+origins = property(lambda self: {pod_key(t.pod): t.origin for t in self.tasks if t.running_on})
+keeps_claims = False  # a replacement pod now gets its own claims
 
-def create_pods(self: World, pods: Iterable[Pod], origin: PodOrigin = PodOrigin.NEW) -> None:
+
+def create_pods(
+    self: World, pods: Iterable[Pod], origin: PodOrigin = PodOrigin.NEW, batch: object = None
+) -> None:
     """Request pods."""
     for pod in pods:
         self.create_pod(pod, origin)

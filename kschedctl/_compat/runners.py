@@ -150,6 +150,7 @@ class InFlight(Runner):
     """A runner in which evicted pods terminate over time."""
 
     run = property(attrgetter("_simulator.loop._run"))
+    replacements = property(attrgetter("_simulator.loop.replacements"))
 
     def __init__(
         self,

@@ -33,13 +33,17 @@ OLD_MEMBERS: Final = {
     },
     "simulation.session": {"Session.numbered": "members:numbered"},
     "simulation.world": {
+        "World.came_from": "members:came_from",
+        "World.created": "members:created",
         "World.displace": "evict_pod",
         "World.is_replaced_once_gone": "members:is_replaced_once_gone",
+        "World.origins": "members:origins",
         "World.recreate": "members:recreate",
         "World.renew_volume_claims": "members:renew_volume_claims",
     },
     "whatif.capacity.capacity": {"FillingQuestion.asks": "wanted"},
     "whatif.disruption.survival": {"Survival.fatal": "members:fatal"},
+    "whatif.evaluation.cascade": {"Evicted.keeps_claims": "members:keeps_claims"},
     "whatif.scenarios.scenario": {"Scenario.told": "change_texts"},
 }
 """Module -> old member of one of its classes -> an attribute path from the instance, or `module:adapter`."""

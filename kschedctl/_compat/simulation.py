@@ -18,6 +18,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers
+from kschedctl.simulation import replicas
 from kschedctl.simulation.claims import admit_claim
 from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.controllers.workloads import WorkloadController
@@ -32,7 +33,7 @@ from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
-from kschedctl.workloads import Workload
+from kschedctl.workloads import Expansion, Workload
 from kschedctl.workloads.daemon_set import daemon_spec, is_eligible
 
 
@@ -81,6 +82,11 @@ def lose_contact(world: World, nodes: list[Node]) -> None:
 def delete_pod(world: World, pod: Pod) -> None:
     """Delete a pod and let its controller replace it."""
     Delete(f"{pod.namespace}/pod/{pod.name}").apply(world)
+
+
+def create(world: World, workload: Workload, expansion: Expansion, *, batch: object = None) -> None:
+    """Request the pods of a workload, and create what they need."""
+    replicas.create(world, workload, expansion)
 
 
 def put_created(world: World, obj: TopLevel) -> None:

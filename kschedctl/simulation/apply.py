@@ -123,7 +123,7 @@ def _release_workload(world: World, workload: Workload, rollout: RolloutMode) ->
     world.put(workload)
     if note := _why_nothing_happens(world, workload, rolling=unchanged):
         world.notes.append(f"{key_of(workload)}: {note}")
-    world.deployed[key_of(workload)] = Deployed(rollout, rolls, old)
+    world.deployed[key_of(workload)] = Deployed(rollout, old, tuple(pods) if rolls else (), rolls)
 
 
 def _needs_recreating(workload: Workload, old: Workload | None) -> bool:

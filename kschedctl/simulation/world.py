@@ -52,14 +52,16 @@ class Deployed(Struct, frozen=True):
 
     Attributes:
         rollout: What happens to its existing pods.
-        rolls: Whether its template changed, so that a rollout starts.
         before: The workload before it was applied, if it existed.
+        old: The pods that its rollout had to replace at that time.
+        rolls: Whether its template changed, so that a rollout starts.
         scaled: Whether it was scaled after it was applied.
     """
 
     rollout: RolloutMode
-    rolls: bool = False
     before: Workload | None = None
+    old: tuple[Pod, ...] = ()
+    rolls: bool = False
     scaled: bool = False
 
 

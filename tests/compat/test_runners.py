@@ -7,7 +7,7 @@ import pytest
 
 import kschedctl
 from kschedctl.scheduling.options import SchedulingOptions
-from tests.whatif.builders import made, node, objects, pod, replica, workload
+from tests.whatif.builders import controlled, made, node, objects, pod, replica, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 
@@ -199,3 +199,38 @@ def test_other_schedulers_by_message():
         SimpleNamespace(pods=["r"], message=""),
     ]
     assert module.left_to_others(groups) == ["default/p", "q"]
+
+
+def test_member_order_releases_replicas_in_turn():
+    session, world = start(workload("StatefulSet", "db", 3))
+    tasks = [
+        new_task(session, world, pod(f"db-{i}", owner=controlled("StatefulSet", "db"))) for i in range(3)
+    ]
+    order = old("queue.member_order:MemberOrder")(session)
+    assert order.enter(tasks) == tasks[:1]
+    assert order.placed(tasks[0]) == []
+    tasks[0].node = "a"
+    assert order.placed(tasks[0]) == [tasks[1]]
+    order.tell()
+    assert [task.waits_for for task in tasks] == ["", "", "db-1"]
+
+
+def test_world_lists_created_and_displaced_pods():
+    _, world = start()
+    owner = made(workload("ReplicaSet", "api", 1))
+    old("world.scale:create")(world, owner, resolve_name("kschedctl.workloads:expand")(owner), batch=None)
+    world.create([made(pod("new"))], batch=None)
+    world.displace(world.pods_on(["a"])[0])
+    assert [created.pod.name[:3] for created in world.created] == ["api", "new"]
+    assert (world.origins, world.came_from) == ({("default", "web"): "displaced"}, {("default", "web"): "a"})
+
+
+def test_deployed_workload_knows_its_old_pods():
+    _, world = start(
+        workload("StatefulSet", "db", 1), pod("db-0", "a", owner=controlled("StatefulSet", "db"))
+    )
+    rolling = old("world.world:RolloutMode").ROLLING
+    old("world.release:release")(world, made(workload("StatefulSet", "db", 1, cpu="2")), rolling)
+    (deployed,) = world.deployed.values()
+    assert ([running.name for running in deployed.old], deployed.rolls) == (["db-0"], True)
+    assert old("world.world:Deployed")(rolling, deployed.before, deployed.old).old == deployed.old

@@ -1,0 +1,66 @@
+"""The released `MemberOrder`. The simulation applies this rule in `PodCreation`, which needs a whole world."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kschedctl._compat.members import numbered
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.task import Task
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
+
+
+class MemberOrder:
+    """Holds back the replicas of an OrderedReady StatefulSet until those before them are ready."""
+
+    def __init__(self, session: Session) -> None:
+        self._session, self._tasks, self._held = session, dict[str, Task](), list[Task]()
+
+    def enter(self, members: Sequence[Task]) -> list[Task]:
+        """Add pods, and return those that exist or can be created now."""
+        self._tasks |= {task.name: task for task in members}
+        self._held += [task for task in members if not task.was_pending and self._blocker(task)]
+        return [task for task in members if task not in self._held]
+
+    def placed(self, member: Task) -> list[Task]:
+        """Return the replica that can be created now that one is scheduled, if any."""
+        held = (task for task in self._held if task.workload == member.workload)
+        first = min(held, key=lambda task: ordinal_of(task.name), default=None)
+        if first is None or self._blocker(first):
+            return []
+        self._held.remove(first)
+        first.waits_for = ""
+        return [first]
+
+    def lost(self, member: Task) -> None:
+        """Record that a pod has lost its node."""
+        self._tasks[member.name] = member
+
+    def tell(self) -> None:
+        """Set `waits_for` on the held pods."""
+        for task in self._held:
+            task.waits_for = self._blocker(task)
+
+    def _blocker(self, task: Task) -> str:
+        cluster, reference = self._session.cluster, task.pod.metadata.controller
+        if reference is None or reference.kind != "StatefulSet":
+            return ""
+        owner = cluster.objects.find(StatefulSet, reference.name, task.pod.namespace)
+        if owner is None or not creates_in_order(owner):
+            return ""
+        unscheduled = (t for t in self._tasks.values() if t.workload == task.workload and not t.placed)
+        unready = {ordinal_of(other.name): other.pod.name for other in unscheduled}
+        for ordinal, record in numbered(self._session, owner.namespace, owner.name):
+            pod = record.pod.source
+            if (
+                pod
+                and ordinal in ordinals_of(owner)
+                and cluster.pods.node[record.id] >= 0
+                and not is_ready(pod)
+            ):
+                unready[ordinal] = (
+                    f"{pod.name}, which is {'terminating' if pod.is_terminating else 'not ready'}"
+                )
+        return next((unready[first] for first in sorted(unready) if first < ordinal_of(task.name)), "")
