@@ -106,6 +106,7 @@ def test_help_imports_nothing_heavy(module):
         "kschedctl.reports.explain.figures",
         "kschedctl.run.run",
         "kschedctl.scheduling.class_cache",
+        "kschedctl.simulation.simulator",
         "kschedctl.whatif.changes.changes",
     ],
 )
