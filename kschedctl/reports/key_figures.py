@@ -9,7 +9,6 @@ from kschedctl.objects.units import amount_texts
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.money import money
 from kschedctl.reports.rooms.eligible import eligible_nodes
-from kschedctl.reports.simulate.sentences import rollout_state
 from kschedctl.reports.tone import Tone
 
 if TYPE_CHECKING:
@@ -55,6 +54,8 @@ def preempt_key_figures(report: Preemption) -> list[KeyFigure]:
 
 def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
     """Count pods by outcome."""
+    from kschedctl.reports.simulate.sentences import rollout_state  # `explain` does not need it
+
     return [
         KeyFigure("Pods scheduled", f"{report.placed} of {report.wanted}"),
         *_pod_problems(report),

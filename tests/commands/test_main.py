@@ -104,6 +104,7 @@ def test_help_imports_nothing_heavy(module):
         "kschedctl.preemption.victims",
         "kschedctl.questions.simulate",
         "kschedctl.reports.explain.figures",
+        "kschedctl.reports.simulate.model",
         "kschedctl.run.run",
         "kschedctl.scheduling.class_cache",
         "kschedctl.simulation.simulator",
