@@ -72,10 +72,16 @@ def _template_of(world: World, pod: Pod) -> PodSpec:
 class DaemonSetRollout(WorkloadRollout):
     """Replaces the pod on each node within `maxUnavailable` or `maxSurge`. Unready pods are replaced first."""
 
-    def __init__(self, world: World, workload: DaemonSet, new: Sequence[Pod]) -> None:
-        super().__init__(world, workload, new)
+    def __init__(
+        self, world: World, workload: DaemonSet, new: Sequence[Pod], updated: Sequence[Pod] = ()
+    ) -> None:
+        super().__init__(world, workload, new, updated)
         self._updates = {pinned_node(pod): pod for pod in new}
-        self._limits, self._on_delete = update_limits(workload, len(new)), replaces_on_delete(workload)
+        self._nodes = {*self._updates, *map(pinned_node, updated)}
+        self._limits, self._on_delete = (
+            update_limits(workload, len(new) + len(updated)),
+            replaces_on_delete(workload),
+        )
         self._spec, self._started = daemon_spec(workload), False
         if not self._on_delete:
             world.retiring.update(map(pod_key, self._old_pods()))
@@ -94,8 +100,9 @@ class DaemonSetRollout(WorkloadRollout):
         if self._on_delete:
             return False
         waiting = {pinned_node(task.pod) for task in self._unscheduled()}
+        waiting.update(map(pinned_node, self._unready_updated()))
         if self._limits.surge:
-            updated = {pinned_node(task.pod) for task in self._created} - waiting
+            updated = self._nodes - self._updates.keys() - waiting
             deleted = [pod for pod in old if pinned_node(pod) in updated]
             unready, ready = self._by_readiness(pod for pod in old if pinned_node(pod) in self._updates)
             batch = [*unready, *ready[: max(self._limits.surge - len(waiting), 0)]]

@@ -27,10 +27,13 @@ def surge_and_unavailable(workload: Deployment, replicas: int) -> tuple[int, int
 class DeploymentRollout(WorkloadRollout):
     """Scales the old ReplicaSets down and the new one up."""
 
-    def __init__(self, world: World, workload: Deployment, new: Sequence[Pod]) -> None:
-        super().__init__(world, workload, new)
+    def __init__(
+        self, world: World, workload: Deployment, new: Sequence[Pod], updated: Sequence[Pod] = ()
+    ) -> None:
+        super().__init__(world, workload, new, updated)
         replicas = replicas_of(workload) or 0
         surge, unavailable = surge_and_unavailable(workload, replicas)
+        replicas -= len(updated)
         self._max_pods, self._min_available = replicas + surge, replicas - unavailable
         self._has_claims = any(v.persistent_volume_claim for v in workload.spec.template.spec.volumes)
 
@@ -41,7 +44,7 @@ class DeploymentRollout(WorkloadRollout):
         old = self._old_pods()
         unready, ready = self._by_readiness(old)
         started = sum(task.placed for task in self._created) - len(list(self._multi_attach_errors()))
-        spare = len(ready) + started - self._min_available
+        spare = len(ready) + started - len(self._unready_updated()) - self._min_available
         deleted = [*unready[: max(spare + len(unready), 0)], *ready[: max(spare, 0)]]
         self._delete(deleted)
         allowed = max(self._max_pods - len(old) + len(deleted) - len(self._created), 0)

@@ -40,9 +40,15 @@ class RollingUpdate(Struct, frozen=True):
 
 
 class WorkloadRollout(Controller):
-    """Replaces the pods of one workload with `new` ones, one step each time that the scheduler is idle."""
+    """Replaces the pods of one workload with `new` ones, one step each time that the scheduler is idle.
 
-    def __init__(self, world: World, workload: Workload, new: Sequence[Pod]) -> None:
+    `updated` are the pods that an unfinished rollout of the same template has already created.
+    """
+
+    def __init__(
+        self, world: World, workload: Workload, new: Sequence[Pod], updated: Sequence[Pod] = ()
+    ) -> None:
+        self._updated = {pod.name for pod in updated}
         self._world, self._new = world, list(new)
         self._created: dict[Task, None] = {}
         self._key, self._steps = key_of(workload), 0
@@ -54,6 +60,8 @@ class WorkloadRollout(Controller):
         """Return the result so far."""
         old = self._old_pods()
         stuck = next((f"{task.name}: {task.why}" for task in self._unscheduled()), "") or self._blocker(old)
+        if old and not self._unscheduled() and (unready := self._unready_updated()):
+            stuck = f"{unready[0].full_name}: already updated, but not ready"
         kept = self._why_kept() if old and not stuck else ""
         updated = sum(task.placed for task in self._created)
         return RollingUpdate(self._key, self._steps, updated, len(old), stuck, kept)
@@ -81,7 +89,14 @@ class WorkloadRollout(Controller):
             and not pod.is_terminating
             and world.task_of.get(key) not in self._created
         }
-        return list(filter(None, map(world.pod, self._old.values())))
+        return [
+            pod for name, key in self._old.items() if name not in self._updated and (pod := world.pod(key))
+        ]
+
+    def _unready_updated(self) -> list[Pod]:
+        """Return the `updated` pods, or their replacements, that are not ready. Call `_old_pods` first."""
+        keys = (self._old[name] for name in sorted(self._updated) if name in self._old)
+        return self._by_readiness(filter(None, map(self._world.pod, keys)))[0]
 
     def _by_readiness(self, pods: Iterable[Pod]) -> tuple[list[Pod], list[Pod]]:
         """Split pods into those that are not ready and those that are."""

@@ -19,8 +19,10 @@ class StatefulSetRollout(WorkloadRollout):
     With the Recreate strategy, it first deletes all outdated replicas.
     """
 
-    def __init__(self, world: World, workload: StatefulSet, new: Sequence[Pod]) -> None:
-        super().__init__(world, workload, new)
+    def __init__(
+        self, world: World, workload: StatefulSet, new: Sequence[Pod], updated: Sequence[Pod] = ()
+    ) -> None:
+        super().__init__(world, workload, new, updated)
         self._workload, self._ordinals = workload, ordinals_of(workload)
         self._updates = {ordinal_of(pod.name): pod for pod in new}
         world.retiring.update(map(pod_key, self._outdated(self._old_pods())))
@@ -37,7 +39,7 @@ class StatefulSetRollout(WorkloadRollout):
             self._create([self._updates.pop(ordinal) for ordinal in missing])
             return True
         outdated = self._outdated(old)
-        if not outdated or self._blocker(old) or self._unscheduled():
+        if not outdated or self._blocker(old) or self._unscheduled() or self._unready_updated():
             return False
         pod = max(outdated, key=lambda p: (ordinal_of(p.name) not in self._ordinals, ordinal_of(p.name)))
         self._steps += 1

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
@@ -17,6 +19,7 @@ from kschedctl.simulation.replicas import add_missing, create, take_superfluous
 from kschedctl.simulation.world import Deployed, World
 from kschedctl.workloads import Expansion, Workload, expand
 from kschedctl.workloads.paused import is_paused
+from kschedctl.workloads.revisions import outdated_pods, remaining_rollout
 from kschedctl.workloads.stateful_set import missing_members, ordinal_of
 from kschedctl.workloads.stateful_set_update import members_to_come
 from kschedctl.workloads.workload import pod_template
@@ -50,27 +53,39 @@ class WorkloadController(Controller):
         return sum(rollout.on_idle(world) for rollout in self.rollouts) > 0
 
     def _deploy(self, world: World, workload: Workload, applied: Deployed) -> None:
-        if _keeps_its_pods(workload, applied):
+        old = world.pods_of(workload) if applied.rolls else _left_by_rollout(world, workload, applied)
+        if not old and _keeps_its_pods(workload, applied):
             take_superfluous(world, workload)
             add_missing(world, workload, _max_pods(world, workload))
             return
-        old = world.pods_of(workload) if applied.rolls else []
         expansion = _expansion(world, workload, applied, old)
         create(world, workload, Expansion((), expansion.others, expansion.counted) if old else expansion)
         if old:
-            self.rollouts.append(_rollout(world, workload, expansion.pods))
+            new, updated = remaining_rollout(workload, world.pods_of(workload), old, expansion.pods)
+            self.rollouts.append(_rollout(world, workload, new, updated))
 
 
-def _rollout(world: World, workload: Workload, new: Sequence[Pod]) -> WorkloadRollout:
+def _left_by_rollout(world: World, workload: Workload, applied: Deployed) -> list[Pod]:
+    """Return the pods that an unfinished rollout of the applied template has yet to replace."""
+    if applied.rollout is not RolloutMode.ROLLING:
+        return []
+    if isinstance(workload, StatefulSet) and isinstance(applied.before, StatefulSet):
+        workload = replace(workload, status=applied.before.status)
+    return outdated_pods(workload, world.replica_sets_of(workload), world.pods_of)
+
+
+def _rollout(
+    world: World, workload: Workload, new: Sequence[Pod], updated: Sequence[Pod] = ()
+) -> WorkloadRollout:
     match workload:
         case Deployment() if workload.spec.strategy is None or workload.spec.strategy.type != "Recreate":
-            return DeploymentRollout(world, workload, new)
+            return DeploymentRollout(world, workload, new, updated)
         case StatefulSet():
-            return StatefulSetRollout(world, workload, new)
+            return StatefulSetRollout(world, workload, new, updated)
         case DaemonSet():
-            return DaemonSetRollout(world, workload, new)
+            return DaemonSetRollout(world, workload, new, updated)
         case _:
-            return RecreateRollout(world, workload, new)
+            return RecreateRollout(world, workload, new, updated)
 
 
 def _keeps_its_pods(workload: Workload, applied: Deployed) -> bool:
@@ -84,7 +99,7 @@ def _keeps_its_pods(workload: Workload, applied: Deployed) -> bool:
 
 def _expansion(world: World, workload: Workload, applied: Deployed, old: Sequence[Pod]) -> Expansion:
     limit = _max_pods(world, workload)
-    if isinstance(workload, StatefulSet) and applied.rolls and (old or applied.before):
+    if isinstance(workload, StatefulSet) and (old or (applied.rolls and applied.before)):
         before = applied.before if isinstance(applied.before, StatefulSet) else workload
         return members_to_come(
             workload, before, {ordinal_of(pod.name) for pod in old if not pod.is_terminating}
