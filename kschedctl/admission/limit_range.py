@@ -1,8 +1,9 @@
-"""The LimitRanger admission plugin: default requests and limits, and minimum and maximum checks."""
+"""The LimitRanger admission plugin: default requests and limits, and minimum, maximum and ratio checks."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from decimal import Decimal
 
 from msgspec.structs import replace
 
@@ -13,7 +14,8 @@ from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import Resources, container_totals, quantities
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import ZERO, parse
+from kschedctl.objects.storage import PersistentVolumeClaim
 
 
 def apply_limit_ranges(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> PodSpec:
@@ -58,6 +60,19 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
     return [FieldProblem("", f"forbidden: {text}") for text in dict.fromkeys(found)]
 
 
+def claim_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:
+    """Return the API server's message if a new PVC is too small or too large, and otherwise ""."""
+    for item in (
+        item for r in limit_ranges for item in r.spec.limits if item.type == "PersistentVolumeClaim"
+    ):
+        for name, size in quantities(claim.spec.resources.requests).items():
+            if name in item.min and size < parse(item.min[name]):
+                return f"minimum {name} usage per {item.type} is {item.min[name]}, but request is {size}"
+            if name in item.max and size > parse(item.max[name]):
+                return f"maximum {name} usage per {item.type} is {item.max[name]}, but request is {size}"
+    return ""
+
+
 def _violations(item: LimitRangeItem, requests: Resources, limits: Resources) -> Iterator[str]:
     for name, raw in item.min.items():
         text, least = f"minimum {name} usage per {item.type} is {raw}", parse(raw)
@@ -75,6 +90,14 @@ def _violations(item: LimitRangeItem, requests: Resources, limits: Resources) ->
             yield f"{text}, but limit is {limits[name]}"
         elif name in requests and requests[name] > most:
             yield f"{text}, but request is {requests[name]}"
+    for name, raw in item.max_limit_request_ratio.items():
+        text = f"{name} max limit to request ratio per {item.type} is {raw}"
+        request, limit = requests.get(name, ZERO).nano, limits.get(name, ZERO).nano
+        if not request or not limit:
+            missing = "limit" if request else "request"
+            yield f"{text}, but no {missing} is specified or {missing} is 0"
+        elif limit * 10**9 > request * parse(raw).nano:
+            yield f"{text}, but provided ratio is {Decimal(limit) / request:.6f}"
 
 
 def _requests(container: Container) -> Resources:

@@ -13,6 +13,7 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import (
+    HUGEPAGES_PREFIX,
     Resources,
     container_totals,
     pod_requests,
@@ -142,10 +143,11 @@ def use_of(name: str, spec: PodSpec) -> Quantity:
         limits = container_totals(spec, _limits)
         if spec.resources is not None:
             limits.update(quantities(spec.resources.limits))
-        return limits.get(name.removeprefix(_LIMITS), ZERO)
+        limit = limits.get(resource := name.removeprefix(_LIMITS), ZERO)
+        return limit + parse(spec.overhead.get(resource, "0")) if spec.overhead and limit != ZERO else limit
     if name.startswith(_REQUESTS):
         return pod_requests(spec).get(name.removeprefix(_REQUESTS), ZERO)
-    return pod_requests(spec).get(name, ZERO) if name in _PLAIN else ZERO
+    return pod_requests(spec).get(name, ZERO) if name in _PLAIN or name.startswith(HUGEPAGES_PREFIX) else ZERO
 
 
 def use_of_all(quota: ResourceQuota, pods: Iterable[AdmittedPod]) -> dict[str, Quantity]:

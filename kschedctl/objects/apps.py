@@ -150,6 +150,26 @@ class DaemonSet(TopLevel, frozen=True):
     spec: DaemonSetSpec = DaemonSetSpec()
 
 
+class PodConditionPattern(KubeObject, frozen=True):
+    """A pod condition that a pod failure rule matches."""
+
+    type: str = ""
+    status: str = ""
+
+
+class PodFailureRule(KubeObject, frozen=True):
+    """What a Job does about some failed pods."""
+
+    action: str = ""
+    on_pod_conditions: tuple[PodConditionPattern, ...] = ()
+
+
+class PodFailurePolicy(KubeObject, frozen=True):
+    """`spec.podFailurePolicy`. The first matching rule applies."""
+
+    rules: tuple[PodFailureRule, ...] = ()
+
+
 class JobSpec(KubeObject, frozen=True):
     """`spec` of a Job."""
 
@@ -160,6 +180,9 @@ class JobSpec(KubeObject, frozen=True):
     pod_replacement_policy: str | None = None
     suspend: bool | None = None
     template: PodTemplateSpec = PodTemplateSpec()
+    backoff_limit: Int32 | None = None
+    backoff_limit_per_index: Int32 | None = None
+    pod_failure_policy: PodFailurePolicy | None = None
 
 
 class JobStatus(KubeObject, frozen=True):
@@ -169,6 +192,7 @@ class JobStatus(KubeObject, frozen=True):
     completed_indexes: str = ""
     failed_indexes: str = ""
     conditions: tuple[Condition, ...] = ()
+    failed: Int32 = 0
 
 
 class Job(TopLevel, frozen=True):

@@ -31,6 +31,7 @@ class LimitRangeItem(KubeObject, frozen=True):
     min: ResourceList = {}
     default: ResourceList = {}
     default_request: ResourceList = {}
+    max_limit_request_ratio: ResourceList = {}
 
 
 class LimitRangeSpec(KubeObject, frozen=True):

@@ -70,7 +70,6 @@ _NAMES: Final[Mapping[type[KubeObject], str]] = {
         "loadBalancerClass loadBalancerIP loadBalancerSourceRanges ports publishNotReadyAddresses "
         "sessionAffinity sessionAffinityConfig trafficDistribution type"
     ),
-    core.LimitRangeItem: "maxLimitRequestRatio",
     core.PriorityClass: "description",
     core.RuntimeClass: "handler",
     apps.ReplicationControllerSpec: "minReadySeconds",
@@ -79,9 +78,9 @@ _NAMES: Final[Mapping[type[KubeObject], str]] = {
     apps.StatefulSetSpec: "minReadySeconds persistentVolumeClaimRetentionPolicy revisionHistoryLimit",
     apps.DaemonSetSpec: "minReadySeconds revisionHistoryLimit",
     apps.JobSpec: (
-        "activeDeadlineSeconds backoffLimit backoffLimitPerIndex managedBy maxFailedIndexes "
-        "podFailurePolicy scheduling selector successPolicy ttlSecondsAfterFinished"
+        "activeDeadlineSeconds managedBy maxFailedIndexes scheduling selector successPolicy ttlSecondsAfterFinished"
     ),
+    apps.PodFailureRule: "onExitCodes",
     apps.CronJobSpec: (
         "concurrencyPolicy failedJobsHistoryLimit schedule startingDeadlineSeconds "
         "successfulJobsHistoryLimit timeZone"

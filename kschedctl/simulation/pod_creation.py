@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 
+from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.readmission import readmit
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.apps import StatefulSet
@@ -19,6 +21,7 @@ from kschedctl.simulation.world import OVERDUE, World
 from kschedctl.workloads import WorkloadKey, key_of
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
+from kschedctl.workloads.succession import template_of
 
 
 class PodCreation:
@@ -53,6 +56,8 @@ class PodCreation:
                 quotas.charge(admit(old) if pending is None else pending.pod, -1)
             if new is not None and _uses_quota(new):
                 quotas.charge(admit(new))
+            if new is None:
+                quotas.objects.release(pod)
         self._forget_replicas(pod)
         return [*self._over_quota.pop(pod.namespace, ()), *self.next_replica(pod)]
 
@@ -79,7 +84,10 @@ class PodCreation:
         pod = world.pod(task.key)
         assert pod is not None
         if record is None:
-            admitted = session.admit(pod, existing=world.requested[task.key])
+            admitted = self._admit(pod, copied=world.requested[task.key])
+            if isinstance(admitted, Invalid) and world.requested[task.key]:  # the input itself is valid
+                task.waits_for = f"admission, which now rejects its spec ({admitted})"
+                return
             if isinstance(admitted, Invalid):
                 task.outcome, task.message = Outcome.INVALID, str(admitted)
                 task.invalid_field, task.waits_for = admitted.errors[0].path, self._earlier_replica(pod)
@@ -95,6 +103,9 @@ class PodCreation:
             self._out_of_turn[task.key] = task
         elif waits_for := session.quotas.rejection(record.pod):
             task.blocked_by_quota = True
+        elif rejection := session.quotas.admit_objects(record.pod, session.admission.context):
+            waits_for, task.blocked_by_quota = rejection.text, rejection.by_quota
+        if task.blocked_by_quota:
             self._over_quota.setdefault(pod.namespace, []).append(task)
             if task.origin is PodOrigin.NEW:
                 self._delayed.setdefault(task.workload, waits_for)
@@ -114,6 +125,17 @@ class PodCreation:
             self._start(task, record)
         else:
             self.schedulable.append(task)
+
+    def _admit(self, pod: Pod, *, copied: bool) -> AdmittedPod | Invalid:
+        session = self._session
+        # A pod with a creation time is the same pod, put back by a transaction.
+        is_new_copy = copied and not pod.metadata.creation_timestamp
+        new = (
+            readmit(pod, template_of(pod, self._world.find), session.admission.context)
+            if is_new_copy
+            else pod
+        )
+        return new if isinstance(new, Invalid) else session.admit(new, existing=copied)
 
     def on_idle(self) -> bool:
         """Retry the pods that a kubelet or a StatefulSet holds back. Return whether one was created."""

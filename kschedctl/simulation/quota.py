@@ -6,9 +6,12 @@ from collections.abc import Iterable, Sequence
 from functools import cached_property
 
 from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.quota import counts, demanded, shortage, use_of_all
+from kschedctl.cluster.object_ledger import ObjectLedger, ObjectRejection
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
+from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.quantity import ZERO, Quantity, parse
 
@@ -21,9 +24,13 @@ class QuotaLedger:
     Args:
         cluster: The scheduler's cache, which holds the quotas and the undo journal.
         loaded: The pods that the quotas' `status.used` refers to.
+        objects: The other objects that it refers to, if the cache already holds newer ones.
     """
 
-    def __init__(self, cluster: ClusterState, loaded: Sequence[PodRecord]) -> None:
+    def __init__(
+        self, cluster: ClusterState, loaded: Sequence[PodRecord], objects: ObjectStore | None = None
+    ) -> None:
+        self.objects = ObjectLedger(cluster, objects or cluster.objects)
         self._cluster, self._loaded = cluster, loaded
         self._objects: object = None
         self._quotas: dict[str, list[ResourceQuota]] = {}
@@ -77,6 +84,10 @@ class QuotaLedger:
                 limit, used, requested = short.texts
                 return f"ResourceQuota {quota.full_name} ({short.name}: {used} of {limit} used, {requested} requested)"
         return ""
+
+    def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> ObjectRejection | None:
+        """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
+        return self.objects.admit(pod, self.of(pod.namespace), context)
 
     def max_sets(self, pods: Sequence[AdmittedPod], limit: int) -> int:
         """Return how many times a set of pods can be created, up to a limit."""

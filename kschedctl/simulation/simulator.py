@@ -82,7 +82,7 @@ class Simulator:
         session = loaded.with_objects(
             [*world.objects_except(world.requested | running), *running.values()], options
         )
-        session.quotas = QuotaLedger(session.cluster, loaded.loaded_pods)
+        session.quotas = QuotaLedger(session.cluster, loaded.loaded_pods, loaded.quotas.objects.loaded)
         simulator = cls(world, session, controllers)
         session.autoscaling = world.autoscaling
         for write in world.watch.pods if world.all(ResourceQuota) else ():

@@ -8,7 +8,7 @@ from typing import Final, Protocol, TypeVar
 
 from kschedctl.objects.apps import Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads.job import replaces_ended_only
 from kschedctl.workloads.replicated import HASH_LABEL
 from kschedctl.workloads.stateful_set import ordinal_of, ordinals_of
@@ -47,12 +47,18 @@ def is_replaced_once_gone(pod: Pod, find: Find) -> bool:
 
 def named_node(pod: Pod, find: Find) -> str:
     """Return the `nodeName` in the controller's template, which pins the replacement, or an empty string."""
+    template = template_of(pod, find)
+    return "" if template is None else template.node_name
+
+
+def template_of(pod: Pod, find: Find) -> PodSpec | None:
+    """Return the spec in the template of a pod's controller. Return None for a DaemonSet or an unknown owner."""
     owner = pod.metadata.controller
     kind = None if owner is None else _CONTROLLERS.get(owner.kind)
     if owner is None or kind is None:
-        return ""
+        return None
     known: _Controller | None = find(kind, owner.name, pod.namespace)
     if known is None and kind is ReplicaSet:
         hashed = pod.metadata.labels.get(HASH_LABEL, "")
         known = find(Deployment, owner.name.removesuffix(f"-{hashed}"), pod.namespace)
-    return "" if known is None else known.spec.template.spec.node_name
+    return None if known is None else known.spec.template.spec

@@ -119,6 +119,8 @@ def fill(
     models = [supply.model or supply.records[0].pod for supply in supplies]
     pods = [(kind, models[kind]) for kind, supply in enumerate(supplies) for _ in range(supply.share)]
     allowed = session.quotas.max_sets([pod for _, pod in pods], limit)
+    if rejected := _first_rejected_object(session, supplies, allowed):
+        allowed = rejected.sets
     filling = _fill(session, supplies, allowed, inspect) if allowed else Filling()
     while grow is not None and filling.outcome is Outcome.UNSCHEDULABLE and grow(filling, allowed):
         earlier, filling = filling, _fill(session, supplies, allowed - filling.sets, inspect)
@@ -126,6 +128,8 @@ def fill(
         for node, counts in earlier.by_node.items():
             added = filling.by_node.get(node, [0] * len(counts))
             filling.by_node[node] = [old + new for old, new in zip(counts, added, strict=True)]
+    if rejected and filling.sets == allowed:
+        return replace(rejected, by_node=filling.by_node)
     if filling.sets == allowed < limit:
         for _, pod in pods:
             session.quotas.charge(pod, allowed)
@@ -136,6 +140,20 @@ def fill(
                 filling.blocked_by_quota = True
             session.quotas.charge(pod)
     return filling
+
+
+def _first_rejected_object(session: Session, supplies: Sequence[Supply], limit: int) -> Filling | None:
+    """Return the count that ends at the first set with a rejected PVC or ReplicaSet, if there is one."""
+    for sets in range(min(limit, max((len(s.records) // s.share or 1 for s in supplies), default=0))):
+        for kind, supply in enumerate(supplies):
+            records = supply.records[sets * supply.share : (sets + 1) * supply.share]
+            for pod in [supply.model] if supply.model else [record.pod for record in records]:
+                if why := session.quotas.admit_objects(pod, session.admission.context):
+                    message = f"not created: waits for {why.text}"
+                    return Filling(
+                        sets, {}, kind, Outcome.UNSCHEDULABLE, message, blocked_by_quota=why.by_quota
+                    )
+    return None
 
 
 def _fill(session: Session, supplies: Sequence[Supply], limit: int, inspect: Inspect | None) -> Filling:

@@ -82,6 +82,8 @@ KEPT: Final = MappingProxyType(
         apps.DaemonSetUpdateStrategy: ("type",),
         apps.RollingUpdateDaemonSet: ("max_unavailable", "max_surge"),
         apps.JobSpec: ("completion_mode", "pod_replacement_policy"),
+        apps.PodFailureRule: ("action",),
+        apps.PodConditionPattern: ("type", "status"),
         apps.JobStatus: ("completed_indexes", "failed_indexes"),
         storage.PersistentVolumeClaimSpec: (
             *("access_modes", "storage_class_name", "volume_mode", "volume_attributes_class_name"),
