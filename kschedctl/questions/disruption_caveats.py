@@ -8,6 +8,7 @@ from kschedctl.admission.invalid import Invalid
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.heads import adds_nodes
 from kschedctl.reports.caveats.attach_limits import attach_limits_caveat
+from kschedctl.reports.caveats.controllers import failed_job_caveats
 from kschedctl.reports.caveats.expectations import expectation_caveats
 from kschedctl.reports.caveats.failures import failure_caveats
 from kschedctl.reports.caveats.kinds_read import Effects
@@ -56,6 +57,7 @@ def disruption_caveats(
         caveats = cluster.pod_caveats(session, replacements, Effects(changes=True))
     return [
         *(caveat for caveat in caveats if caveat.may_change_answer),
+        *failed_job_caveats(run, pods),
         *(failure_caveats(run, survival, pods) if survival.asked else ()),
         *([CLOUD_CAPACITY] if cluster.autoscales and session.has_autoscaler else ()),
     ]

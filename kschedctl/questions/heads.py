@@ -20,6 +20,7 @@ from kschedctl.reports.caveats.cluster import (
     unknown_fields_caveat,
     unread_versions_caveats,
 )
+from kschedctl.reports.caveats.controllers import failed_job_caveats, unfinished_workload_caveats
 from kschedctl.reports.caveats.custom_resources import custom_field_caveats
 from kschedctl.reports.caveats.drains import bypassed_budget_caveats, quota_delay_caveats
 from kschedctl.reports.caveats.groups import pod_groups_caveat, release_groups_caveats
@@ -31,6 +32,7 @@ from kschedctl.reports.caveats.missing_kinds import (
 )
 from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
+from kschedctl.reports.caveats.rejections import ManifestRejections
 from kschedctl.reports.caveats.resizes import without_resize_caveat
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation
@@ -63,6 +65,7 @@ def head_of(cluster: Cluster, release: Release | None = None) -> ReportHead:
             custom_pods_caveat(release),
             *alpha_object_caveats(release.objects),
             *custom_field_caveats(release, cluster.objects),
+            *(ManifestRejections(release.objects, cluster.objects).all() if release.objects else ()),
             left_out_caveat(release.left_out),
             unknown_fields_caveat(release.unknown),
             *release_groups_caveats(release.objects, cluster.objects, cluster.scheduler.gates),
@@ -143,6 +146,8 @@ def with_caveats_of_run(
             *autoscaler_caveats(run.world, run.plan.changes, cluster.gaps),
             missing_node_pools_caveat(run.session, cluster.gaps) if run.pending else None,
             _rollout_caveat(cluster, run),
+            *unfinished_workload_caveats(run),
+            *failed_job_caveats(run),
             unphased_hooks_caveat(run.plan, cluster.objects),
         ),
     )

@@ -40,6 +40,18 @@ def replaces_ended_only(job: Job) -> bool:
     return job.spec.pod_replacement_policy == "Failed"
 
 
+def fails_after_evictions(job: Job, count: int) -> bool:
+    """Return whether evicting some pods fails a Job. An unset limit is ignored, as older snapshots lack it."""
+    spec = job.spec
+    for rule in spec.pod_failure_policy.rules if spec.pod_failure_policy else ():
+        if any(c.type == "DisruptionTarget" and c.status in ("", "True") for c in rule.on_pod_conditions):
+            if rule.action != "Count":
+                return rule.action != "Ignore"
+            break
+    exceeded = spec.backoff_limit is not None and job.status.failed + count > spec.backoff_limit
+    return exceeded or spec.backoff_limit_per_index == 0
+
+
 def expand_job(job: Job, taken: Container[str] = frozenset(), most: int | None = None) -> Expansion:
     """Create the pods that a Job runs concurrently, avoiding `taken` names. See `pods_made` for `most`."""
     if why_idle(job):

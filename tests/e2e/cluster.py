@@ -64,6 +64,7 @@ class Cluster:
             "/apis/resource.k8s.io/v1/namespaces/{}/resourceclaims",
             "/apis/resource.k8s.io/v1/resourceslices",
             "/apis/resource.k8s.io/v1/deviceclasses",
+            "/apis/node.k8s.io/v1/runtimeclasses",
             "/api/v1/nodes",
         ):
             path = template.format(self.namespace)

@@ -135,6 +135,7 @@ class ControlPlane:
             "--token-auth-file=tokens.csv",
             "--authorization-mode=RBAC",
             "--enable-admission-plugins=ExtendedResourceToleration",
+            "--allow-privileged",  # as in most clusters, so that Pod Security admission decides
             "--service-cluster-ip-range=10.0.0.0/24",
             "--service-account-issuer=e2e",
             "--service-account-key-file=tls.key",

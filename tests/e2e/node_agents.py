@@ -32,7 +32,7 @@ def sync(plane) -> bool:
         if pod["spec"].get("nodeName") in nodes and (
             is_terminating(pod) or pod["status"]["phase"] == "Pending"
         ):
-            (remove_pod if is_terminating(pod) else _start_pod)(plane, pod)
+            (_stop_pod if is_terminating(pod) else _start_pod)(plane, pod)
             worked = True
     for claim in plane.items("/api/v1/persistentvolumeclaims"):
         node = claim["metadata"].get("annotations", {}).get("volume.kubernetes.io/selected-node")
@@ -46,6 +46,12 @@ def sync(plane) -> bool:
 def remove_pod(plane, pod):
     options = {"gracePeriodSeconds": 0, "preconditions": {"uid": pod["metadata"]["uid"]}}
     plane.request("DELETE", pod_path(pod), options, allow=_RACES)
+
+
+def _stop_pod(plane, pod):
+    if pod["metadata"].get("finalizers"):  # the Job controller may be waiting for a final phase
+        plane.request("PATCH", f"{pod_path(pod)}/status", {"status": {"phase": "Failed"}}, allow=_RACES)
+    remove_pod(plane, pod)
 
 
 def _start_pod(plane, pod):

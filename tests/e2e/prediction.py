@@ -41,6 +41,11 @@ class Prediction:
         if pending is not None:
             self.compare("pending pods", sum(len(group["pods"]) for group in self.report["pending"]), pending)
 
+    def check_caveat(self, code: str, *, expected: bool = True) -> None:
+        """Compare whether the report has a caveat that counts in strict mode."""
+        codes = {caveat["code"] for caveat in self.report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+        self.compare(f"caveat {code}", code in codes, expected)
+
     def check_nodes(self, app: str, real: list[str]) -> None:
         """Compare the nodes of the app's new pods, for simulate and drain."""
         key = "placedOn" if self.report["kind"] == "Drain" else "node"

@@ -14,8 +14,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.resource import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.reports.caveats.cluster import unknown_fields_caveat
+from kschedctl.reports.caveats.rejections import ManifestRejections
 from kschedctl.reports.model import Caveat
-from kschedctl.whatif.evaluation.candidates import PodCandidate, PodCandidates
+from kschedctl.whatif.evaluation.candidates import PodCandidates
 from kschedctl.workloads import WORKLOADS
 
 _USUAL: Final = (
@@ -29,19 +30,18 @@ _USUAL: Final = (
     *WORKLOADS,
 )
 """Kinds that normally accompany a workload. Any other kind counts as a change to the cluster."""
-_ALWAYS_THERE: Final = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
 
 
 def candidate_caveats(found: PodCandidates, objects: Sequence[TopLevel]) -> list[tuple[Caveat, ...]]:
     """Return the caveats for each candidate pod; `objects` is the cluster before the manifests are applied."""
-    shared = list(_additions(found, objects))
-    known = _known_namespaces(objects, found.companions)
+    rejections = ManifestRejections(found.companions, objects, found.generated)
+    shared = [*_additions(found, objects), *rejections.of_objects()]
     return [
         tuple(
             caveat
             for caveat in (
                 unknown_fields_caveat(candidate.unknown),
-                _missing_namespace(candidate, known),
+                *rejections.of_pods([candidate.workload or candidate.pod]),
                 *shared,
             )
             if caveat is not None
@@ -80,20 +80,3 @@ def _additions(found: PodCandidates, objects: Sequence[TopLevel]) -> Iterator[Ca
 
 def _counted(kinds: Counter[str]) -> str:
     return ", ".join(f"{count} {kind}" for kind, count in sorted(kinds.items()))
-
-
-def _known_namespaces(objects: Sequence[TopLevel], companions: Sequence[TopLevel]) -> set[str] | None:
-    """Return the declared, used and built-in namespaces, or None if the input has no Namespace objects."""
-    written = {obj.name for obj in objects if isinstance(obj, Namespace)}
-    if not written:
-        return None
-    made = {obj.name for obj in companions if isinstance(obj, Namespace)}
-    return written | made | {obj.namespace for obj in objects} | _ALWAYS_THERE
-
-
-def _missing_namespace(candidate: PodCandidate, known: set[str] | None) -> Caveat | None:
-    name = candidate.pod.namespace
-    if known is None or name in known:
-        return None
-    text = f'namespaces "{name}" not found: create the namespace, or the API server will reject the pod'
-    return Caveat(code="namespace-missing", message=text, may_change_answer=True)

@@ -9,11 +9,15 @@ from kschedctl.reports.caveats.custom_resources import FIELDS_IGNORED, KINDS_NOT
 from kschedctl.reports.model import Caveat
 
 _QUALIFIERS: Final = {
+    "apply-rejected": "but the API server would reject an object",
     "drain-blocked-by-pdb": "but a PDB would block the drain",
+    "job-fails": "but a Job would fail",
     "multi-attach": "but a volume is in use on another node",
     "namespace-node-selector": "uncertain: the namespace may add a node selector",
+    "pod-security": "but Pod Security would reject pods",
     "scheduler-differs": "uncertain: the cluster's scheduler is configured differently",
     "unscheduled-not-counted": "but some pods are not scheduled",
+    "workload-unfinished": "but later pods would not fit",
     KINDS_NOT_EVALUATED: "some custom resources not counted",
     FIELDS_IGNORED: "some custom resource fields ignored",
 }

@@ -15,6 +15,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "all-nodes-scored": "kube-scheduler would score only a sample of the feasible nodes.",
     "annotations-dropped": "A plugin or extender may read annotations that the snapshot dropped.",
     "api-not-served": "A pod group uses an API version that the cluster does not serve.",
+    "apply-rejected": "The API server would reject a manifest, for an immutable field, a quota or a LimitRange.",
     "autoscaler-not-modeled": "A node autoscaler uses a feature or setting that is not simulated.",
     "cloud-capacity-unknown": "New nodes are assumed to launch, whatever the cloud's quota and availability.",
     "cluster-changed-by-candidates": "The manifests also add or replace cluster objects, such as nodes.",
@@ -34,6 +35,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "gate-shown": "A feature gate is assumed to be on, because objects use its fields.",
     "group-field-dropped": "The API server would drop a pod group field whose feature gate is off.",
     "hooks-not-phased": "A queue replay started Helm hooks together with the release.",
+    "job-fails": "A Job would fail instead of replacing its evicted pods.",
     "keda-fallback": "KEDA's fallback would run more replicas than were simulated.",
     "kind-absent": "The input files have no objects of a kind that the result depends on.",
     "kind-missing": "A kind that the result depends on could not be read from the cluster.",
@@ -64,6 +66,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "pod-groups-dropped": "A pod group was ignored, because its feature gate is off.",
     "pod-groups-not-evaluated": "The pods of a group were evaluated one at a time.",
     "pod-groups-unknown": "A pod group was ignored, because this Kubernetes version lacks its field.",
+    "pod-security": "A manifest's pods violate the Pod Security level that their namespace enforces.",
     "pods-mutated": "New pods got sidecars, requests or other changes from existing pods, a VPA or the platform.",
     "pods-not-replaced": "Some pods would not be replaced if their node failed.",
     "pods-on-unknown-nodes": "Pods bound to nodes that are not in the input were ignored.",
@@ -85,6 +88,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "version-not-read": "Objects in an unsupported API version were ignored.",
     "volume-limits-unknown": "A plan puts pods with PVCs on new nodes whose attachment limits are unknown.",
     "vpa-update-pending": "A VPA may evict or resize running pods to raise their requests.",
+    "workload-unfinished": "A rollout or scale-up that is under way in the input would not complete.",
 }
 
 CORRECTIONS: Final[Mapping[str, str]] = {

@@ -1,0 +1,56 @@
+"""The fields that the API server does not let an update change, among those that a snapshot keeps."""
+
+from __future__ import annotations
+
+from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
+from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod_requests import quantities
+from kschedctl.objects.quantity import parse
+from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+
+
+def update_problem(old: TopLevel, new: TopLevel) -> str:
+    """Say why a manifest cannot be applied to an existing object. Return "" if it can."""
+    before = _immutable_fields(old)
+    for path, value in _immutable_fields(new).items():
+        if value is not None and before.get(path) not in (None, value):
+            return f"{path} is immutable"
+    if isinstance(old, PersistentVolumeClaim) and isinstance(new, PersistentVolumeClaim):
+        was, size = (claim.spec.resources.requests.get("storage") for claim in (old, new))
+        # A request that is still above the capacity only takes back a failed expansion.
+        if was and size and parse(was) > parse(size) <= parse(old.status.capacity.get("storage", was)):
+            return f"spec.resources.requests.storage cannot shrink from {was} to {size}"
+    return ""
+
+
+def _immutable_fields(obj: TopLevel) -> dict[str, object]:
+    """Return comparable values by field path. None is an omitted field, which an apply may leave as it is."""
+    match obj:
+        case Deployment() | ReplicaSet() | DaemonSet():
+            return {"spec.selector": obj.spec.selector}
+        case StatefulSet() if obj.spec.selector is not None:
+            return {
+                "spec.selector": obj.spec.selector,
+                "spec.serviceName": obj.spec.service_name or None,
+                "spec.podManagementPolicy": obj.spec.pod_management_policy or None,
+                "spec.volumeClaimTemplates": list(map(_claim_template, obj.spec.volume_claim_templates)),
+            }
+        case PersistentVolumeClaim():
+            return {
+                "spec.accessModes": obj.spec.access_modes or None,
+                "spec.storageClassName": obj.spec.storage_class_name,
+                "spec.volumeMode": obj.spec.volume_mode,
+                "spec.volumeName": obj.spec.volume_name or None,
+            }
+        case StorageClass():
+            return {"provisioner": obj.provisioner or None, "volumeBindingMode": obj.volume_binding_mode}
+        case PriorityClass():
+            return {"value": obj.value, "preemptionPolicy": obj.preemption_policy}
+    return {}
+
+
+def _claim_template(claim: PersistentVolumeClaim) -> object:
+    spec = claim.spec
+    size, mode = quantities(spec.resources.requests), spec.volume_mode or "Filesystem"
+    return claim.name, claim.metadata.labels, spec.access_modes, spec.storage_class_name, size, mode

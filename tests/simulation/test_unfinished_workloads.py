@@ -1,0 +1,77 @@
+"""Cluster input from the middle of a rollout, or with replicas that a quota has kept from being created."""
+
+import pytest
+
+from tests.consistency import manifests as m
+from tests.simulation.files import caveats
+from tests.simulation.owned import owned, running
+
+OLD, NEW = m.pod_spec(500), m.pod_spec(3000)
+REVISION = "controller-revision-hash"
+SIMULATE = "simulate -f m.json -c c.json"
+
+
+def deployment(node, old_spec=OLD):
+    web = m.deployment("web", 2, NEW)
+    old, new = (
+        owned(m.workload("ReplicaSet", "web", spec, replicas=replicas), web, day)
+        for spec, replicas, day in ((old_spec, 2, 1), (NEW, 1, 2))
+    )
+    old["metadata"]["name"], new["metadata"]["name"] = "web-v1", "web-v2"
+    pods = [running(old, "web-v1-a", old_spec), running(old, "web-v1-b", old_spec)]
+    return web, [web, old, new, *pods, running(new, "web-v2-a", NEW, node)]
+
+
+def stateful_set(node, **fields):
+    live = m.stateful_set("web", 2, NEW, **fields) | {"status": {"updateRevision": "v2"}}
+    pods = [
+        running(live, "web-0", OLD, "a1", {REVISION: "v1"}),
+        running(live, "web-1", NEW, node, {REVISION: "v2"}),
+    ]
+    return m.stateful_set("web", 2, NEW), [live, *pods]
+
+
+def partitioned(node):
+    return stateful_set(node, updateStrategy={"rollingUpdate": {"partition": 1}})
+
+
+def daemon_set(node):
+    web = m.workload("DaemonSet", "web", NEW)
+    old, new = ({REVISION: f"v{n}", "pod-template-generation": str(n)} for n in (9, 10))
+    return web, [web, running(web, "web-a", OLD, "a1", old), running(web, "web-b", NEW, node, new)]
+
+
+@pytest.mark.parametrize("build", [deployment, stateful_set, partitioned, daemon_set])
+@pytest.mark.parametrize(("cpu", "ready", "placed"), [(2000, True, 0), (4000, True, 1), (4000, False, 0)])
+def test_applying_the_same_template_resumes_a_rollout(ask, build, cpu, ready, placed):
+    manifest, objects = build("b1")
+    objects[-1]["status"]["conditions"] = [{"type": "Ready", "status": str(ready)}]
+    code, report = ask(SIMULATE, c=[m.node("a1", cpu=cpu), m.node("b1"), *objects], m=manifest)
+    assert (code, report["placed"]) == (1 - placed, placed)
+
+
+def test_pending_surge_pod_is_not_deleted_as_surplus(ask):
+    manifest, objects = deployment("", old_spec=NEW)
+    code, report = ask(SIMULATE, c=[m.node("a1", cpu=6000), *objects], m=manifest)
+    assert (code, report["pending"][0]["pods"]) == (1, ["shop/web-v2-a"])
+
+
+@pytest.mark.parametrize("build", [deployment, stateful_set])
+@pytest.mark.parametrize(("cpu", "stuck"), [(4000, True), (8000, False)])
+def test_rollout_that_gets_stuck_after_the_change_is_a_caveat(ask, build, cpu, stuck):
+    code, report = ask(SIMULATE, c=[m.node("a1", cpu=2000), *build("")[1]], m=m.node("b1", cpu=cpu))
+    assert (code, "workload-unfinished" in caveats(report)) == (0, stuck)
+
+
+def test_only_affected_rollouts_get_a_caveat(ask):
+    cluster = [m.node("a1", cpu=2000), m.node("b1"), *deployment("b1")[1]]
+    assert "workload-unfinished" not in caveats(ask(SIMULATE, c=cluster, m=m.pod("other", OLD))[1])
+    assert "workload-unfinished" in caveats(ask("drain a1 -c c.json")[1])
+
+
+@pytest.mark.parametrize(("limit", "stuck"), [("1", False), ("2", True)])
+def test_raised_quota_releases_missing_pods(ask, limit, stuck):
+    cluster = [m.node("a1"), m.deployment("web", 2, NEW), m.quota({"pods": "0"})]
+    assert (
+        "workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])
+    ) == stuck
