@@ -29,6 +29,7 @@ from kschedctl.questions.manifests import read_manifests
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
 from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
+from kschedctl.reports.caveats.drains import bypassed_budget_caveats
 from kschedctl.reports.caveats.groups import groups_named_by
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.caveats.not_judged import not_judged_caveats
@@ -154,7 +155,12 @@ def capacity(
     group = next(iter(groups)) if len(groups) == 1 and all(map(_names_group, wanted)) else None
     if found.world is not None:
         head = replace(
-            head, cluster=with_caveats(head.cluster, *autoscaler_caveats(found.world, changes, cluster.gaps))
+            head,
+            cluster=with_caveats(
+                head.cluster,
+                *autoscaler_caveats(found.world, changes, cluster.gaps),
+                *bypassed_budget_caveats(found.world),
+            ),
         )
         if cluster.autoscales:
             enough = found.filling.sets >= (1 if target is None else target)

@@ -39,7 +39,10 @@ def test_pdb_status_is_believed_through_a_snapshot(ask, budget, blocks):
     assert ask("drain a -c s.json")[0] == blocks
     assert ask("gate g.json -c s.json", g=scenario({"drainable": "a"}))[0] == blocks
     assert ask("plan --shrink -c s.json")[0] == blocks
-    assert ("drain-blocked-by-pdb" in caveats(ask("simulate --drain a -c s.json")[1])) == blocks
+    for command in ("simulate", "explain m.json", "capacity m.json"):
+        assert (
+            "drain-blocked-by-pdb" in caveats(ask(f"{command} --drain a -c s.json", m=pod("p"))[1])
+        ) == blocks
 
 
 def test_status_in_a_pdb_manifest_is_ignored(ask):
