@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 from kschedctl.admission.defaults import default_node
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.pods import PodRecord
+from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.pod_creation import PodCreation
+from kschedctl.simulation.pod_creation import PodCreation, uses_quota
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.task import Task
@@ -30,6 +31,7 @@ class Informer:
         creation: Creates the requested pods.
         run: The scheduling queue to notify, once it exists.
         bind: Records a binding. A scheduler loop may wrap it.
+        reconcilers: Let each controller see the writes that a scheduler loop makes.
         resizing: The running pods whose deferred resizes take part in the simulation.
         terminated: Pods that the scheduler loop has removed from the cache, and whose deletion is not yet delivered.
     """
@@ -41,6 +43,7 @@ class Informer:
         self.terminated: set[Key] = set()
         self.resizing: Sequence[Pod] = ()
         self.bind: Callable[[Task, PodRecord, str], None] = world.bind
+        self.reconcilers: Sequence[Callable[[World], None]] = ()
 
     def sync(self) -> None:
         """Deliver all writes, and create the pods that can be created."""
@@ -131,4 +134,13 @@ class Informer:
             admit = self.session.admission.admit_object
             put = [admit(new) for _, new in changes if new is not None]
             deleted = [old for old, new in changes if old is not None and new is None]
+            quotas, world = self.session.quotas, self.world
+            untracked = {
+                q.namespace for q in put if isinstance(q, ResourceQuota) and not quotas.of(q.namespace)
+            }
             self.session.set_objects(self.session.cluster.objects.updated(put, deleted))
+            for namespace in untracked:
+                pods = (
+                    p for p in world.pods_in(namespace) if uses_quota(p) and pod_key(p) not in world.requested
+                )
+                quotas.recount(namespace, map(self.session.admission.admit_existing, pods))

@@ -52,9 +52,9 @@ class PodCreation:
         if pod is None:
             return []
         if quotas.of(pod.namespace):
-            if old is not None and _uses_quota(old):
+            if old is not None and uses_quota(old):
                 quotas.charge(admit(old) if pending is None else pending.pod, -1)
-            if new is not None and _uses_quota(new):
+            if new is not None and uses_quota(new):
                 quotas.charge(admit(new))
             if new is None:
                 quotas.objects.release(pod)
@@ -190,6 +190,6 @@ class PodCreation:
         return None
 
 
-def _uses_quota(pod: Pod) -> bool:
+def uses_quota(pod: Pod) -> bool:
     """Follow upstream QuotaV1Pod: finished pods and pods past their grace period do not count."""
     return not pod.is_terminal and pod.metadata.deletion_timestamp != OVERDUE

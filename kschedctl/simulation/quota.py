@@ -52,6 +52,15 @@ class QuotaLedger:
             self._changes.setdefault(pod.namespace, []).append((pod, times))
             self._cluster.journal.record(lambda: self._undo(pod.namespace), seen=False)
 
+    def recount(self, namespace: str, pods: Iterable[AdmittedPod]) -> None:
+        """Count exactly these pods. Usage is not tracked while a namespace has no quota."""
+        counted = [
+            *((pod, 1) for pod in self._loaded_pods.get(namespace, ())),
+            *self._changes.get(namespace, ()),
+        ]
+        for pod, times in (*counted, *((pod, -1) for pod in pods)):
+            self.charge(pod, -times)
+
     def _undo(self, namespace: str) -> None:
         changes = self._changes[namespace]
         changes.pop()

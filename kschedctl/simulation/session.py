@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -43,6 +43,7 @@ from kschedctl.simulation.quota import QuotaLedger
 
 _COPIED_LABELS: Final = (REGION, ZONE)
 """Node labels that the API server copies to a pod when it is bound."""
+_READ_BY_ADMISSION: Final = (PriorityClass, RuntimeClass, LimitRange)
 
 
 class Session:
@@ -168,6 +169,10 @@ class Session:
     def set_objects(self, objects: ObjectStore) -> None:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""
         members = GroupMembers.of(self.cluster)
+        if any(objects.all(kind) != self.cluster.objects.all(kind) for kind in _READ_BY_ADMISSION):
+            gates, refuse = self.scheduler.configuration.gates, self.admission.context.missing_classes_refuse
+            self.cluster.journal.record(partial(setattr, self, "admission", self.admission), seen=False)
+            self.admission = Admission(admission_context(list(objects), gates, missing_classes_refuse=refuse))
         self.cluster.set_objects(objects)
         if objects.all(ResourceClaim):
             _hear_of_removals(self.cluster)

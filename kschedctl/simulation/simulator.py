@@ -113,6 +113,7 @@ class Simulator:
         self.world.tasks = dict.fromkeys(sorted(self.world.tasks, key=_arrival_order))
         self.world.watch.created.sort(key=_arrival_order)
         self.informer.creation.schedulable.sort(key=_arrival_order)
+        self.informer.reconcilers = [controller.reconcile for controller in self.controllers]
         return self.make_loop(self.informer, self.reporting)
 
     @property

@@ -17,7 +17,7 @@ from hypothesis import given, settings
 from msgspec.structs import replace
 from random_clusters import random_objects, random_pod
 
-from kschedctl.errors import InputError, UnsupportedError, UsageError
+from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Taint
@@ -326,8 +326,14 @@ def test_objects_change_what_pods_find() -> None:
         assert claim is not None
         trial.delete(claim)
         assert 'persistentvolumeclaim "data" not found' in trial.place(web).message
-    with Transaction(asked) as trial, pytest.raises(UnsupportedError, match="PriorityClass"):
-        trial.put(PriorityClass(metadata=ObjectMeta(name="high")))
+
+
+def test_admission_sees_a_new_priority_class_until_it_is_undone():
+    with Transaction(session([node("n1")])) as outer:
+        with outer.fork() as inner:
+            inner.put(PriorityClass(metadata=ObjectMeta(name="high")))
+            assert inner.place(pod("p", priorityClassName="high")).node == "n1"
+        assert outer.place(pod("p", priorityClassName="high")).outcome is Outcome.INVALID
 
 
 def storing() -> Session:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from msgspec import Struct
 from msgspec.structs import replace as with_fields
@@ -16,11 +16,13 @@ from kschedctl.cluster.start_times import NO_START, start_of
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.run.entries import Entry
 from kschedctl.run.queued_pod import Pool
 from kschedctl.run.story import Happening, RunEvent
 from kschedctl.run.written_entries import carry_out
 from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.apply import delete_workload, release
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.scheduler.arrivals import Arrival
@@ -29,6 +31,7 @@ from kschedctl.simulation.scheduler.loop import Reporting
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.task import PodOrigin, Task
+from kschedctl.workloads import WORKLOADS, Workload
 
 _NANOSECONDS: Final = 1_000_000_000
 
@@ -130,6 +133,12 @@ class ReplayLoop(InFlightLoop):
         self._times: dict[Task, _Times] = {}
         self._durations: dict[Task, float] = {}
         self._lengths: list[QueueLength] = []
+        self._recorded = {
+            (arrival.pod.namespace, name)
+            for arrival in replay.arrivals
+            if arrival.pod and (owner := arrival.pod.metadata.controller)
+            for name in (owner.name, owner.name.rpartition("-")[0])  # the owner's own Deployment or CronJob
+        }
         self._began = _began(informer.session, replay.arrivals)
         delayed, world.watch.created = [task for task in world.watch.created if not task.withdrawn], []
         super().__init__(informer, reporting, datetime.fromtimestamp(int(self._began), UTC))
@@ -193,11 +202,23 @@ class ReplayLoop(InFlightLoop):
                     add_nodes(world, node, 1)
                 case Node() as node, None:
                     remove_nodes(world, [node])
+                case (_, Node() as new) | (None, PersistentVolume() | PersistentVolumeClaim() as new):
+                    release(world, new)
+                case _, new if self._has_controller(new):
+                    release(world, new)
+                case old, None if self._has_controller(old):
+                    delete_workload(world, old)
                 case _, TopLevel() as new:
                     world.put(new)
                 case TopLevel() as old, None:
                     world.drop(old)
             api.changes.remove(write)
+        for reconcile in self._informer.reconcilers:
+            reconcile(world)
+
+    def _has_controller(self, obj: object) -> TypeGuard[Workload]:
+        """Return whether an object is a workload whose pods are not among the arrivals, as they are in a recording."""
+        return isinstance(obj, WORKLOADS) and (obj.namespace, obj.name) not in self._recorded
 
     def _end(self, task: Task, key: Key) -> None:
         """Complete a running pod, or delete one that is still pending. Its task stays in the report."""

@@ -7,12 +7,11 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from itertools import count
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Self
 
 from msgspec.structs import replace
 
-from kschedctl.errors import UnsupportedError, UsageError
-from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
+from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
@@ -33,8 +32,6 @@ from kschedctl.whatif.transaction.node_changes import NodeChanges
 
 PodLike = Pod | Removed | str | Mapping[str, Any]
 """A `Pod`, a manifest, a removed pod, or the `NAMESPACE/NAME` of a pending pod."""
-
-_READ_BY_ADMISSION: Final = (PriorityClass, RuntimeClass, LimitRange)
 
 
 class Transaction(NodeChanges):
@@ -263,8 +260,6 @@ class Transaction(NodeChanges):
 
         Raises:
             UsageError: It is a pod or a node.
-            UnsupportedError: It is a PriorityClass, RuntimeClass or LimitRange, which admission reads only
-                once.
         """
         self._write(obj, self._simulator.world.put)
 
@@ -347,11 +342,6 @@ class Transaction(NodeChanges):
             raise UsageError(
                 f"`put` and `delete` do not accept a {kind}",
                 hint="Use `place`, `remove`, `add_node`, `change_node` or `remove_node`.",
-            )
-        if isinstance(obj, _READ_BY_ADMISSION):
-            raise UnsupportedError(
-                f"cannot change a {kind} in a transaction: admission reads it only once",
-                hint="Create a new cluster with `cluster.with_objects(...)`.",
             )
         write(obj)
         self._simulator.informer.sync()
