@@ -1,8 +1,8 @@
-"""The fields that the API server does not let an update change, among those that a snapshot keeps."""
+"""Validation of an applied object against the live one: immutable fields, and the merged update strategy."""
 
 from __future__ import annotations
 
-from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
+from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, RollingUpdateDaemonSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import quantities
@@ -22,6 +22,25 @@ def update_problem(old: TopLevel, new: TopLevel) -> str:
         if was and size and parse(was) > parse(size) <= parse(old.status.capacity.get("storage", was)):
             return f"spec.resources.requests.storage cannot shrink from {was} to {size}"
     return ""
+
+
+def strategy_problem(old: TopLevel | None, new: TopLevel) -> str:
+    """Say which fields of a workload's update strategy conflict. Return "" if none do."""
+    if isinstance(new, Deployment | StatefulSet):
+        strategy = new.spec.strategy if isinstance(new, Deployment) else new.spec.update_strategy
+        if strategy and strategy.rolling_update and strategy.type in ("Recreate", "OnDelete"):
+            return f"rollingUpdate may not be specified when the strategy is {strategy.type}"
+    elif (rolling := _daemon_update(new)).max_surge not in (None, 0, "0%"):
+        limit = (_daemon_update(old) if rolling.max_unavailable is None else rolling).max_unavailable
+        if limit not in (0, "0%"):
+            return "maxSurge may not be set when maxUnavailable is non-zero; set maxUnavailable: 0"
+    return ""
+
+
+def _daemon_update(obj: TopLevel | None) -> RollingUpdateDaemonSet:
+    strategy = obj.spec.update_strategy if isinstance(obj, DaemonSet) else None
+    rolling = strategy.rolling_update if strategy and strategy.type != "OnDelete" else None
+    return rolling or RollingUpdateDaemonSet()
 
 
 def _immutable_fields(obj: TopLevel) -> dict[str, object]:

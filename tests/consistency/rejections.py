@@ -31,6 +31,7 @@ def with_resources(**resources):
 
 WEB, API = m.deployment("web", 0, SPEC), m.deployment("api", 0, SPEC)
 SERVICE = m.manifest("v1", "Service", "web", m.NAMESPACE, spec={"ports": [{"port": 80}]})
+_SURGE = {"rollingUpdate": {"maxSurge": 1}}
 
 APPLIES = {
     "selector": ([WEB], [WEB | {"spec": API["spec"]}], True),
@@ -47,6 +48,9 @@ APPLIES = {
     "service-count": ([m.quota({"services": "0"})], [SERVICE], True),
     "claim-quota": ([m.quota({"requests.storage": "1Gi"})], [claim("2Gi")], True),
     "claim-limit": ([limit_range("PersistentVolumeClaim", max={"storage": "1Gi"})], [claim("2Gi")], True),
+    "strategy-recreate": ([WEB], [m.deployment("web", 0, SPEC, strategy=_SURGE | {"type": "Recreate"})], True),
+    "strategy-on-delete": ([WEB], [database(updateStrategy={"type": "OnDelete", "rollingUpdate": {}})], True),
+    "strategy-surge": ([WEB], [m.workload("DaemonSet", "agent", SPEC, updateStrategy=_SURGE)], True),
     "unchanged": (
         [WEB, database(), job(), claim(), m.priority_class("high", 1), m.storage_class(),
          m.quota({"count/deployments.apps": "1", "requests.storage": "1Gi"})],

@@ -23,7 +23,7 @@ def test_apply(cluster, case):
     path = cluster.write(*applied, m.pod("extra", r.SPEC))
     prediction = cluster.snapshot().predict("simulate", "-f", path)
     if rejected:
-        with pytest.raises(RuntimeError, match=r"immutable|orbidden"):
+        with pytest.raises(RuntimeError, match=r"is invalid|is forbidden"):
             cluster.kubectl("apply", "-f", path)
     else:
         cluster.kubectl("apply", "-f", path)

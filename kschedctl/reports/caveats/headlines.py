@@ -29,6 +29,8 @@ def qualified(verdict: str, caveats: Iterable[Caveat]) -> str:
     if KINDS_NOT_EVALUATED in codes:
         codes.discard(FIELDS_IGNORED)
     texts = "; ".join(text for code, text in _QUALIFIERS.items() if code in codes)
+    first, but, rest = texts.partition("but ")
+    texts = first + but + rest.replace("; but ", "; ")
     if not texts:
         return verdict
     return f"{verdict[:-1]}; {texts})" if verdict.endswith(")") else f"{verdict} ({texts})"

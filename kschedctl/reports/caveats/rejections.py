@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from kschedctl.admission.limit_range import claim_problem
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.security_standards import ENFORCE_LABEL, security_violations
-from kschedctl.admission.updates import update_problem
+from kschedctl.admission.updates import strategy_problem, update_problem
 from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota
@@ -98,7 +98,9 @@ class ManifestRejections:
     def _problem(self, obj: TopLevel) -> str:
         old = self._live.all(type(obj)).get(object_key(obj))
         if old is not None and (problem := update_problem(old, obj) or _job_problem(old, obj)):
-            return f"{problem}; restore the live value, or use a new name"
+            return f"{problem}; {'give the Job a new name' if isinstance(obj, Job) else 'restore the live value'}"
+        if problem := strategy_problem(old, obj):
+            return problem
         if isinstance(obj, PersistentVolumeClaim) and old is None:
             ranges = [r for r in self._applied.all(LimitRange).values() if r.namespace == obj.namespace]
             if problem := claim_problem(obj, ranges):
