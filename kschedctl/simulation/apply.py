@@ -10,6 +10,7 @@ from kschedctl.admission.defaults import default_node
 from kschedctl.objects.apps import (
     Deployment,
     Job,
+    StatefulSet,
 )
 from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.meta import TopLevel
@@ -27,6 +28,7 @@ from kschedctl.workloads.helm_hooks import is_hook
 from kschedctl.workloads.job import why_idle
 from kschedctl.workloads.paused import as_it_runs, is_paused
 from kschedctl.workloads.replicated import is_same_template, template_changed
+from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.workload import Replicated, known_as
 
 
@@ -121,9 +123,19 @@ def _release_workload(world: World, workload: Workload, rollout: RolloutMode) ->
     if rollout is RolloutMode.RECREATE and key_of(workload) not in held:
         delete_old_pods(world, workload)
     world.put(workload)
+    applied = world.deployed[key_of(workload)] = Deployed(rollout, old, tuple(pods) if rolls else (), rolls)
+    unchanged = unchanged and not left_by_rollout(world, workload, applied)
     if note := _why_nothing_happens(world, workload, rolling=unchanged):
         world.notes.append(f"{key_of(workload)}: {note}")
-    world.deployed[key_of(workload)] = Deployed(rollout, old, tuple(pods) if rolls else (), rolls)
+
+
+def left_by_rollout(world: World, workload: Workload, applied: Deployed) -> list[Pod]:
+    """Return the pods that an unfinished rollout of the applied template has yet to replace."""
+    if applied.rollout is not RolloutMode.ROLLING:
+        return []
+    if isinstance(workload, StatefulSet) and isinstance(applied.before, StatefulSet):
+        workload = replace(workload, status=applied.before.status)
+    return outdated_pods(workload, world.replica_sets_of(workload), world.pods_of)
 
 
 def _needs_recreating(workload: Workload, old: Workload | None) -> bool:

@@ -247,3 +247,10 @@ def evict_intolerant(world: World, nodes: Collection[str], taint: Taint, shutdow
 def tolerates_forever(spec: PodSpec, taint: Taint) -> bool:
     """Return whether the first toleration that matches a NoExecute taint has no tolerationSeconds."""
     return next((t.toleration_seconds is None for t in spec.tolerations if tolerates(t, taint)), False)
+
+
+def shutdown_of(world: World, pod: Pod) -> Shutdown:
+    """Return how a gracefully deleted pod terminates: never, if its node is unreachable."""
+    node = world.find(Node, pod.spec.node_name)
+    stuck = node is not None and any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
+    return Shutdown.STUCK if stuck else Shutdown.GRACEFUL

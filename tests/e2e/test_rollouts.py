@@ -3,8 +3,10 @@
 import pytest
 
 from tests.consistency import manifests as m
+from tests.consistency.rollouts import WITH_UNREACHABLE_NODE
 
 from .cluster import Pods
+from .node_agents import pod_path
 
 NEW_IMAGE = "example.com/app:2"
 NO_SURGE = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
@@ -158,3 +160,22 @@ def test_stateful_set_partition_limits_the_rollout(cluster):
     cluster.expect(db=Pods(running=2))
     prediction.check(passed=True, pending=0)
     prediction.compare("new pods", prediction.report["placed"], 1)
+
+
+@pytest.mark.parametrize("case", WITH_UNREACHABLE_NODE)
+def test_rollout_with_an_unreachable_node(cluster, case):
+    kind, fields, stuck = WITH_UNREACHABLE_NODE[case]
+    spread = m.zone_spread("web", nodeTaintsPolicy="Honor")
+    cluster.apply(m.workload(kind, "web", m.pod_spec(500, **spread), **fields))
+    cluster.expect(web=Pods(running=2))
+    cluster.make_unreachable("b1")
+    for pod in cluster.pods():
+        if pod["spec"].get("nodeName") == "b1":  # the node controller does this after missed heartbeats
+            status = {"conditions": [{"type": "Ready", "status": "False"}]}
+            cluster.plane.request("PATCH", f"{pod_path(pod)}/status", {"status": status})
+    cluster.settle(lambda: kind == "DaemonSet" or "b1" not in cluster.nodes_of("web"))
+    prediction = roll_out(
+        cluster, m.workload(kind, "web", m.pod_spec(500, image=NEW_IMAGE, **spread), **fields)
+    )
+    expect_updated(cluster, 0 if stuck else fields.get("replicas", 1))
+    prediction.check(passed=not stuck)

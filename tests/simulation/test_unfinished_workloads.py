@@ -3,6 +3,7 @@
 import pytest
 
 from tests.consistency import manifests as m
+from tests.consistency.rollouts import WITH_UNREACHABLE_NODE
 from tests.simulation.files import caveats
 from tests.simulation.owned import owned, running
 
@@ -48,6 +49,7 @@ def test_applying_the_same_template_resumes_a_rollout(ask, build, cpu, ready, pl
     objects[-1]["status"]["conditions"] = [{"type": "Ready", "status": str(ready)}]
     code, report = ask(SIMULATE, c=[m.node("a1", cpu=cpu), m.node("b1"), *objects], m=manifest)
     assert (code, report["placed"]) == (1 - placed, placed)
+    assert not any("no rollout" in note for note in report["notes"])
 
 
 def test_pending_surge_pod_is_not_deleted_as_surplus(ask):
@@ -75,3 +77,24 @@ def test_raised_quota_releases_missing_pods(ask, limit, stuck):
     assert (
         "workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])
     ) == stuck
+
+
+@pytest.mark.parametrize("case", WITH_UNREACHABLE_NODE)
+@pytest.mark.parametrize(
+    "change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"]
+)
+def test_rollout_with_an_unreachable_node(ask, case, change):
+    kind, fields, stuck = WITH_UNREACHABLE_NODE[case]
+    web, node = m.workload(kind, "web", OLD, **fields), m.node("b1", "b")
+    lost = running(
+        web, "web-1", OLD | {"tolerations": [{"operator": "Exists"}] * (kind == "DaemonSet")}, "b1"
+    )
+    if not change:
+        node["spec"]["taints"] = [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]
+        lost["metadata"]["deletionTimestamp"] = "2026-01-02T00:00:00Z"
+    cluster = [m.node("a1"), node, web, running(web, "web-0", OLD), lost]
+    code, report = ask(
+        f"{SIMULATE} {change}", c=cluster, m=m.workload(kind, "web", m.pod_spec(600), **fields)
+    )
+    assert code == stuck
+    assert sum(len(group["pods"]) for group in report["notCreated"]) == (kind == "StatefulSet")

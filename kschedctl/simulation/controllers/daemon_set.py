@@ -13,9 +13,9 @@ from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.rollout import ON_DELETE, WorkloadRollout
-from kschedctl.simulation.nodes import daemon_pods, start_daemon_pods
+from kschedctl.simulation.nodes import daemon_pods, shutdown_of, start_daemon_pods
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.world import World
+from kschedctl.simulation.world import Shutdown, World
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import (
     daemon_spec,
@@ -99,6 +99,9 @@ class DaemonSetRollout(WorkloadRollout):
             return True
         if self._on_delete:
             return False
+        if not self._steps and (lost := [pod for pod in old if shutdown_of(world, pod) is Shutdown.STUCK]):
+            self._delete(lost)  # not ready, even if the node failed only in this simulation
+            return True
         waiting = {pinned_node(task.pod) for task in self._unscheduled()}
         waiting.update(map(pinned_node, self._unready_updated()))
         if self._limits.surge:
@@ -107,6 +110,7 @@ class DaemonSetRollout(WorkloadRollout):
             unready, ready = self._by_readiness(pod for pod in old if pinned_node(pod) in self._updates)
             batch = [*unready, *ready[: max(self._limits.surge - len(waiting), 0)]]
         else:
+            waiting.update(map(pinned_node, self._stuck))
             unready, ready = self._by_readiness(old)
             deleted = batch = [
                 *unready,
@@ -123,6 +127,9 @@ class DaemonSetRollout(WorkloadRollout):
 
     def _create_on(self, nodes: Iterable[str]) -> None:
         self._create([self._updates.pop(node) for node in nodes if node in self._updates])
+
+    def _blocker(self, old: Sequence[Pod]) -> str:
+        return super()._blocker(old) if old and not (self._on_delete or self._limits.surge) else ""
 
     def _why_kept(self) -> str:
         return ON_DELETE if self._on_delete else ""

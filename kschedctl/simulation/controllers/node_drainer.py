@@ -7,14 +7,13 @@ from enum import StrEnum
 
 from msgspec import Struct, field
 
-from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import EVERYTHING, Selector
-from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.disruption_budgets import Budget, DisruptionBudgets
+from kschedctl.simulation.nodes import shutdown_of
 from kschedctl.simulation.task import Deletion, Task
-from kschedctl.simulation.world import Shutdown, World
+from kschedctl.simulation.world import World
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon, is_recreated, is_static
 
@@ -143,10 +142,8 @@ class NodeDrainer(Controller):
                 drained.waited_for = blocking
             else:
                 drained.wave, evicted = self.waves + 1, True
-                node = world.find(Node, drained.node)
-                stuck = node is not None and any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
                 drained.deletion = world.evict_pod(
-                    pod, Shutdown.STUCK if stuck else Shutdown.GRACEFUL, grace=self._options.grace_period
+                    pod, shutdown_of(world, pod), grace=self._options.grace_period
                 )
         self._remaining = [drained for drained in self._remaining if not drained.wave]
         self.waves += evicted

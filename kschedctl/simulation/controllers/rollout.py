@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.nodes import shutdown_of
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.task import Task
 from kschedctl.simulation.world import Shutdown, World
@@ -50,6 +51,7 @@ class WorkloadRollout(Controller):
     ) -> None:
         self._updated = {pod.name for pod in updated}
         self._world, self._new = world, list(new)
+        self._stuck: list[Pod] = []
         self._created: dict[Task, None] = {}
         self._key, self._steps = key_of(workload), 0
         pods = replica_deletion_order(world.pods_of(workload))
@@ -68,7 +70,9 @@ class WorkloadRollout(Controller):
 
     def _blocker(self, old: Sequence[Pod]) -> str:
         """Describe what blocks the rollout although all new pods are scheduled."""
-        return ""
+        if not self._stuck:
+            return ""
+        return f"{self._stuck[0].full_name}: stuck terminating on unreachable node {self._stuck[0].spec.node_name}"
 
     def _why_kept(self) -> str:
         return ""
@@ -112,7 +116,12 @@ class WorkloadRollout(Controller):
 
     def _delete(self, pods: Iterable[Pod]) -> None:
         for pod in pods:
-            self._world.delete_pod(pod, Shutdown.GRACEFUL)
+            shutdown = shutdown_of(self._world, pod)
+            waiting = self._world.evict_pod(pod, shutdown, None).replacement
+            if shutdown is Shutdown.STUCK:
+                self._stuck.append(pod)
+                if waiting is not None and waiting.key == pod_key(pod):
+                    self._world.tasks.pop(waiting, None)  # the rollout requests this replica itself
 
 
 class RecreateRollout(WorkloadRollout):
@@ -124,6 +133,8 @@ class RecreateRollout(WorkloadRollout):
         if old := self._old_pods():
             self._delete(old)
             return True
+        if self._stuck:
+            return False
         new, self._new = self._new, []
         self._create(new)
         return bool(new)

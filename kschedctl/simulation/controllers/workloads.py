@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.apply import left_by_rollout
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
@@ -19,7 +18,7 @@ from kschedctl.simulation.replicas import add_missing, create, take_superfluous
 from kschedctl.simulation.world import Deployed, World
 from kschedctl.workloads import Expansion, Workload, expand
 from kschedctl.workloads.paused import is_paused
-from kschedctl.workloads.revisions import outdated_pods, remaining_rollout
+from kschedctl.workloads.revisions import remaining_rollout
 from kschedctl.workloads.stateful_set import missing_members, ordinal_of
 from kschedctl.workloads.stateful_set_update import members_to_come
 from kschedctl.workloads.workload import pod_template
@@ -53,7 +52,7 @@ class WorkloadController(Controller):
         return sum(rollout.on_idle(world) for rollout in self.rollouts) > 0
 
     def _deploy(self, world: World, workload: Workload, applied: Deployed) -> None:
-        old = world.pods_of(workload) if applied.rolls else _left_by_rollout(world, workload, applied)
+        old = world.pods_of(workload) if applied.rolls else left_by_rollout(world, workload, applied)
         if not old and _keeps_its_pods(workload, applied):
             take_superfluous(world, workload)
             add_missing(world, workload, _max_pods(world, workload))
@@ -63,15 +62,6 @@ class WorkloadController(Controller):
         if old:
             new, updated = remaining_rollout(workload, world.pods_of(workload), old, expansion.pods)
             self.rollouts.append(_rollout(world, workload, new, updated))
-
-
-def _left_by_rollout(world: World, workload: Workload, applied: Deployed) -> list[Pod]:
-    """Return the pods that an unfinished rollout of the applied template has yet to replace."""
-    if applied.rollout is not RolloutMode.ROLLING:
-        return []
-    if isinstance(workload, StatefulSet) and isinstance(applied.before, StatefulSet):
-        workload = replace(workload, status=applied.before.status)
-    return outdated_pods(workload, world.replica_sets_of(workload), world.pods_of)
 
 
 def _rollout(
