@@ -41,6 +41,9 @@ class Semver(Struct, frozen=True, eq=False):
     def __eq__(self, other: object) -> bool:
         return self._key() == other._key() if isinstance(other, Semver) else NotImplemented
 
+    def __ne__(self, other: object) -> bool:  # a Struct would compare by identity
+        return not self == other
+
     def __lt__(self, other: Semver) -> bool:
         return self._key() < other._key()
 

@@ -131,6 +131,9 @@ class Quantity(Struct, frozen=True, eq=False):
     def __eq__(self, other: object) -> bool:
         return self.nano == other.nano if isinstance(other, Quantity) else NotImplemented
 
+    def __ne__(self, other: object) -> bool:  # a Struct would compare by identity
+        return not self == other
+
     def __lt__(self, other: Quantity) -> bool:
         return self.nano < other.nano
 

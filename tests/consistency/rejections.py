@@ -51,6 +51,7 @@ APPLIES = {
     "strategy-recreate": ([WEB], [m.deployment("web", 0, SPEC, strategy=_SURGE | {"type": "Recreate"})], True),
     "strategy-on-delete": ([WEB], [database(updateStrategy={"type": "OnDelete", "rollingUpdate": {}})], True),
     "strategy-surge": ([WEB], [m.workload("DaemonSet", "agent", SPEC, updateStrategy=_SURGE)], True),
+    "already-over-quota": ([WEB, m.quota({"count/deployments.apps": "0"})], [WEB, SERVICE], False),
     "unchanged": (
         [WEB, database(), job(), claim(), m.priority_class("high", 1), m.storage_class(),
          m.quota({"count/deployments.apps": "1", "requests.storage": "1Gi"})],

@@ -61,6 +61,9 @@ class Version(Struct, frozen=True, eq=False):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Version) and self._key == other._key
 
+    def __ne__(self, other: object) -> bool:  # a Struct would compare by identity
+        return not self == other
+
     def __hash__(self) -> int:
         return hash(self._key)
 
