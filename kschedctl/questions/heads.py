@@ -7,9 +7,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from kschedctl.cluster.pods import PodRecord
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import names_text
-from kschedctl.objects.template_digest import ROLLED_KINDS
+from kschedctl.objects.template_digest import ROLLED_KINDS, UNKNOWN
 from kschedctl.questions.cluster import Cluster
 from kschedctl.reports.caveats.alpha_features import alpha_object_caveats
 from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
@@ -20,11 +21,12 @@ from kschedctl.reports.caveats.cluster import (
     unknown_fields_caveat,
     unread_versions_caveats,
 )
-from kschedctl.reports.caveats.controllers import failed_job_caveats, unfinished_workload_caveats
+from kschedctl.reports.caveats.controllers import unfinished_workload_caveats
 from kschedctl.reports.caveats.custom_resources import custom_field_caveats
 from kschedctl.reports.caveats.drains import bypassed_budget_caveats, quota_delay_caveats
 from kschedctl.reports.caveats.groups import pod_groups_caveat, release_groups_caveats
 from kschedctl.reports.caveats.helm_hooks import unphased_hooks_caveat
+from kschedctl.reports.caveats.jobs import failed_job_caveats, job_pod_counts
 from kschedctl.reports.caveats.kinds_read import Effects, readings_of
 from kschedctl.reports.caveats.missing_kinds import (
     why_not_judged,
@@ -147,7 +149,9 @@ def with_caveats_of_run(
             missing_node_pools_caveat(run.session, cluster.gaps) if run.pending else None,
             _rollout_caveat(cluster, run),
             *unfinished_workload_caveats(run),
-            *failed_job_caveats(run),
+            *failed_job_caveats(
+                run.session.cluster, job_pod_counts(t.pod for t in run.tasks if t.running_on)
+            ),
             unphased_hooks_caveat(run.plan, cluster.objects),
         ),
     )
@@ -165,9 +169,15 @@ def _rollout_caveat(cluster: Cluster, run: SimulationResult) -> Caveat | None:
     rolled = simulate(cluster.session, run.session.scheduler.options, replace(run.plan, manifests=manifests))
     if not (stuck := [str(update.workload) for update in rolled.stuck if update.workload in unknown]):
         return None
+    # With a digest, only the template of an earlier ReplicaSet can be unknown.
+    live = (obj for obj in run.world.loaded.all(Deployment) if str(key_of(obj)) in stuck)
+    if sum(obj.spec.template.kschedctl_digest not in ("", UNKNOWN) for obj in live) == len(stuck):
+        doubt = "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
+    else:
+        doubt = "changed; take a new snapshot without --redact"
     message = (
         f"a rollout of {names_text(stuck)} would get stuck, and the cluster input does not show whether the pod "
-        "template changed; take a new snapshot without --redact"
+        f"template {doubt}"
     )
     return Caveat(code="rollout-may-be-stuck", message=message, may_change_answer=True)
 

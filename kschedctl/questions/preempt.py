@@ -31,6 +31,7 @@ from kschedctl.questions.ask import (
     questions_of_pending,
 )
 from kschedctl.questions.cluster import Cluster
+from kschedctl.reports.caveats.jobs import failed_job_caveats, job_pod_counts
 from kschedctl.reports.caveats.made_up import made_up_caveats
 from kschedctl.reports.caveats.resizes import without_resize_caveat
 from kschedctl.reports.explain.build import ReportHead
@@ -42,7 +43,7 @@ from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Decision
 from kschedctl.scheduling.options import Sampling
 from kschedctl.whatif.evaluation.explain import evaluating_resize, judging, running_on
-from kschedctl.whatif.evaluation.preemption import study
+from kschedctl.whatif.evaluation.preemption import PreemptionStudy, study
 
 
 def preempt(
@@ -115,13 +116,29 @@ def _preempt(question: PodQuestion, *, rooms: bool) -> Preemption:
             head = ReportHead(cluster.scheduler_summary(None), summary)
             return refusal_answer(found, head, question.pod_summary(running_on=node))
         caveats = [*cluster.kinds_caveats(found), *made_up_caveats(found)]
+        analysis = study(cluster.session, found)
+        evicted = job_pod_counts(
+            record.pod for record in _all_victims(analysis) if not record.pod.is_terminating
+        )
+        caveats += failed_job_caveats(found.cluster, evicted)
         summary = with_caveats(summary, _all_tried(cluster, found), *caveats)
         profile = found.framework.profile if found.framework else None
         head = ReportHead(cluster.scheduler_summary(profile), summary)
         who = question.pod_summary(priority=found.pod.priority, running_on=node)
         profiles = [known.scheduler_name for known in cluster.scheduler.profiles]
-        answer = answer_of(study(cluster.session, found), head, who, profiles)
+        answer = answer_of(analysis, head, who, profiles)
         return replace(answer, rooms=rooms_now(found.cluster)) if rooms else answer
+
+
+def _all_victims(analysis: PreemptionStudy) -> Iterator[PodRecord]:
+    """Yield the victims, including those that the replacement pods preempt."""
+    if analysis.of_group:
+        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.charges)
+    remaining = list(analysis.cascade.victims) if analysis.cascade else []
+    while remaining:
+        victim = remaining.pop()
+        remaining += victim.victims
+        yield victim.pod
 
 
 def _all_tried(cluster: Cluster, decision: Decision) -> Caveat | None:

@@ -27,9 +27,9 @@ from kschedctl.workloads import WORKLOADS, Workload, generated_names, key_of, re
 from kschedctl.workloads.helm_hooks import is_hook
 from kschedctl.workloads.job import why_idle
 from kschedctl.workloads.paused import as_it_runs, is_paused
-from kschedctl.workloads.replicated import is_same_template, template_changed
+from kschedctl.workloads.replicated import is_same_template, rolled_back, template_changed
 from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.workload import Replicated, known_as
+from kschedctl.workloads.workload import Replicated, known_as, pod_template
 
 
 def release(world: World, obj: TopLevel, rollout: RolloutMode = RolloutMode.ROLLING) -> None:
@@ -108,6 +108,7 @@ def _release_workload(world: World, workload: Workload, rollout: RolloutMode) ->
         workload = replace(workload, metadata=replace(workload.metadata, uid=old.metadata.uid))
     if isinstance(old, Deployment):
         old = as_it_runs(old, world.replica_sets_of(old))
+        old = rolled_back(old, pod_template(workload), world.replica_sets_of(old))
     workload = _with_live_state(workload, old)
     custom, pods = known_as(workload), _old_pods(world, workload)
     if rollout is RolloutMode.ROLLING and (custom != key_of(workload) or _needs_recreating(workload, old)):

@@ -108,6 +108,19 @@ def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSe
     )
 
 
+def rolled_back(
+    live: Deployment, template: PodTemplateSpec, replica_sets: Iterable[ReplicaSet]
+) -> Deployment:
+    """Give a Deployment the template of the earlier, still scaled-up ReplicaSet that `template` returns to, if any."""
+    active = [known for known in replica_sets if known.spec.replicas != 0 and is_owned(known, live)]
+    for known in active if len(active) > 1 else ():
+        earlier = known.spec.template
+        # ReplicaSets have no digest, so one that looks like the live template is no evidence of a rollback.
+        if is_same_template(template, earlier) and _comparable(earlier) != _comparable(live.spec.template):
+            return replace(live, spec=replace(live.spec, template=earlier))
+    return live
+
+
 def is_same_template(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
     """Return whether two pod templates are equal, as far as the input shows."""
     return not template_changed(other, one)

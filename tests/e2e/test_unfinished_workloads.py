@@ -1,5 +1,7 @@
 """Snapshots that were taken during a rollout, or while a quota kept pods from being created."""
 
+from functools import partial
+
 import pytest
 
 from tests.consistency import manifests as m
@@ -71,3 +73,15 @@ def test_raised_quota_releases_missing_pods(cluster):
     cluster.apply(raised)
     cluster.expect(web=Pods(running=1, pending=1))
     prediction.check_caveat("workload-unfinished")
+
+
+@pytest.mark.parametrize("kind", [m.deployment, partial(m.stateful_set, podManagementPolicy="Parallel")])
+def test_rollback_needs_no_free_capacity(cluster, kind):
+    cluster.add_nodes("a1")
+    original = kind("web", 2, m.pod_spec(2000))
+    cluster.apply(original)
+    cluster.apply(kind("web", 2, m.pod_spec(3000)))
+    prediction = cluster.snapshot().predict("simulate", "-f", cluster.write(original))
+    cluster.apply(original)
+    cluster.expect(web=Pods(running=2))
+    prediction.check(passed=True, pending=0)

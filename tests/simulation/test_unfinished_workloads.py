@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl import Cluster
 from tests.consistency import manifests as m
 from tests.consistency.rollouts import WITH_UNREACHABLE_NODE
 from tests.simulation.files import caveats
@@ -98,3 +99,31 @@ def test_rollout_with_an_unreachable_node(ask, case, change):
     )
     assert code == stuck
     assert sum(len(group["pods"]) for group in report["notCreated"]) == (kind == "StatefulSet")
+
+
+@pytest.mark.parametrize(("cpu", "uncertain"), [(1000, True), (2000, False)])
+def test_rollback_keeps_the_pods_of_its_replica_set(ask, cpu, uncertain):
+    code, report = ask(SIMULATE, c=[m.node("a1", cpu=cpu), *deployment("")[1]], m=m.deployment("web", 2, OLD))
+    assert (code, report["placed"], report["pending"]) == (0, 0, [])
+    assert ("rollout-may-be-stuck" in caveats(report)) == uncertain
+    assert "new snapshot" not in str(report["cluster"]["caveats"])
+
+
+def test_rollback_replaces_only_the_updated_pods(ask):
+    cluster = [m.node("a1"), m.node("b1"), *deployment("b1")[1]]
+    assert ask(SIMULATE, c=cluster, m=m.deployment("web", 3, OLD))[1]["placed"] == 1
+
+
+def test_changed_env_is_not_a_rollback(ask):
+    cluster = [m.node("a1", cpu=16000), m.node("b1"), *deployment("b1", old_spec=NEW)[1]]
+    changed = m.deployment("web", 2, m.pod_spec(3000, env={"A": "b"}))
+    assert ask(SIMULATE, c=cluster, m=changed)[1]["placed"] == 2
+
+
+def test_redaction_keeps_the_generation_of_daemon_set_pods(ask):
+    ask(
+        "snapshot convert c.json --redact names -o s.json",
+        c=[m.node("a1"), m.node("b1"), *daemon_set("b1")[1]],
+    )
+    pods = [obj for obj in Cluster.load("s.json").objects if obj.kind == "Pod"]
+    assert {pod.metadata.labels["pod-template-generation"] for pod in pods} == {"9", "10"}

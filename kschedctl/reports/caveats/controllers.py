@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.objects.apps import Deployment, Job, StatefulSet
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import names_text
 from kschedctl.reports.model import Caveat
@@ -15,26 +13,7 @@ from kschedctl.simulation.task import PodOrigin
 from kschedctl.simulation.world import Deployed
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, key_of, replicas_of
-from kschedctl.workloads.job import fails_after_evictions
 from kschedctl.workloads.revisions import outdated_pods
-
-
-def failed_job_caveats(run: SimulationResult, at_risk: Iterable[PodRecord] = ()) -> Iterator[Caveat]:
-    """Name the Jobs that would fail because of the simulation's evictions, or if one more pod is `at_risk`."""
-    evicted = Counter(
-        (owner.name, task.pod.namespace)
-        for task in run.tasks
-        if task.running_on and (owner := task.pod.metadata.controller) and owner.kind == "Job"
-    )
-    owners = ((record.pod.metadata.controller, record.namespace) for record in at_risk)
-    evicted.update({(owner.name, namespace) for owner, namespace in owners if owner and owner.kind == "Job"})
-    jobs = ((run.world.find(Job, *key), count) for key, count in evicted.items())
-    if names := sorted(str(key_of(job)) for job, count in jobs if job and fails_after_evictions(job, count)):
-        text = (
-            f"{names_text(names)} would fail instead of replacing evicted pods, because of the backoff limit or "
-            "podFailurePolicy; wait until the pods have finished"
-        )
-        yield Caveat(code="job-fails", message=text, may_change_answer=True)
 
 
 def unfinished_workload_caveats(run: SimulationResult) -> Iterator[Caveat]:

@@ -35,6 +35,8 @@ _KEPT_LABELS: Final = frozenset(
         "batch.kubernetes.io/job-completion-index",
         "kubernetes.io/arch",
         "kubernetes.io/os",
+        "pod-security.kubernetes.io/enforce",
+        "pod-template-generation",
         platforms.EKS_COMPUTE_TYPE,
         karpenter_labels.CAPACITY_TYPE,
         karpenter_labels.INITIALIZED,
