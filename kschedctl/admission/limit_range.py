@@ -55,8 +55,11 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
                 resources = container.resources
                 found += _violations(item, quantities(resources.requests), quantities(resources.limits))
         elif item.type == "Pod":
-            totals = (container_totals(spec, _requests), container_totals(spec, _limits))
-            found += _violations(item, *totals)
+            requests, limits = container_totals(spec, _requests), container_totals(spec, _limits)
+            if spec.resources is not None:
+                requests |= quantities(spec.resources.requests)
+                limits |= quantities(spec.resources.limits)
+            found += _violations(item, requests, limits)
     return [FieldProblem("", f"forbidden: {text}") for text in dict.fromkeys(found)]
 
 

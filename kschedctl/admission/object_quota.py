@@ -50,6 +50,8 @@ class ObjectUsage:
             used = {name: self._used.get(name, ZERO) + self._unseen(quota, name) for name in quota.spec.hard}
             if short := shortage(quota, used, {name: max(added.get(name, ZERO), ZERO) for name in used}):
                 amounts = f"{short.used} of {short.allowed} used, {short.wanted} requested"
+                if not self._unseen(quota, short.name).is_zero:
+                    amounts += "; its status counts objects that are not in the input"
                 return f"ResourceQuota {quota.full_name} ({short.name}: {amounts})"
         return ""
 

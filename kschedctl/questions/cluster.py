@@ -30,6 +30,7 @@ from kschedctl.extenders.call import Transport
 from kschedctl.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.framework.configuration.platforms import with_platform_profiles
 from kschedctl.objects.autoscaling import ScaledObject
+from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import UNDETECTED
 from kschedctl.objects.pod import Pod
@@ -49,6 +50,7 @@ from kschedctl.reports.caveats.created_pods import (
     multi_attach_caveat,
     multi_attach_caveats,
     namespace_selector_caveats,
+    runtime_class_caveats,
 )
 from kschedctl.reports.caveats.groups import shown_gates_caveats
 from kschedctl.reports.caveats.kinds_read import Effects, readings_of
@@ -380,6 +382,8 @@ class Cluster(Struct, frozen=True, dict=True):
         readings = readings_of(pods, scheduler, state, self.gaps, effects)
         caveats += missing_kinds_caveats(self.gaps, readings, changes=effects.changes)
         caveats += namespace_selector_caveats(pods, state)
+        if RuntimeClass not in self.absent and RuntimeClass not in self.gaps:
+            caveats += runtime_class_caveats(pods, state)
         caveats += self.scheduler_caveats(pods)
         caveats += self.version_caveats(pods, preempts=effects.preempts)
         if pods:

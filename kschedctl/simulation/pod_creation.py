@@ -87,6 +87,7 @@ class PodCreation:
             admitted = self._admit(pod, copied=world.requested[task.key])
             if isinstance(admitted, Invalid) and world.requested[task.key]:  # the input itself is valid
                 task.waits_for = f"admission, which now rejects its spec ({admitted})"
+                task.blocked_by_admission = True
                 return
             if isinstance(admitted, Invalid):
                 task.outcome, task.message = Outcome.INVALID, str(admitted)
@@ -98,13 +99,14 @@ class PodCreation:
                     task
                 )  # let the preemptor bind first, or the two would alternate forever
                 return
-        task.blocked_by_quota = False
+        task.blocked_by_quota = task.blocked_by_admission = False
         if waits_for := self._earlier_replica(pod):
             self._out_of_turn[task.key] = task
         elif waits_for := session.quotas.rejection(record.pod):
             task.blocked_by_quota = True
         elif rejection := session.quotas.admit_objects(record.pod, session.admission.context):
             waits_for, task.blocked_by_quota = rejection.text, rejection.by_quota
+            task.blocked_by_admission = not rejection.by_quota
         if task.blocked_by_quota:
             self._over_quota.setdefault(pod.namespace, []).append(task)
             if task.origin is PodOrigin.NEW:

@@ -47,6 +47,7 @@ class Task(Struct, eq=False):
         running_on: The node of the pod that it replaces.
         waits_for: What blocks its creation. Empty once the pod exists.
         blocked_by_quota: Whether `waits_for` describes a ResourceQuota.
+        blocked_by_admission: Whether it describes a LimitRange or a deleted PriorityClass.
         refusal: Why the kubelet of the node in its `spec.nodeName` rejects it.
         counted: The number of additional equivalent pods that cannot fit and were only counted.
         key: The namespace and name under which the pod is stored now.
@@ -75,6 +76,7 @@ class Task(Struct, eq=False):
     invalid_field: str = ""
     blocked_by_quota: bool = False
     no_node: tuple[NoNodeReason, ...] = ()
+    blocked_by_admission: bool = False
 
     @property
     def name(self) -> str:

@@ -159,3 +159,29 @@ def test_eviction_counts_toward_the_backoff_limit(cluster, case):
     else:
         cluster.wait("the replacement", lambda: cluster.nodes_of("batch") == ["b1"])
     prediction.check_caveat("job-fails", expected=fails)
+
+
+@pytest.mark.parametrize(
+    "policy",
+    [r.limit_range("Pod", max={"cpu": "1"}), m.quota({"count/deployments.apps": "0"})],
+    ids=["pod-level-limit", "exceeded-unrelated-quota"],
+)
+def test_replacement_is_admitted(cluster, policy):
+    cluster.apply(m.deployment("web", 1, r.SPEC | {"resources": {"limits": {"cpu": "1"}}}))
+    cluster.apply(policy)
+    cluster.add_nodes("b1")
+    prediction = cluster.snapshot().predict("drain", "a1")
+    assert cluster.drain("a1") == "drained"
+    cluster.expect(web=Pods(running=1))
+    prediction.check(passed=True)
+
+
+def test_replacement_needs_its_runtime_class(cluster):
+    cluster.apply(m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="kata"))
+    cluster.apply(m.deployment("web", 1, r.SPEC | {"runtimeClassName": "kata"}))
+    cluster.kubectl("delete", "runtimeclass", "kata")
+    cluster.add_nodes("b1")
+    prediction = cluster.snapshot().predict("drain", "a1")
+    assert cluster.drain("a1") == "drained"
+    expect_event(cluster, "RuntimeClass")
+    prediction.check_caveat("runtime-class-missing")

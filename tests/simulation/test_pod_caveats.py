@@ -38,3 +38,14 @@ def test_existing_millibyte_request_does_not_fail_a_drain(ask):
     _, report = ask("drain a -c c.json", c=[*nodes(), *running(template=TYPO)])
     assert messages(report, "memory-in-millibytes")
     assert "memory-in-millibytes" not in caveats(report)
+
+
+@pytest.mark.parametrize(("image", "counts"), [("example.com/app:2", False), ("example.com/other:1", True)])
+def test_new_image_tag_does_not_make_a_millibyte_request_new(ask, image, counts):
+    old, new = (
+        {"containers": [TYPO["containers"][0] | {"image": name}]} for name in ("example.com/app:1", image)
+    )
+    _, report = ask(
+        "simulate -f m.json -c c.json", c=[*nodes(), *running(template=old)], m=deployment(2, pod=new)
+    )
+    assert ("memory-in-millibytes" in caveats(report)) == counts

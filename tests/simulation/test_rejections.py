@@ -3,6 +3,7 @@
 import pytest
 
 from kschedctl.admission.security_standards import security_violations
+from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.consistency import rejections as r
 from tests.consistency.cli import NoAnswerError
@@ -124,6 +125,7 @@ def test_limit_to_request_ratio(ask):
 
 
 HIGH = r.SPEC | {"priorityClassName": "high"}
+POD_LEVEL = r.SPEC | {"resources": {"limits": {"cpu": "1"}}}
 DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
 
 
@@ -143,6 +145,17 @@ DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
         ),
         pytest.param(r.with_resources(), DEFAULTED, [r.limit_range(default={"cpu": "3"})], True, id="raised"),
         pytest.param(DEFAULTED, DEFAULTED, [r.limit_range(default={"cpu": "3"})], False, id="explicit"),
+        pytest.param(POD_LEVEL, POD_LEVEL, [r.limit_range("Pod", max={"cpu": "1"})], False, id="pod-level"),
+        pytest.param(
+            POD_LEVEL, POD_LEVEL, [r.limit_range("Pod", max={"cpu": "900m"})], True, id="pod-maximum"
+        ),
+        pytest.param(
+            r.SPEC,
+            r.SPEC,
+            [m.quota({"secrets": "1"}) | {"status": {"used": {"secrets": "2"}}}],
+            False,
+            id="unrelated-quota",
+        ),
     ],
 )
 def test_replacement_is_admitted_again(ask, template, spec, objects, fails):
@@ -162,5 +175,79 @@ def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     ask("snapshot convert c.json -o s.json", c=[*NODES, job, running(job, "batch-a", r.SPEC)])
     for command in ("drain a1", "simulate --remove-node a1"):
         assert ("job-fails" in caveats(ask(f"{command} -c s.json")[1])) == fails
+        headline = cli.run(*command.split(), "-c", "s.json").stdout.partition("kube-scheduler")[0]
+        assert ("a Job would fail" in " ".join(headline.split())) == fails
     _, report = ask("gate g.json -c s.json", g=scenario({"drainable": "a1"}))
     assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == fails
+
+
+@pytest.mark.parametrize(
+    ("expectations", "evicted"),
+    [
+        ({"drainable": "a1"}, 2),
+        ({"drainable": "pool=general"}, 2),
+        ({"drainable": {"nodes": f"{m.ZONE}=a", "together": True}}, 3),
+        ({"upgradable": "pool=general"}, 5),
+        ({"survives": {"nodes": 1}}, 2),
+        ({"survives": {"nodes": 2}}, 4),
+        ({"survives": {"zones": 1}}, 3),
+    ],
+)
+def test_job_loses_all_its_pods_on_the_disrupted_nodes(ask, expectations, evicted):
+    nodes = [m.node(name, name[0]) for name in ("a1", "a2", "b1")]
+    for limit in (evicted - 1, evicted):
+        job = r.job(parallelism=5, backoffLimit=limit)
+        pods = [running(job, f"batch-{i}", r.SPEC, n) for i, n in enumerate(("a1", "a1", "a2", "b1", "b1"))]
+        _, report = ask("gate g.json -c c.json", c=[*nodes, job, *pods], g=scenario(expectations))
+        assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == (limit < evicted)
+
+
+@pytest.mark.parametrize("command", ["preempt m.json -c c.json", SIMULATE])
+@pytest.mark.parametrize("node", ["a1", "b1"], ids=["victim", "victim-of-a-replacement"])
+@pytest.mark.parametrize("limit", [0, 1])
+def test_preemption_that_fails_a_job_is_a_caveat(ask, command, node, limit):
+    spec = m.pod_spec(2000)
+    job, web = r.job(spec, backoffLimit=limit), m.workload("ReplicaSet", "web", spec)
+    pods = [running(job, "batch-a", spec, node), running(web, "web-a", spec | {"priority": 1})]
+    urgent = m.pod("urgent", m.pod_spec(4000, priority=2))
+    _, report = ask(command, c=[*NODES, job, web, *pods], m=urgent)
+    assert ("job-fails" in caveats(report)) == (limit == 0)
+
+
+@pytest.mark.parametrize(
+    "command", ["drain a1", "simulate --remove-node a1", "gate g.json", "simulate -f m.json"]
+)
+def test_rejected_replacement_or_claim_has_a_next_step(ask, command):
+    owner, limits = (
+        m.workload("ReplicaSet", "web", HIGH),
+        r.limit_range("PersistentVolumeClaim", max={"storage": "1"}),
+    )
+    cluster = [*NODES, owner, running(owner, "web-a", HIGH), SYSTEM_CLASS, limits, m.storage_class()]
+    database = m.stateful_set("db", 1, r.SPEC, zonal=True)
+    assert ask(f"{command} -c c.json", c=cluster, g=scenario({"drainable": "a1"}), m=database)[0] == 1
+    assert "Update the template" in " ".join(cli.run(*command.split(), "-c", "c.json").stdout.split())
+
+
+@pytest.mark.parametrize(("classes", "deleted"), [([], False), (["kata"], False), (["gvisor"], True)])
+def test_deleted_runtime_class_is_a_caveat(ask, classes, deleted):
+    spec = r.SPEC | {"runtimeClassName": "kata"}
+    owner = m.workload("ReplicaSet", "web", spec)
+    cluster = [*NODES, owner, *(m.manifest("node.k8s.io/v1", "RuntimeClass", name) for name in classes)]
+    _, drain = ask("drain a1 -c c.json", c=[*cluster, running(owner, "web-a", spec)])
+    _, gate = ask("gate g.json -c c.json", g=scenario({"survives": {"nodes": 1}}))
+    for report in (drain, gate["scenarios"][0]["simulation"]):
+        assert ("runtime-class-missing" in caveats(report)) == deleted
+    _, pending = ask("simulate -c c.json", c=[*cluster, running(owner, "web-a", spec, "")])
+    assert "runtime-class-missing" not in caveats(pending)
+
+
+def test_redaction_keeps_the_pod_security_level(ask):
+    ask("snapshot convert c.json --redact names -o s.json", c=[*NODES, namespace("default", "restricted")])
+    _, report = ask("simulate -f m.json -c s.json", m=m.pod("web", r.SPEC, "default"))
+    assert "pod-security" in caveats(report)
+
+
+def test_rejection_says_when_the_input_lacks_counted_objects(ask):
+    quota = m.quota({"services": "1"}) | {"status": {"used": {"services": "1"}}}
+    _, report = ask(SIMULATE, c=[*NODES, quota], m=[r.SERVICE, m.pod("extra", r.SPEC)])
+    assert "not in the input" in str(report["cluster"]["caveats"])

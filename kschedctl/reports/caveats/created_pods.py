@@ -9,7 +9,7 @@ from typing import Final
 
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.objects.core import Namespace
+from kschedctl.objects.core import Namespace, RuntimeClass
 from kschedctl.objects.platforms import selector_labels
 from kschedctl.reports.model import Caveat
 from kschedctl.volumes.attached_elsewhere import ClaimUsers
@@ -53,6 +53,19 @@ def _with_labels(selector: str, cluster: ClusterState) -> str:
     return f"{left} of {nodes} nodes {'has' if left == 1 else 'have'} these labels"
 
 
+def runtime_class_caveats(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterator[Caveat]:
+    """Yield a caveat for each deleted RuntimeClass that a replacement pod names."""
+    names = {
+        name
+        for r in pods
+        if (name := r.pod.spec.runtime_class_name) and not r.pod.metadata.creation_timestamp
+    }
+    for name in sorted(names):
+        if cluster.objects.find(RuntimeClass, name) is None:
+            text = f'RuntimeClass "{name}" not found: recreate it, or the API server will reject replacement pods'
+            yield Caveat(code="runtime-class-missing", message=text, may_change_answer=True)
+
+
 def millibyte_caveats(pods: Iterable[PodRecord], existing: Iterable[PodRecord]) -> Iterator[Caveat]:
     """Yield a caveat for each memory request such as `512m`, which is valid but means less than one byte.
 
@@ -70,9 +83,9 @@ def millibyte_caveats(pods: Iterable[PodRecord], existing: Iterable[PodRecord]) 
 
 
 def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, str], PodRecord]:
-    """Map each namespace, container name, image and millibyte request to one of its pods."""
+    """Map each namespace, container name, untagged image and millibyte request to one of its pods."""
     return {
-        (record.namespace, container.name, container.image, request): record
+        (record.namespace, container.name, re.sub("[:@][^/:@]*", "", container.image), request): record
         for record in {record.pod_class.index: record for record in pods}.values()
         for container in (*record.pod.spec.init_containers, *record.pod.spec.containers)
         if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))

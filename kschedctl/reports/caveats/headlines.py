@@ -15,6 +15,8 @@ _QUALIFIERS: Final = {
     "multi-attach": "but a volume is in use on another node",
     "namespace-node-selector": "uncertain: the namespace may add a node selector",
     "pod-security": "but Pod Security would reject pods",
+    "rollout-may-be-stuck": "uncertain: a rollout may get stuck",
+    "runtime-class-missing": "but a RuntimeClass is missing",
     "scheduler-differs": "uncertain: the cluster's scheduler is configured differently",
     "unscheduled-not-counted": "but some pods are not scheduled",
     "workload-unfinished": "but later pods would not fit",

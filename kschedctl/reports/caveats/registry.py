@@ -75,6 +75,7 @@ CAVEATS: Final[Mapping[str, str]] = {
     "replicas-not-applied": "A requested replica count or autoscaler bound could not be applied.",
     "resize-preempts": "A deferred resize will preempt pods, which the result does not include.",
     "rollout-may-be-stuck": "A rollout would get stuck, and the input does not show whether one starts.",
+    "runtime-class-missing": "A replacement pod names a RuntimeClass that no longer exists.",
     "scale-up-unknown": "It is unknown whether an autoscaler adds a node for the pending pods.",
     "scheduler-differs": "The cluster's scheduler reported a reason that the assumed configuration cannot produce.",
     "unknown-fields": "The manifests have fields that the API does not define.",

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.reports.caveats.headlines import qualified
 from kschedctl.reports.document import Block, Context, FactList, Headline, Only, ReportDocument
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.figures import figures
@@ -19,7 +20,7 @@ from kschedctl.reports.head import head
 from kschedctl.reports.key_figures import drain_key_figures
 from kschedctl.reports.medium import BRIEF, FULL, Medium
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.simulate.causes import pending_fixes, pending_reasons, rejection_fixes
+from kschedctl.reports.simulate.causes import admission_fixes, pending_fixes, pending_reasons, rejection_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.groups import group_blocks, group_fixes
 from kschedctl.reports.simulate.load import load_blocks
@@ -50,7 +51,10 @@ def names(reports: Iterable[Drain]) -> Iterator[str]:
 def document(report: Drain, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        Headline(Tone.YES if report.possible else Tone.NO, sentences.verdict(report)),
+        Headline(
+            Tone.YES if report.possible else Tone.NO,
+            qualified(sentences.verdict(report), report.cluster.caveats),
+        ),
         head=head(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -88,6 +92,7 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
     """Yield labeled rows with the fixes and next steps."""
     for _, fixes in groupby(report.suggestions, lambda fix: fix.unblocks):
         yield from fits_if(list(fixes))
+    yield from admission_fixes(report.not_created)
     yield from rejection_fixes(report.refused)
     yield from group_fixes(report.groups)
     yield from (("next step", text) for text in sentences.next_steps(report))

@@ -220,6 +220,7 @@ def not_created_groups(tasks: Iterable[Task]) -> list[NotCreatedGroup]:
             counted=_counted(group),
             waits_for=before,
             blocked_by_quota=group[0].blocked_by_quota,
+            blocked_by_admission=group[0].blocked_by_admission,
         )
         for (key, before), group in groups.items()
     ]

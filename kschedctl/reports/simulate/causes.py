@@ -142,9 +142,17 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
 
 
 def quota_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:
-    """Yield the next step if a ResourceQuota blocks any of the pods."""
+    """Yield the next step if a ResourceQuota or another admission plugin blocks any of the pods."""
     if any(group.blocked_by_quota for group in groups):
         yield "next step", QUOTA_ADVICE
+    yield from admission_fixes(groups)
+
+
+def admission_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:
+    """Yield the next step if a LimitRange or a deleted PriorityClass blocks any of the pods."""
+    if workloads := list(dict.fromkeys(group.workload for group in groups if group.blocked_by_admission)):
+        step = "to satisfy the current LimitRanges and PriorityClasses, or change those first"
+        yield "next step", f"Update the template of {listed(workloads)} {step}"
 
 
 def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]:

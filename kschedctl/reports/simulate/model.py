@@ -118,6 +118,9 @@ class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
     workload: Annotated[str, doc("Kind/name of the workload.")]
     waits_for: Annotated[str, doc("The pod or ResourceQuota that blocks their creation.")]
     blocked_by_quota: Annotated[bool, doc("Whether a ResourceQuota blocks them.")] = False
+    blocked_by_admission: Annotated[
+        bool, doc("Whether a LimitRange or a deleted PriorityClass blocks them.")
+    ] = False
 
 
 class RefusedGroup(CountedPods, frozen=True, kw_only=True):
