@@ -26,14 +26,14 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 
 def pytest_configure(config):
-    """Look for garbage rarely; and let programs under test be interrupted.
+    """Collect garbage in small batches, and let programs under test be interrupted.
 
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
     config.addinivalue_line(
         "markers", "sampled(name='seed'): without --full, run a third of this parameter's values"
     )
-    gc.set_threshold(1_000_000)
+    gc.set_threshold(20_000, 10, 100)
     # A failed suggestion search fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

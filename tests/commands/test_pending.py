@@ -39,7 +39,7 @@ def asked(run, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
     def asked_in(objects, *arguments):
-        (tmp_path / "cluster.yaml").write_text(yaml.safe_dump_all(objects))
+        (tmp_path / "cluster.yaml").write_text(yaml.dump_all(objects, Dumper=yaml.CSafeDumper))
         return run(*arguments, "-c", "cluster.yaml")
 
     return asked_in

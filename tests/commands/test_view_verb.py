@@ -2,6 +2,7 @@
 
 import json
 import webbrowser
+from functools import cache
 
 import pytest
 from hostile_builders import write_hostile_inputs
@@ -22,15 +23,14 @@ FORMATS = {"gate": ("table", "markdown", "html", "junit", "github")}
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.parametrize("saved", ["json", "yaml", "html"])
 @pytest.mark.parametrize("verb", VERBS)
-def test_a_saved_report_says_the_same(run, verb, saved):
-    command = (verb.split()[0], *VERBS[verb])
-    report = run(*command, "-o", saved).out.encode()
-    for form in FORMATS.get(verb, ("table", "wide", "name", "markdown", "html", "json")):
-        viewed = run("view", "-", "-o", form, stdin=report)
-        assert (viewed.code, viewed.err) == (0, "")
-        assert viewed.out == run(*command, "-o", form).out, form
+def test_a_saved_report_says_the_same(run, verb):
+    direct = cache(lambda form: run(verb.split()[0], *VERBS[verb], "-o", form).out)
+    for saved in ("json", "yaml", "html"):
+        for form in FORMATS.get(verb, ("table", "wide", "name", "markdown", "html", "json")):
+            viewed = run("view", "-", "-o", form, stdin=direct(saved).encode())
+            assert (viewed.code, viewed.err) == (0, ""), (saved, form)
+            assert viewed.out == direct(form), (saved, form)
 
 
 def test_without_a_format_it_is_a_page(run):

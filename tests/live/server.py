@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cache, cached_property
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -37,7 +38,7 @@ class Reply:
     cut: bool = False
     """Close the connection in the middle of the body."""
 
-    @property
+    @cached_property
     def content(self) -> bytes:
         return self.body if isinstance(self.body, bytes) else json.dumps(self.body).encode()
 
@@ -84,6 +85,9 @@ class Recording:
         return found or status(404, "NotFound", "the server could not find the requested resource")
 
 
+_load_recording = cache(Recording)
+
+
 def _forbidden(path: str) -> Reply:
     plural = path.rpartition("/")[2]
     return status(403, "Forbidden", f'{plural} is forbidden: User "viewer" cannot list resource "{plural}"')
@@ -120,7 +124,7 @@ class ApiServer:
     def __init__(self, url: str, recording: str) -> None:
         self.url = url
         self.seen: list[Seen] = []
-        self.recording = Recording(recording)
+        self.recording = _load_recording(recording)
         self._planned: dict[str, deque[Reply]] = {}
         self._always: dict[str, Reply] = {}
         self._lock = threading.Lock()

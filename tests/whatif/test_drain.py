@@ -47,7 +47,7 @@ def expected_waves(zone: str) -> dict[str, int]:
 
     Every replacement finds a node in this fixture, so a budget has its whole allowance back in the next wave.
     """
-    documents = [d for d in yaml.safe_load_all(FIXTURE.read_text()) if d]
+    documents = [d for d in yaml.load_all(FIXTURE.read_text(), yaml.CSafeLoader) if d]
     rules = {
         d["spec"]["selector"]["matchLabels"]["app"]: d["spec"]
         for d in documents
