@@ -8,10 +8,10 @@ import subprocess
 import sys
 from collections import defaultdict
 from configparser import ConfigParser
+from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
-import pytest
 from grimp import build_graph
 
 ROOT = Path(__file__).parents[1]
@@ -19,6 +19,11 @@ SOURCES = sorted([*(ROOT / "kschedctl").rglob("*.py"), *(ROOT / "commands").rglo
 ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text()
 README = (ROOT / "README.md").read_text()
 COMMANDS = re.findall(r"^ {4}(?:\$ )?((?:python3 -m venv|bash) .*)$", README, re.MULTILINE)
+
+
+@cache
+def syntax_tree(path):
+    return ast.parse(path.read_text())
 
 
 def short(path):
@@ -50,16 +55,15 @@ def test_architecture_lists_the_enforced_layers():
     assert named == [*layers, {"commands"}]
 
 
-@pytest.mark.parametrize("path", SOURCES, ids=short)
-def test_every_module_says_what_it_is_for(path):
-    assert ast.get_docstring(ast.parse(path.read_text()))
+def test_every_module_says_what_it_is_for():
+    assert [short(path) for path in SOURCES if not ast.get_docstring(syntax_tree(path))] == []
 
 
 def test_a_public_class_name_stands_for_one_thing():
     """Kubernetes itself calls an API type and a plugin NodeAffinity."""
     places = defaultdict(list)
     for path in SOURCES:
-        for part in ast.parse(path.read_text()).body:
+        for part in syntax_tree(path).body:
             if isinstance(part, ast.ClassDef) and not part.name.startswith("_"):
                 places[part.name].append(short(path))
     assert {name for name, paths in places.items() if len(paths) > 1} == {"NodeAffinity"}, places
@@ -88,9 +92,9 @@ def uses_of_the_process(tree):
                 yield name
 
 
-@pytest.mark.parametrize("path", [p for p in SOURCES if p.is_relative_to(ROOT / "kschedctl")], ids=short)
-def test_the_engine_is_a_library(path):
-    assert list(uses_of_the_process(ast.parse(path.read_text()))) == []
+def test_the_engine_is_a_library():
+    paths = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
+    assert [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))] == []
 
 
 def test_readme_begins_with_the_main_job_and_then_the_tests():

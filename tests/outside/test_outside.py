@@ -4,6 +4,8 @@ import copy
 
 import pytest
 
+from tests.consistency import cli
+
 from .campaign import RECREATE, answers, asked
 from .clusters import GPU, ZONE, RandomCluster
 from .objects import HOST, Node, Pod
@@ -14,6 +16,15 @@ from .world import World
 
 VERBS = ["simulate", "drain", "preempt", "capacity", "plan", "gate", "shrink"]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _run_in_this_process():
+    """Avoid starting an interpreter for each command. The checker still sees only the printed report."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KUBECONFIG", "/nowhere")
+        patch.setattr(f"{__package__}.campaign._said", lambda arguments: cli.run(*arguments).report)
+        yield
 
 
 @pytest.mark.sampled
