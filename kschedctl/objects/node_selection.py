@@ -16,7 +16,7 @@ _IN_SET = re.compile(r"(?P<key>[^\s!=,]+)\s+(?P<operator>in|notin)\s+\((?P<value
 _EQUALITY = re.compile(r"(?P<key>[^\s!=,]+)\s*(?P<operator>==|!=|=)\s*(?P<value>[^\s!=,]*)")
 _ABSENCE = re.compile(r"!\s*(?P<key>[^\s!=,]+)")
 _PRESENCE = re.compile(r"(?P<key>[^\s!=,()]+)")
-_COMMA = re.compile(r",(?![^(]*\))")
+_AFTER_PARENTHESIS = re.compile(r"(?<=[()])")
 SELECTOR_SIGNS = re.compile(r"[=!,\s]")
 _SEPARATORS = re.compile(r"[,\s]+")
 _NODE_PREFIX = re.compile(r"nodes?/|no/")
@@ -28,7 +28,17 @@ def parse_selector(text: str) -> tuple[Requirement, ...]:
     Raises:
         UsageError: The selector is malformed.
     """
-    return tuple(_requirement(part.strip(), text) for part in _COMMA.split(text))
+    return tuple(_requirement(part.strip(), text) for part in _split_requirements(text))
+
+
+def _split_requirements(text: str) -> list[str]:
+    """Split at the commas outside parentheses. A lookahead from each comma would take quadratic time."""
+    parts: list[list[str]] = [[]]
+    for chunk in _AFTER_PARENTHESIS.split(text):
+        first, *others = [chunk] if chunk.endswith(")") else chunk.split(",")
+        parts[-1].append(first)
+        parts += ([other] for other in others)
+    return ["".join(part) for part in parts]
 
 
 def _requirement(part: str, text: str) -> Requirement:
