@@ -234,6 +234,20 @@ class TestDiff:
         assert [field["field"] for field in kinds["pods"]["changed"][0]["fields"]] == ["spec.nodeName"]
         assert {total["resource"] for total in report["allocatable"]} >= {"cpu", "memory"}
 
+    def test_unchanged_totals_are_only_in_json(self, run):
+        Path("relabeled.json").write_text(
+            SHOP.read_text().replace('"topology.kubernetes.io/zone"', '"example.com/zone"')
+        )
+        arguments = ("snapshot", "diff", str(SHOP), "relabeled.json")
+        report = json.loads(run(*arguments, "-o", "json").out)
+        for totals in (report["allocatable"], report["requested"]):
+            assert {total["resource"] for total in totals} >= {"cpu", "memory", "pods"}
+            assert all(total["before"] == total["after"] for total in totals)
+        text = run(*arguments).out
+        assert "differ in" in text
+        assert "Allocatable" not in text
+        assert "Requested" not in text
+
     def test_quiet_is_one_line(self, run, changed):
         done = run("snapshot", "diff", str(SHOP), changed, "-q")
         assert done.code == 1

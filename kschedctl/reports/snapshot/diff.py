@@ -55,7 +55,7 @@ class KindDiff(ReportObject, frozen=True):
 
 
 class TotalChange(ReportObject, frozen=True):
-    """A cluster-wide total that changed."""
+    """A cluster-wide total in both clusters, whether or not it changed."""
 
     resource: Annotated[str, doc("Name of the resource.")]
     before: Annotated[str, doc("In the first cluster.")]
@@ -71,8 +71,8 @@ class SnapshotDiff(ReportObject, frozen=True, kw_only=True):
     after: Annotated[DiffSide, doc("The second cluster.")]
     same: Annotated[bool, doc("Whether all fields that affect scheduling are equal.")]
     kinds: Annotated[list[KindDiff], doc("Kinds with differences.")]
-    allocatable: Annotated[list[TotalChange], doc("Changes in total allocatable resources.")]
-    requested: Annotated[list[TotalChange], doc("Changes in the total requests of bound pods.")]
+    allocatable: Annotated[list[TotalChange], doc("Total allocatable amount of each resource.")]
+    requested: Annotated[list[TotalChange], doc("Total requests of bound pods for each resource.")]
 
 
 def diff_of(before: tuple[str, Loaded], after: tuple[str, Loaded]) -> SnapshotDiff:
@@ -150,5 +150,4 @@ def _totals(before: Resources, after: Resources) -> list[TotalChange]:
     return [
         TotalChange(resource=name, before=str(before.get(name, ZERO)), after=str(after.get(name, ZERO)))
         for name in sorted({*before, *after})
-        if before.get(name, ZERO) != after.get(name, ZERO)
     ]

@@ -165,4 +165,5 @@ def _value(value: Any) -> str:
 
 def _totals(label: str, changes: Sequence[TotalChange]) -> Iterator[tuple[str, str]]:
     for change in changes:
-        yield label, f"{change.resource}: {_value(change.before)} -> {_value(change.after)}"
+        if change.before != change.after:
+            yield label, f"{change.resource}: {_value(change.before)} -> {_value(change.after)}"
