@@ -1,4 +1,4 @@
-"""Suggestions made by hand: the objects as a person would write them after the change, explained from scratch."""
+"""Verifies suggested fixes by editing the manifests as a user would and rerunning `explain` from scratch."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ Data = dict[str, Any]
 
 
 def changed(objects: Sequence[Data], pod: Data, suggestion: Suggestion) -> tuple[list[Data], Data]:
-    """The manifests with a suggestion made."""
+    """Return the manifests and the pod with a suggestion applied."""
     found, candidate = deepcopy(list(objects)), deepcopy(pod)
     for change in suggestion.changes:
         for edit in change.edits:
@@ -60,13 +60,13 @@ def changed(objects: Sequence[Data], pod: Data, suggestion: Suggestion) -> tuple
 def group_holds(
     objects: Sequence[Data], pods: Sequence[Data], advice: GroupAdvice, like: Session
 ) -> list[str]:
-    """The suggestions for the group of the first pod that do not hold once they are made, as text.
+    """Apply each suggestion for the first pod's group, and describe those that do not work.
 
     Args:
-        objects: the cluster.
-        pods: those that are asked about, as they were written.
-        advice: for the first of them.
-        like: a session of the same scheduler.
+        objects: The cluster.
+        pods: The manifests of the pods being explained.
+        advice: The advice for the first pod.
+        like: A session with the scheduler to use.
     """
     alike = {pod.full_name for pod in advice.alike}
     broken = []
@@ -86,7 +86,7 @@ def group_holds(
 
 
 def full_name(pod: Data) -> str:
-    """Namespace and name of a pod as it was written."""
+    """Return `namespace/name` for a pod manifest."""
     return f"{pod['metadata'].get('namespace') or 'default'}/{pod['metadata']['name']}"
 
 
@@ -117,7 +117,7 @@ def _is(obj: Data, target: Reference) -> bool:
 
 
 def _release(objects: list[Data], pod: Data) -> None:
-    """What the controller of claims does when a pod is gone."""
+    """Release a deleted pod's ResourceClaims, as the ResourceClaim controller does."""
     space, name = pod["metadata"].get("namespace") or "default", pod["metadata"]["name"]
     uid = pod["metadata"].get("uid") or f"{space}/{name}"
     for claim in objects:
@@ -131,12 +131,12 @@ def _release(objects: list[Data], pod: Data) -> None:
 
 
 def typed(data: Data) -> Any:
-    """The typed object of a manifest, which knows how it was written."""
+    """Convert a manifest to a typed object that retains the original manifest."""
     return with_written(msgspec.convert(data, BY_GVK[data["apiVersion"], data["kind"]].type), data)
 
 
 def explained(objects: Sequence[Data], pod: Data, like: Session, **more: Any) -> str | None:
-    """The node on which the pod ends, by preemption if need be; None: on none."""
+    """Return the node that the pod is scheduled on, with preemption if needed, or None."""
     session = _session([typed(obj) for obj in objects], like, **more)
     candidate: Pod = msgspec.convert(pod, Pod)
     with judging(session, with_written(candidate, pod)) as found:
@@ -152,5 +152,5 @@ def explained(objects: Sequence[Data], pod: Data, like: Session, **more: Any) ->
 
 
 def holds(objects: Sequence[Data], pod: Data, suggestion: Suggestion, like: Session) -> bool:
-    """Whether the pod goes where the suggestion says once it is made."""
+    """Check that applying the suggestion schedules the pod on the predicted node."""
     return explained(*changed(objects, pod, suggestion), like) == suggestion.proof.node

@@ -1,4 +1,4 @@
-"""Clusters and pods in few words: only what a case is about, the rest is filled in."""
+"""Builders for clusters and pods. A test sets only the fields it needs, and the rest have defaults."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def node(
     more: Mapping[str, str] | None = None,
     **status: Any,
 ) -> Data:
-    """A node with its hostname label; `more` are further allocatable resources, taints are `key=value:Effect`."""
+    """Build a node with a hostname label. `more` adds allocatable resources. Taints are `key=value:Effect`."""
     own = {HOST: name} | ({ZONE: zone} if zone else {}) | dict(labels or {})
     return {
         "apiVersion": "v1",
@@ -58,7 +58,7 @@ def node(
 
 
 def taint(text: str) -> Data:
-    """A taint as `key=value:Effect` or `key:Effect`."""
+    """Parse a taint from `key=value:Effect` or `key:Effect`."""
     pair, _, effect = text.rpartition(":")
     key, _, value = pair.partition("=")
     return {"key": key, "value": value, "effect": effect}
@@ -80,7 +80,7 @@ def pod(
     owner: Data | None = None,
     **spec: Any,
 ) -> Data:
-    """A pod, on a node or not, with one container; other fields of the spec go by their own names."""
+    """Build a single-container pod, bound to `on` if given. Other keyword arguments become spec fields."""
     requests = {"cpu": cpu, "memory": memory} | dict(more or {})
     asked = {key: amount for key, amount in requests.items() if amount is not None}
     metadata: Data = {"name": name, "namespace": namespace, "labels": dict(labels or {})}
@@ -101,7 +101,7 @@ def pod(
 
 
 def _limits(asked: Mapping[str, str]) -> Data:
-    """Extended resources must have a limit that equals the request."""
+    """Return limits for extended resources, whose limit must equal the request."""
     return {key: amount for key, amount in asked.items() if "/" in key}
 
 
@@ -110,18 +110,18 @@ def _present(data: Data) -> Data:
 
 
 def made(data: Data) -> TopLevel:
-    """The typed object of a manifest."""
+    """Convert a manifest to a typed object."""
     return msgspec.convert(data, BY_GVK[data["apiVersion"], data["kind"]].type)
 
 
 def admission_gates(**changes: Any) -> AdmissionGates:
-    """Those of 1.36, some of them of another value."""
+    """Return the 1.36 admission gates, with overrides."""
     known = AdmissionGates.of(feature_gates(V1_36).enabled, V1_36.facts.admission)
     return msgspec.structs.replace(known, **changes)
 
 
 def admission_context(gates: AdmissionGates | None = None, **objects: Any) -> AdmissionContext:
-    """What admission reads of a cluster; gates as those of 1.36 unless others are given."""
+    """Build an admission context. `gates` defaults to those of 1.36."""
     return AdmissionContext.of(admission_gates() if gates is None else gates, **objects)
 
 
@@ -134,7 +134,7 @@ def session(
     plugins: Sequence[type[AnyPlugin]] = (),
     **options: Any,
 ) -> Session:
-    """A cluster and its scheduler; ties go to the first by name, and plugins from outside are enabled, unless told."""
+    """Build a session. By default, ties go to the first node by name and `plugins` are enabled."""
     flat = [one for item in objects for one in ([item] if isinstance(item, dict) else item)]
     if plugins and config is None:
         config = enabling(plugins)
@@ -146,7 +146,7 @@ def session(
 
 
 def profile(plugin: str | None = None, args: Data | None = None, **parts: Any) -> Data:
-    """A configuration with one profile: arguments of one plugin, and other parts of the profile."""
+    """Build a single-profile configuration from one plugin's arguments and other profile fields."""
     if plugin is not None:
         parts["pluginConfig"] = [{"name": plugin, "args": args or {}}]
     return {
@@ -157,7 +157,7 @@ def profile(plugin: str | None = None, args: Data | None = None, **parts: Any) -
 
 
 def enter(asked: Session, data: Data) -> PodRecord:
-    """Put a candidate into the cluster, on no node."""
+    """Add a pending pod to the cluster."""
     candidate = made(data)
     assert isinstance(candidate, Pod)
     record = asked.enter(candidate)
@@ -166,24 +166,24 @@ def enter(asked: Session, data: Data) -> PodRecord:
 
 
 def decide(asked: Session, data: Data) -> Decision:
-    """The decision for a candidate alone."""
+    """Return the scheduling decision for a single pod."""
     return asked.scheduler.decide(enter(asked, data), asked.cluster)
 
 
 def told(status: Status | None) -> str:
-    """A status as `code plugin: reasons`; nothing where a node passes."""
+    """Format a status as `code plugin: reasons`, or as an empty string if the node passes."""
     return "" if status is None else f"{status.code.upstream} {status.plugin}: {status.message}"
 
 
 def rejections(decision: Decision) -> dict[str, str]:
-    """Node -> what kube-scheduler reports of it, by name, nodes that pass left out."""
+    """Map each rejected node, sorted by name, to the status that kube-scheduler reports."""
     names = decision.cluster.nodes.names
     by_row = {name: told(decision.status_of(row)) for row, name in enumerate(names)}
     return {name: by_row[name] for name in sorted(by_row) if by_row[name]}
 
 
 def codes(decision: Decision) -> dict[str, str]:
-    """Node -> U or UU, empty where it passes, by name."""
+    """Map each node, sorted by name, to U (Unschedulable), UU (unresolvable), or "" if it passes."""
     found = rejections(decision)
     short = {U: "U", UU: "UU"}
     return {
@@ -193,13 +193,13 @@ def codes(decision: Decision) -> dict[str, str]:
 
 
 def feasible(decision: Decision) -> list[str]:
-    """Names of the nodes that pass, sorted."""
+    """Return the sorted names of the feasible nodes."""
     assert decision.feasible is not None
     return sorted(decision.names[row] for row in decision.feasible.tolist())
 
 
 def column(decision: Decision, plugin: str, kind: str = "normalized") -> dict[str, int] | None:
-    """Node -> score of a plugin (raw, normalized or weighted), by name; None where it has no column."""
+    """Map node names to a plugin's raw, normalized or weighted scores. Return None if it did not score."""
     assert decision.scores is not None
     names = [decision.names[row] for row in decision.scores.feasible.tolist()]
     for found in decision.scores.columns:
@@ -210,7 +210,7 @@ def column(decision: Decision, plugin: str, kind: str = "normalized") -> dict[st
 
 
 def victims(decision: Decision) -> dict[str, list[str]]:
-    """Node -> names of the pods that would be evicted there, of every candidate for preemption."""
+    """Map each preemption candidate node to the names of its victims."""
     assert decision.preemption is not None
     names, records = decision.cluster.nodes.names, decision.cluster.pods.records
     return {

@@ -1,4 +1,4 @@
-"""Makes the builders beside this file importable from every folder of tests; stored outputs; hypothesis."""
+"""Shared test setup: makes the builders importable everywhere, and configures golden files and Hypothesis."""
 
 import gc
 import json
@@ -13,8 +13,8 @@ import pytest
 from hypothesis import HealthCheck, settings
 from live import clock
 
-# A merge must not depend on luck or on a slow machine: every run tries the same examples, without a time
-# limit. `pytest --hypothesis-profile explore` looks for new ones.
+# Results must not depend on luck or machine speed, so every run uses the same examples and has no deadline.
+# Use `pytest --hypothesis-profile explore` to search for new examples.
 settings.register_profile(
     "repeatable", derandomize=True, deadline=None, database=None, suppress_health_check=[HealthCheck.too_slow]
 )
@@ -110,9 +110,9 @@ def retry_clock(monkeypatch):
 
 @pytest.fixture
 def golden(request):
-    """A function that compares a text with a stored one, or stores it under `--regenerate`.
+    """Return a function that compares text with a golden file, or rewrites the file with `--regenerate`.
 
-    The text must not hold absolute paths: they differ from clone to clone, and so does where lines wrap.
+    The text must not contain absolute paths. They differ between clones and change where lines wrap.
     """
 
     def check(path: Path, text: str) -> None:
@@ -126,6 +126,6 @@ def golden(request):
 
 @pytest.fixture
 def in_tmp_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder in which the test runs, its own."""
+    """Run the test in its own temporary directory."""
     monkeypatch.chdir(tmp_path)
     return tmp_path

@@ -1,4 +1,4 @@
-"""Small builders of dynamic resources."""
+"""Builders for Dynamic Resource Allocation (DRA) objects."""
 
 from __future__ import annotations
 
@@ -31,17 +31,17 @@ V1_36_3 = V1_36.at_patch(3)
 
 
 def features_of(version: Version = V1_36_3, **gates: bool) -> Features:
-    """What a version does with its default gates, or with others."""
+    """Return a version's DRA features, with optional feature gate overrides."""
     return from_gates(feature_gates(version, gates).enabled, version.facts.devices)
 
 
 IN_1_36, IN_1_34 = features_of(), features_of(V1_34)
 IN_1_36_2 = features_of(V1_36.at_patch(2))
-"""Before counters were given back for devices that are refused in the end."""
+"""Features before the allocator began releasing the counters of devices that it ultimately rejects."""
 
 
 def make(kind: type[T], name: str, namespace: str = "", **fields: Any) -> T:
-    """Any object; `meta` adds to its metadata."""
+    """Build an object of any kind. `meta` adds metadata fields."""
     metadata = {"name": name, "namespace": namespace, **fields.pop("meta", {})}
     return msgspec.convert({"metadata": metadata, **fields}, kind)
 
@@ -54,7 +54,7 @@ def node(
 
 
 def device(name: str, **fields: Any) -> Raw:
-    """A device; `attributes` and `capacity` may be given as plain values."""
+    """Build a device. `attributes` and `capacity` accept plain values."""
     attributes = {k: _attribute(v) for k, v in fields.pop("attributes", {}).items()}
     capacity = {k: v if isinstance(v, dict) else {"value": v} for k, v in fields.pop("capacity", {}).items()}
     return {"name": name, "attributes": attributes, "capacity": capacity, **fields}
@@ -98,18 +98,18 @@ def selectors(*expressions: str) -> list[Raw]:
 
 
 def exactly(name: str = "r", count: int = 1, *expressions: str, **fields: Any) -> Raw:
-    """A request for a number of devices of class `any`."""
+    """Build a request for `count` devices of class `any`."""
     exact = {"deviceClassName": "any", "count": count, "selectors": selectors(*expressions), **fields}
     return {"name": name, "exactly": exact}
 
 
 def every(name: str = "r", *expressions: str, **fields: Any) -> Raw:
-    """A request for all devices."""
+    """Build a request for all matching devices."""
     return exactly(name, 0, *expressions, allocationMode="All", **fields)
 
 
 def first_available(name: str, *alternatives: Raw) -> Raw:
-    """A request with alternatives, each made like an exact request."""
+    """Build a firstAvailable request from alternatives built with `exactly`."""
     subs = [{"name": alternative["name"], **alternative["exactly"]} for alternative in alternatives]
     return {"name": name, "firstAvailable": subs}
 
@@ -128,7 +128,7 @@ def allocated(
     reserved_for: tuple[str, ...] = (),
     **fields: Any,
 ) -> ResourceClaim:
-    """A claim that holds devices, given as `(pool, device)` or as whole results."""
+    """Build an allocated ResourceClaim. Each result is a `(pool, device)` pair or a full allocation result."""
     full = [
         {"request": "r", "driver": DRIVER, "pool": r[0], "device": r[1]} if isinstance(r, tuple) else r
         for r in results
@@ -145,7 +145,7 @@ def allocated(
 
 
 def pod(name: str, *claims: str, containers: list[Raw] | None = None, **fields: Any) -> AdmittedPod:
-    """A pod that names claims."""
+    """Build a pod that references the named ResourceClaims."""
     entries = [{"name": f"e{i}", "resourceClaimName": c} for i, c in enumerate(claims)]
     spec = {"resourceClaims": entries, "containers": containers or [{"name": "c"}], **fields.pop("spec", {})}
     made = make(Pod, name, "d", meta={"uid": name}, spec=spec, **fields)
@@ -155,7 +155,7 @@ def pod(name: str, *claims: str, containers: list[Raw] | None = None, **fields: 
 def ledger(
     *objects: ResourceSlice | ResourceClaim | DeviceClass, features: Features = IN_1_36
 ) -> ClaimLedger:
-    """A ledger over these objects; class `any` is always there."""
+    """Build a ledger from the objects. The DeviceClass `any` is always included."""
     classes = [o for o in objects if isinstance(o, DeviceClass)]
     offered = Devices(
         [o for o in objects if isinstance(o, ResourceSlice)],
@@ -165,7 +165,7 @@ def ledger(
 
 
 def allocate(book: ClaimLedger, *claims: ResourceClaim, on: Node | str = "n1") -> str | list[str]:
-    """The devices of all claims as `request=pool/device`, or the reason why there are none."""
+    """Allocate the ResourceClaims and return their devices as `request=pool/device`, or the failure reason."""
     where = on if isinstance(on, Node) else node(on)
     return shown(book.allocator, where, *claims)
 
@@ -187,7 +187,7 @@ def devices_of(result: AllocationResult) -> list[str]:
 
 
 def judge(book: ClaimLedger, who: AdmittedPod, where: Node) -> NodeAnswer | DeviceClaimProblem | None:
-    """PreFilter and Filter of a pod on one node."""
+    """Run PreFilter and Filter for a pod on one node."""
     claims = pre_filter(who, {}, book)
     if not isinstance(claims, PodClaims):
         return claims
@@ -195,13 +195,13 @@ def judge(book: ClaimLedger, who: AdmittedPod, where: Node) -> NodeAnswer | Devi
 
 
 def reason(answer: NodeAnswer | DeviceClaimProblem | None) -> str:
-    """The text of a refusal, `fits` where there is none."""
+    """Return the rejection message, or `fits`."""
     if answer is None or isinstance(answer, NodeFit):
         return "fits"
     return answer.text if isinstance(answer, DeviceClaimProblem) else answer.problem.text
 
 
 def taking(name: str, amount: str, **fields: Any) -> dict[str, Any]:
-    """A device that takes an amount of the counter `mem` of the counter set `set`."""
+    """Build a device that consumes `amount` of the counter `mem` in the counter set `set`."""
     uses = [{"counterSet": "set", "counters": {"mem": {"value": amount}}}]
     return device(name, consumesCounters=uses, **fields)

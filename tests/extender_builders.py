@@ -1,4 +1,4 @@
-"""Extenders that answer what a test wants, and the configurations that name them."""
+"""Stub extenders with scripted responses, and scheduler configurations that use them."""
 
 import json
 from collections.abc import Mapping
@@ -15,25 +15,26 @@ CONFIGURATION: Data = {
 
 
 def extender(url: str = URL, **fields: Any) -> Data:
-    """An extender with all three verbs, called by names; other fields go by their own names."""
+    """Build a nodeCacheCapable extender with all three verbs. Keyword arguments override its fields."""
     verbs = {"filterVerb": "filter", "prioritizeVerb": "prioritize", "preemptVerb": "preempt", "weight": 1}
     return {"urlPrefix": url, "nodeCacheCapable": True} | verbs | fields
 
 
 def with_extenders(*extenders: Data) -> Data:
-    """The default configuration with extenders."""
+    """Return the default configuration with these extenders."""
     return CONFIGURATION | {"extenders": list(extenders)}
 
 
 def names(*left: str, **parts: Any) -> Data:
-    """A reply to `filter` by names."""
+    """Build a `filter` response that lists node names."""
     return {"NodeNames": list(left)} | parts
 
 
 class Answers:
-    """Answers by verb, or by URL prefix and verb: a value as JSON, bytes as they are, an exception as it is.
+    """A stub transport with responses keyed by verb, or by URL prefix and verb.
 
-    Where nothing is said `filter` keeps all, scores are 0 and victims stay.
+    Values are sent as JSON, bytes are sent verbatim, and exceptions are raised. By default, `filter` keeps
+    all nodes, scores are 0, and victims are unchanged.
     """
 
     def __init__(self, answers: Mapping[str, Any]) -> None:
@@ -41,7 +42,6 @@ class Answers:
         self.calls: list[Call] = []
 
     def send(self, call: Call) -> Reply:
-        """The reply."""
         self.calls.append(call)
         answer = self.answers.get(f"{call.extender.url_prefix} {call.verb}", self.answers.get(call.verb))
         if isinstance(answer, CallError):

@@ -1,4 +1,4 @@
-"""A real extender: an HTTP(S) server on this machine that answers what a test wants."""
+"""A local HTTP(S) extender with scripted responses."""
 
 import json
 import threading
@@ -9,12 +9,12 @@ NO_RESPONSE = object()
 
 
 class Server:
-    """Answers by the last part of the path.
+    """An extender that selects its response by the last path segment.
 
     Attributes:
-        answers: verb -> JSON-like value, bytes, or `(code, bytes)`; a callable is called with the request.
-        requests: verb and body of every request, in order.
-        connections: how many were opened.
+        answers: Maps a verb to a JSON value, bytes, `(code, bytes)`, or a callable that takes the request.
+        requests: The verb and body of every request, in order.
+        connections: Number of connections opened.
     """
 
     def __init__(self, tls=None):

@@ -1,4 +1,4 @@
-"""Groups of pods in few words, and what a run over the queue makes of them."""
+"""Builders for pod groups, and a helper that runs them through the scheduling queue."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def group(
     version: str = "1.36",
     **spec: Any,
 ) -> Data:
-    """A PodGroup: a gang where `min_count` is given; `key` confines it to one domain."""
+    """Build a PodGroup. `min_count` makes it a gang, and `key` confines it to one topology domain."""
     policy: Data = {"basic": {}} if min_count is None else {"gang": {"minCount": min_count}}
     return {
         "apiVersion": API[version],
@@ -43,7 +43,7 @@ def group(
 def composite(
     name: str, min_groups: int | None = None, *, key: str = "", parent: str = "", **spec: Any
 ) -> Data:
-    """A CompositePodGroup; the same for its child groups."""
+    """Build a CompositePodGroup. `min_groups` and `key` work as in `group`, but apply to child groups."""
     policy: Data = {"basic": {}} if min_groups is None else {"gang": {"minGroupCount": min_groups}}
     return {
         "apiVersion": "scheduling.k8s.io/v1alpha3",
@@ -59,7 +59,7 @@ def _common(key: str, parent: str) -> Data:
 
 
 def members(of: str, count: int, **spec: Any) -> list[Data]:
-    """Pods of a group: `g-0`, `g-1`, ..."""
+    """Build the pods of a group, named `g-0`, `g-1` and so on."""
     return [pod(f"{of}-{i}", schedulingGroup={"podGroupName": of}, **spec) for i in range(count)]
 
 
@@ -71,7 +71,7 @@ def play(
     gates: Mapping[str, bool] | None = None,
     config: Data | None = None,
 ) -> list[str]:
-    """What each cycle decides, a line each, in the order of the queue."""
+    """Run the queue and return one line per scheduling cycle, in order."""
     asked = session(
         *objects,
         version=version,

@@ -1,4 +1,4 @@
-"""Inputs in which whatever can be a text is one that would do harm."""
+"""Inputs with a harmful string in every text field."""
 
 import json
 
@@ -6,7 +6,7 @@ from builders import node, pod
 
 
 def write_hostile_inputs(folder, text):
-    """A cluster, a pod, and a file for every other verb; the text is in every name, label, taint and resource."""
+    """Write a cluster, a pod and every other input file, with `text` in each name, label, taint and resource."""
     one = node("n1", labels={"l": text, text: "x"}, taints=[f"k={text}:NoSchedule"], cpu="1")
     two = node("n2" + text, cpu="1", more={f"example.com/{text}": "1"})
     running = pod("r" + text, two["metadata"]["name"], namespace="d" + text, cpu="1", priority=-1)

@@ -1,4 +1,4 @@
-"""Random clusters and pods that use what the plugins read of other pods."""
+"""Random clusters and pods that exercise the plugins that depend on other pods."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ APPS = ("web", "api", "db")
 
 
 def random_objects(rng: random.Random, nodes: int) -> Iterator[Data]:
-    """Nodes of three zones, some tainted or without a zone; services, running pods, and two that are nominated."""
+    """Yield nodes in three zones (some tainted or without a zone), Services, running pods and two nominated pods."""
     for i in range(nodes):
         yield node(
             f"n{i}",
@@ -42,7 +42,7 @@ def random_objects(rng: random.Random, nodes: int) -> Iterator[Data]:
 
 
 def random_pod(rng: random.Random, name: str, *, terminating: bool = False) -> Data:
-    """A pod of one of three apps and one of the shapes below."""
+    """Build a pod with one of three apps and one of the shapes below."""
     app, other = rng.choice(APPS), rng.choice(APPS)
     return pod(
         name,
@@ -70,7 +70,7 @@ def _spread(app: str, key: str, how: str, skew: int, **more: Any) -> Data:
 
 
 def _plain(app: str, other: str) -> Data:
-    """Spread by the default constraints where a service selects it."""
+    """Add no constraints. The default topology spread applies if a Service selects the pod."""
     return {}
 
 
@@ -129,7 +129,7 @@ def _nowhere(app: str, other: str) -> Data:
 
 
 def _too_large_for_its_nodes(app: str, other: str) -> Data:
-    """Fails after a look at one or two nodes, one of which may not be there: the next search begins elsewhere."""
+    """Make the pod fail on one or two named nodes (one may not exist), which shifts the start of the next search."""
     names = {"web": ["n1"], "api": ["n2", "n3"], "db": ["n0", "gone"]}[app]
     terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [n]}]} for n in names]
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}

@@ -1,4 +1,4 @@
-"""What is not reached yet: the table may only shrink, and its figures only rise."""
+"""Known conformance gaps. Entries may only be removed, and percentages may only rise."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -10,16 +10,16 @@ A category that is not here agrees on every pod.
 """
 
 REFUSED_AS_INVALID: Final[dict[str, tuple[float, str]]] = {}
-"""The same for the API server's verdict on candidates: whether it refuses exactly those that we refuse."""
+"""Like `REACHED`, for whether the API server and kschedctl reject the same pods as invalid."""
 
 TOLD_AS_INVALID: Final[dict[str, tuple[float, str]]] = {
     "1.37/invalid": (99.59, "one message about a pod-level request above its limit differs"),
 }
-"""The same for its words, of candidates that it refuses."""
+"""Like `REACHED`, for the error messages of the pods that the API server rejects."""
 
 
 def verdict(category: str, agreeing: int, pods: int, table: Mapping[str, tuple[float, str]] = REACHED) -> str:
-    """What is wrong with the agreement of a category, empty where it is what the table says."""
+    """Describe how a category's agreement differs from the table, or return "" if it matches."""
     expected, _ = table.get(category, (100.0, ""))
     found = cut_percent(agreeing, pods)
     if found < expected:
@@ -31,5 +31,5 @@ def verdict(category: str, agreeing: int, pods: int, table: Mapping[str, tuple[f
 
 
 def cut_percent(agreeing: int, pods: int) -> float:
-    """Share of the pods that agree, cut to two decimals: 100 stands for all of them."""
+    """Return the percentage of pods that agree, truncated to two decimals so that 100 means all."""
     return agreeing * 10_000 // pods / 100

@@ -1,4 +1,4 @@
-"""Runs in few words: what happens when, and what came of it."""
+"""Builders for timed scheduler runs, and helpers to read their events."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ V1_36 = version_of("1.36")
 
 
 class Story:
-    """A cluster in which things happen; `play` lets them."""
+    """A cluster with a script of timed actions, which `play` runs."""
 
     def __init__(
         self,
@@ -47,13 +47,13 @@ class Story:
         self._entries: list[Entry] = []
 
     def create(self, at: float, *objects: Data) -> Story:
-        """Objects that are made at a time."""
+        """Create objects at time `at`."""
         for data in objects:
             self._do(at, lambda api, data=data: create(api, made(data), self.admission))
         return self
 
     def change(self, at: float, kind: str, name: str, change: Mapping[str, Any]) -> Story:
-        """Fields of an object that are written at a time, by paths such as `spec.unschedulable`."""
+        """Set fields of an object at time `at`, using paths such as `spec.unschedulable`."""
 
         def apply(api: ApiServer) -> None:
             import msgspec
@@ -72,7 +72,7 @@ class Story:
         return self._do(at, apply)
 
     def delete(self, at: float, kind: str, name: str, grace: int | None = None) -> Story:
-        """An object that is deleted at a time."""
+        """Delete an object at time `at`."""
         return self._do(at, lambda api: delete(api, _type(kind), name, grace=grace))
 
     def _do(self, at: float, apply: Any) -> Story:
@@ -80,23 +80,23 @@ class Story:
         return self
 
     def play(self, until: float | None = None) -> Story:
-        """Let it happen."""
+        """Run the script."""
         self.run.run(self._entries, until)
         return self
 
     @property
     def told(self) -> list[str]:
-        """What happened, each as `TIME what pod ...` without the namespace."""
+        """Return the events as `TIME what pod ...`, without namespaces."""
         return [_line(event) for event in self.run.story.events]
 
     def of(self, pod: str) -> list[str]:
-        """What happened to one pod, as above without its name."""
+        """Return one pod's events, formatted as in `told` but without the pod name."""
         events = [e for e in self.run.story.events if e.pod == f"default/{pod}"]
         return [_line(event).replace(f" {pod}", "", 1) for event in events]
 
     @property
     def nodes(self) -> dict[str, str]:
-        """Pod -> its node, empty for none."""
+        """Map each pod to its node, or to "" if it is pending."""
         return {pod.name: pod.node_name for pod in self.run.api.pods.values()}
 
 

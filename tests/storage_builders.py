@@ -1,4 +1,4 @@
-"""Storage objects and clusters in few words: only what a case is about, the rest is filled in."""
+"""Builders for storage objects and clusters. A test sets only the fields it needs, and the rest have defaults."""
 
 from __future__ import annotations
 
@@ -43,14 +43,14 @@ BOUND = {"pv.kubernetes.io/bind-completed": "yes"}
 
 
 def node(name: str, zone: str = "", **labels: str) -> Node:
-    """A node with its hostname label and maybe a zone; `__` in a label name stands for a slash."""
+    """Build a node with a hostname label and an optional zone. `__` in a label name stands for a slash."""
     own = {HOST: name} | ({ZONE: zone} if zone else {})
     named = {key.replace("__", "/"): value for key, value in labels.items()}
     return bare_node(name, own | named)
 
 
 def bare_node(name: str, labels: Mapping[str, str]) -> Node:
-    """A node with exactly these labels."""
+    """Build a node with exactly these labels."""
     room = {"allocatable": {"pods": "110", "cpu": "4", "memory": "8Gi"}}
     return msgspec.convert({"metadata": {"name": name, "labels": dict(labels)}, "status": room}, Node)
 
@@ -58,14 +58,14 @@ def bare_node(name: str, labels: Mapping[str, str]) -> Node:
 def storage_class(
     name: str, provisioner: str = "csi.example.com", *, wait: bool = True, **top: Any
 ) -> StorageClass:
-    """A class that waits for the first consumer unless told otherwise."""
+    """Build a StorageClass, by default with WaitForFirstConsumer."""
     mode = "WaitForFirstConsumer" if wait else "Immediate"
     data = {"metadata": {"name": name}, "provisioner": provisioner, "volumeBindingMode": mode}
     return msgspec.convert(data | top, StorageClass)
 
 
 def local_class(name: str = "local") -> StorageClass:
-    """A class without a provisioner."""
+    """Build a StorageClass without a provisioner."""
     return storage_class(name, "kubernetes.io/no-provisioner")
 
 
@@ -81,7 +81,7 @@ def claim(
     status: Data | None = None,
     **spec: Any,
 ) -> PersistentVolumeClaim:
-    """A claim; bound where it names a volume, unless told otherwise."""
+    """Build a PVC. By default, it is bound if it names a volume."""
     annotations = BOUND if (bool(volume) if bound is None else bound) else {}
     own_meta = meta or {}
     metadata = {"name": name, "namespace": namespace} | own_meta
@@ -96,7 +96,7 @@ def claim(
 
 
 def affinity(*terms: Mapping[str, str | Sequence[str]]) -> Data:
-    """A node affinity: each term maps keys to the values that are allowed."""
+    """Build a node affinity. Each term maps label keys to allowed values."""
     return {
         "required": {
             "nodeSelectorTerms": [
@@ -126,7 +126,7 @@ def volume(
     meta: Data | None = None,
     **spec: Any,
 ) -> PersistentVolume:
-    """A volume that is free; `on` pins it to a host, `zone` to a zone."""
+    """Build an available PV. `on` pins it to a node, and `zone` to a zone."""
     full: Data = {
         "capacity": {"storage": size},
         "accessModes": ["ReadWriteOnce"],
@@ -143,7 +143,7 @@ def volume(
 
 
 def csi_node(name: str, migrated: str = "", **limits: int | None) -> CsiNode:
-    """A CSINode; keyword `ebs=3` limits driver `ebs`, `ebs=None` runs it without a limit."""
+    """Build a CSINode. `ebs=3` limits the driver `ebs` to 3 volumes, and `ebs=None` sets no limit."""
     drivers = [
         {"name": driver, "nodeID": name, "topologyKeys": []}
         | ({} if count is None else {"allocatable": {"count": count}})
@@ -156,12 +156,11 @@ def csi_node(name: str, migrated: str = "", **limits: int | None) -> CsiNode:
 
 
 def csi_driver(name: str = "csi.example.com", **spec: Any) -> CsiDriver:
-    """A CSIDriver."""
     return msgspec.convert({"metadata": {"name": name}, "spec": spec}, CsiDriver)
 
 
 def capacity(class_name: str, topology: Data | None, name: str = "cap", **top: Any) -> CsiStorageCapacity:
-    """A published capacity; `topology` is the label selector of its nodes."""
+    """Build a CSIStorageCapacity. `topology` is the label selector for its nodes."""
     data: Data = {"metadata": {"name": name, "namespace": "kube-system"}, "storageClassName": class_name}
     if topology is not None:
         data["nodeTopology"] = topology
@@ -169,7 +168,6 @@ def capacity(class_name: str, topology: Data | None, name: str = "cap", **top: A
 
 
 def attachment(node_name: str, volume_name: str, attacher: str = "ebs") -> VolumeAttachment:
-    """A recorded attachment of a volume to a node."""
     return msgspec.convert(
         {
             "metadata": {"name": f"{volume_name}-{node_name}"},
@@ -184,12 +182,12 @@ def attachment(node_name: str, volume_name: str, attacher: str = "ebs") -> Volum
 
 
 def mount(claim_name: str) -> Data:
-    """A volume of a pod that is a claim; its name is the claim's."""
+    """Build a pod volume that references a PVC and has the same name."""
     return {"name": claim_name or "unnamed", "persistentVolumeClaim": {"claimName": claim_name}}
 
 
 def inline(**source: Data) -> Data:
-    """A volume of a pod with its own source: `inline(rbd={...})`."""
+    """Build an inline pod volume, such as `inline(rbd={...})`."""
     return {"name": next(iter(source))} | source
 
 
@@ -201,7 +199,7 @@ def pod(
     uid: str = "",
     priority: int = 0,
 ) -> AdmittedPod:
-    """A pod; a text among the volumes is the name of a claim."""
+    """Build a pod. A string in `volumes` is a PVC name."""
     data = {
         "metadata": {"name": name, "namespace": namespace, "uid": uid},
         "spec": {
@@ -215,17 +213,16 @@ def pod(
 
 
 def volume_of_pod(**source: Data) -> Volume:
-    """The inline volume as an object."""
+    """Build an inline volume as a typed object."""
     return msgspec.convert(inline(**source), Volume)
 
 
 def catalog(*objects: TopLevel) -> StorageCatalog:
-    """The objects, indexed."""
     return StorageCatalog.of(ObjectStore(objects))
 
 
 def cluster(*members: Node | AdmittedPod | TopLevel) -> ClusterState:
-    """A cluster of nodes, pods and storage objects in any order."""
+    """Build a cluster from nodes, pods and storage objects in any order."""
     nodes = [m for m in members if isinstance(m, Node)]
     pods = [m for m in members if isinstance(m, AdmittedPod)]
     others = [m for m in members if not isinstance(m, (Node, AdmittedPod))]
@@ -233,25 +230,24 @@ def cluster(*members: Node | AdmittedPod | TopLevel) -> ClusterState:
 
 
 def pod_named(state: ClusterState, name: str) -> PodRecord:
-    """A pod of the cluster by name."""
     return next(record for record in state.pods.records if record.name == name)
 
 
 def scheduler(
     config: Data | None = None, gates: Mapping[str, bool] | None = None, version: Version = V1_36
 ) -> Scheduler:
-    """A scheduler that takes the first of equal nodes."""
+    """Build a scheduler that breaks ties by choosing the first node."""
     configuration = load_configuration(config, version, feature_gates(version, gates or {}), IN_TREE)
     return Scheduler(configuration, SchedulingOptions(tie_break=TieBreak.FIRST, score_single=True))
 
 
 def decide(state: ClusterState, candidate: AdmittedPod, by: Scheduler | None = None) -> Decision:
-    """The decision for a pod that is new to the cluster."""
+    """Add a pod to the cluster and return its scheduling decision."""
     return (by or scheduler()).decide(state.add_pod(candidate), state)
 
 
 def place_pod(state: ClusterState, candidate: AdmittedPod, by: Scheduler | None = None) -> str | None:
-    """Decide and let the decision take effect; the node it is placed on."""
+    """Schedule a pod, apply the decision, and return the selected node."""
     decision = decide(state, candidate, by)
     if decision.selected is not None:
         assert place(decision) is None
@@ -259,20 +255,20 @@ def place_pod(state: ClusterState, candidate: AdmittedPod, by: Scheduler | None 
 
 
 def reasons(decision: Decision) -> dict[str, tuple[str, ...]]:
-    """Node -> reasons of the nodes that are refused."""
+    """Map each rejected node to its reasons."""
     names = decision.cluster.nodes.names
     statuses = {name: decision.status_of(row) for row, name in enumerate(names)}
     return {name: status.reasons for name, status in statuses.items() if status is not None}
 
 
 def codes(decision: Decision) -> set[str]:
-    """The codes of the refused nodes."""
+    """Return the status codes of the rejected nodes."""
     statuses = [decision.status_of(row) for row in range(decision.cluster.nodes.count)]
     return {status.code.upstream for status in statuses if status is not None}
 
 
 def victims(decision: Decision) -> dict[str, list[str]]:
-    """Preemption candidate -> names of its victims."""
+    """Map each preemption candidate node to the names of its victims."""
     assert decision.preemption is not None
     state = decision.cluster
     return {
@@ -282,5 +278,5 @@ def victims(decision: Decision) -> dict[str, list[str]]:
 
 
 def told(decision: Decision, name: str) -> list[str]:
-    """The detail texts of one node."""
+    """Return the detail messages for one node."""
     return [detail.text for detail in decision.details_of(decision.cluster.nodes.row_of[name])]

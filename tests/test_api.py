@@ -1,4 +1,4 @@
-"""The Python API: what a notebook does."""
+"""The Python API, used as in a notebook."""
 
 import json
 from pathlib import Path

@@ -37,7 +37,7 @@ PROFILE = {"plugins": {"multiPoint": {"enabled": [{"name": "QuietHours"}]}}}
 
 @pytest.fixture(autouse=True)
 def files(tmp_path, monkeypatch):
-    """The files that the examples name, and the objects that they ask for."""
+    """Create the files and objects that the examples reference."""
     monkeypatch.chdir(tmp_path)
     cluster = [*(node(f"n{i}") for i in range(1, 5)), pod("web-7", "n4", namespace="shop", priority=0)]
     candidate = yaml.safe_dump(pod("trainer", cpu="4", priority=100))

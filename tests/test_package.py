@@ -1,4 +1,4 @@
-"""What is installed: one package, in which the verbs are `kschedctl.commands`."""
+"""The installed layout: a single package, with the commands in `kschedctl.commands`."""
 
 import ast
 import os
@@ -17,7 +17,7 @@ VERBS = sorted((ROOT / "commands").glob("*.py"))
 
 @pytest.mark.parametrize("path", VERBS, ids=lambda path: path.name)
 def test_verbs_import_each_other_wherever_they_lie(path):
-    """By relative names: the folder has another name once it is installed."""
+    """Imports must be relative because the package has a different name once installed."""
     for part in ast.walk(ast.parse(path.read_text())):
         if isinstance(part, ast.ImportFrom) and not part.level:
             assert part.module is not None
@@ -28,7 +28,7 @@ def test_verbs_import_each_other_wherever_they_lie(path):
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory):
-    """The packages as setup.py lays them out."""
+    """Lay out the packages as setup.py does."""
     folder = tmp_path_factory.mktemp("installed")
     given = {}
     tools = types.ModuleType("setuptools")

@@ -1,4 +1,4 @@
-"""The same work in one process and in several."""
+"""Work gives the same results in one process and in several."""
 
 import os
 import sys

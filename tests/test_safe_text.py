@@ -1,4 +1,4 @@
-"""What could mislead a reader or a terminal is shown, whatever writes it."""
+"""All output escapes characters that could mislead a reader or a terminal."""
 
 import json
 import re
@@ -69,7 +69,7 @@ def test_a_text_of_several_lines_keeps_them():
 @given(st.text())
 def test_no_control_or_format_character_is_left(text):
     left = {unicodedata.category(char) for char in safe_text(text)}
-    # Of the format characters (Cf) those stay that have a shape of their own, such as the Arabic number sign.
+    # Format characters (Cf) with a visible glyph, such as the Arabic number sign, are kept.
     assert left.isdisjoint({"Cc", "Cs", "Zl", "Zp"})
 
 
@@ -89,13 +89,13 @@ def test_a_safe_value_is_itself():
 
 @pytest.fixture
 def inputs(tmp_path, monkeypatch):
-    """A cluster in which whatever can be a text is hostile."""
+    """Write a cluster with a hostile string in every text field."""
     monkeypatch.chdir(tmp_path)
     write_hostile_inputs(tmp_path, HOSTILE)
 
 
 ALONE = ("conformance", "config", "snapshot", "sweep")
-"""Verbs that are asked of no cluster."""
+"""Commands that take no cluster."""
 
 CASES = [
     (*verb, "-o", output)
@@ -206,7 +206,7 @@ def _texts(value):
 
 
 def test_every_message_goes_through_one_place():
-    """Whatever a verb says on stderr is made safe."""
+    """Everything that a command prints to stderr must be escaped."""
     writers = {"commands/messages.py", "commands/main.py", "commands/streams.py"}
     paths = sorted((ROOT / "commands").glob("*.py"))
     assert writers < {f"commands/{path.name}" for path in paths}

@@ -1,4 +1,4 @@
-"""The shape of the project: layers, docstrings, and that what README promises works."""
+"""Project structure: layers, docstrings, and the commands in the README."""
 
 import ast
 import re
@@ -37,12 +37,12 @@ def test_imports_go_one_way():
 
 
 def test_modules_import_in_no_circle():
-    """Imports for types alone count, too, but for that of the sums which a cluster holds."""
+    """Type-only imports count too, except the one from `cluster.counts` to `cluster.state`."""
     imports = build_graph("kschedctl", cache_dir=None)
     imports.remove_import(importer="kschedctl.cluster.counts", imported="kschedctl.cluster.state")
-    modules = imports.modules - {"kschedctl"}  # it loads the questions when they are used
+    modules = imports.modules - {"kschedctl"}  # it imports the questions lazily
     sorter = TopologicalSorter({m: imports.find_modules_directly_imported_by(m) & modules for m in modules})
-    sorter.prepare()  # raises CycleError, which names the circle
+    sorter.prepare()  # raises CycleError, which lists the cycle
 
 
 def test_architecture_lists_the_enforced_layers():
@@ -60,7 +60,7 @@ def test_every_module_says_what_it_is_for():
 
 
 def test_a_public_class_name_stands_for_one_thing():
-    """Kubernetes itself calls an API type and a plugin NodeAffinity."""
+    """NodeAffinity is exempt because Kubernetes uses the name for both an API type and a plugin."""
     places = defaultdict(list)
     for path in SOURCES:
         for part in syntax_tree(path).body:
@@ -70,7 +70,7 @@ def test_a_public_class_name_stands_for_one_thing():
 
 
 def uses_of_the_process(tree):
-    """Names by which code would write to a stream, read the environment or end the process."""
+    """Yield the names that code uses to write to a stream, read the environment or exit."""
     for part in ast.walk(tree):
         if (
             isinstance(part, ast.Call)
@@ -104,7 +104,7 @@ def test_readme_begins_with_the_main_job_and_then_the_tests():
 
 
 def test_the_first_command_of_readme_answers():
-    """What comes after setting up is run with the program of this environment."""
+    """Run the command that follows the setup steps, using this environment's kschedctl."""
     command = shlex.split(COMMANDS[0].rsplit("&&", 1)[1])
     program = shutil.which("kschedctl", path=str(Path(sys.executable).parent))
     assert program, "the project is not installed in this environment"

@@ -1,4 +1,4 @@
-"""The kit for authors of plugins: it finds what breaks the contract, and is content with what does not."""
+"""The test kit for plugin authors detects contract violations and accepts valid plugins."""
 
 import numpy as np
 import pytest
@@ -21,7 +21,7 @@ P = ExtensionPoint
 
 
 def plugin(*points, base=Plugin, spec=None, **methods):
-    """A plugin with these methods, at these points."""
+    """Build a plugin class with these methods and extension points."""
     made = PluginSpec(name="Mine", points=frozenset(points), **(spec or {}))
     return type("Mine", (base,), {"spec": made} | methods)
 
@@ -43,7 +43,7 @@ def by_number(self, state, rows):
 
 
 class Forgets:
-    """Gives another answer each time."""
+    """Returns a different result on each call."""
 
     def __init__(self):
         self.asked = 0

@@ -1,1 +1,1 @@
-"""Benchmarks, run by hand: `python -m tests.benchmarks --help`. Figures are compared as ratios, never asserted."""
+"""Manual benchmarks: `python -m tests.benchmarks --help`. Results are compared as ratios, never asserted."""

@@ -1,4 +1,4 @@
-"""Measure: `python -m tests.benchmarks -o now.json --against earlier.json --plots growth`."""
+"""Run the benchmarks: `python -m tests.benchmarks -o now.json --against earlier.json --plots growth`."""
 
 from __future__ import annotations
 
@@ -24,7 +24,6 @@ _PLOTS = {
 
 
 def parsed(arguments: Sequence[str] | None = None) -> argparse.Namespace:
-    """The options."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
     parser.add_argument(
         "--sizes", nargs="+", choices=SIZES, default=list(SIZES), help="100, 1,000 or 5,000 nodes"
@@ -42,7 +41,7 @@ def parsed(arguments: Sequence[str] | None = None) -> argparse.Namespace:
 
 
 def measured(asked: argparse.Namespace) -> list[Figure]:
-    """Run the chosen groups for the chosen sizes; each figure is told on stderr when it is there."""
+    """Run the selected groups at the selected sizes, printing each result to stderr as it arrives."""
     figures: list[Figure] = []
     chosen = asked.only or ["start_up", *GROUPS]
     with tempfile.TemporaryDirectory(prefix="kschedctl-benchmarks-") as folder:
@@ -64,7 +63,7 @@ def _note(figures: list[Figure], fresh: Iterable[Figure]) -> None:
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Measure or show, and compare."""
+    """Run the benchmarks or load saved results, then print, compare and plot them."""
     asked = parsed(arguments)
     figures = load(asked.show) if asked.show else measured(asked)
     print(figure_table(figures))

@@ -1,4 +1,4 @@
-"""Made-up clusters as they are met: apps of all sizes with their controllers and budgets, nodes of three sizes."""
+"""Realistic synthetic clusters: apps of varying size with their controllers and PDBs, on three node sizes."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from . import clusters
 from .clusters import CREATED, HOST, ZONE, ZONES, Data
 
 _CPUS: Final = (250, 500, 1000, 2000)
-"""What a pod may ask for, in thousandths of a processor."""
+"""The possible CPU requests of a pod, in millicores."""
 _SIZES: Final = (1, 2, 3)
-"""How large nodes are beside each other."""
+"""Relative node sizes."""
 _MEMORY_PER_CPU: Final = 4
 _PRIORITIES: Final = (0, 0, 0, 100, 1000)
 _MOST_PODS: Final = 110
@@ -21,17 +21,17 @@ _MOST_PODS: Final = 110
 
 @dataclass(frozen=True)
 class BigCluster:
-    """A cluster of so many nodes and pods; the same values give the same objects.
+    """Parameters of a synthetic cluster. The same values always generate the same objects.
 
     Attributes:
-        nodes: number of nodes.
-        pods: number of running pods.
-        apps: number of Deployments, each with a ReplicaSet; few are large and many are small.
-        budgets: for so many of them there is a PodDisruptionBudget.
-        fill: how much of the processors is requested.
-        with_status: whether budgets have the status that their controller writes.
-        padded: whether pods carry what an API server adds and no scheduler reads.
-        seed: for what is drawn.
+        nodes: Number of nodes.
+        pods: Number of running pods.
+        apps: Number of Deployments, each with a ReplicaSet. A few are large and most are small.
+        budgets: Number of Deployments that have a PodDisruptionBudget.
+        fill: Fraction of the CPU capacity that is requested.
+        with_status: Whether PDBs have the status that the disruption controller writes.
+        padded: Whether pods include fields that the API server adds and the scheduler ignores.
+        seed: Random seed.
     """
 
     nodes: int
@@ -44,7 +44,7 @@ class BigCluster:
     seed: int = 1
 
     def objects(self) -> Iterator[Data]:
-        """All of it: nodes, controllers, budgets and pods."""
+        """Yield the nodes, controllers, PDBs and pods."""
         chance = random.Random(self.seed)
         apps = [
             _App(i, replicas, self.nodes // 3, chance) for i, replicas in enumerate(self._replicas(chance))
@@ -72,7 +72,7 @@ class BigCluster:
                 yield data
 
     def _replicas(self, chance: random.Random) -> list[int]:
-        """How many pods each app has: every one has one, the rest goes by a Pareto law."""
+        """Return replica counts: one pod per app, with the remainder following a Pareto distribution."""
         weights = [chance.paretovariate(1.2) for _ in range(self.apps)]
         total, left = sum(weights), self.pods - self.apps
         replicas = [1 + int(left * weight / total) for weight in weights]
@@ -80,7 +80,7 @@ class BigCluster:
         return replicas
 
     def _free(self, apps: list[_App]) -> list[int]:
-        """Thousandths of a processor on each node."""
+        """Return the CPU capacity of each node, in millicores."""
         wanted = sum(app.cpu * app.replicas for app in apps) / self.fill
         unit = wanted / sum(_SIZES[i % len(_SIZES)] for i in range(self.nodes))
         return [int(unit * _SIZES[i % len(_SIZES)]) for i in range(self.nodes)]
@@ -94,7 +94,7 @@ class BigCluster:
         met: set[int],
         chance: random.Random,
     ) -> int:
-        """A node with room, in turn over the zones where the app spreads."""
+        """Pick a node with free capacity, rotating through the zones if the app has a spread constraint."""
         for _ in range(50):
             row = chance.randrange(self.nodes)
             if app.shape == "spread":
@@ -106,7 +106,7 @@ class BigCluster:
 
 
 class _App:
-    """A Deployment with what belongs to it; at most `apart` pods of one are kept off each other's nodes."""
+    """A Deployment and its related objects. Only apps with at most `apart` replicas use pod anti-affinity."""
 
     def __init__(self, index: int, replicas: int, apart: int, chance: random.Random) -> None:
         self.name, self.namespace, self.replicas = f"app-{index}", f"team-{index % 40}", replicas
@@ -143,11 +143,10 @@ class _App:
         }
 
     def deployment(self) -> Data:
-        """The Deployment."""
         return self._made("apps/v1", "Deployment", self.name, self._spec())
 
     def replica_set(self) -> Data:
-        """Its ReplicaSet, of which the pods are."""
+        """Build the ReplicaSet that owns the pods."""
         spec = self._spec()
         spec["selector"] = {"matchLabels": self._labels}
         name = f"{self.name}-5d4f8c7b9"
@@ -156,7 +155,7 @@ class _App:
         )
 
     def budget(self, *, with_status: bool) -> Data:
-        """Its budget: one in three as a number of pods, the others as a share."""
+        """Build the PDB. Every third app sets maxUnavailable to a number, the others to a percentage."""
         rule: Data = {"maxUnavailable": 1} if self._number % 3 == 0 else {"maxUnavailable": "20%"}
         spec = {"selector": {"matchLabels": {"app": self.name}}} | rule
         data = self._made("policy/v1", "PodDisruptionBudget", self.name, spec)
@@ -171,7 +170,7 @@ class _App:
         return data
 
     def pod(self, replica: int, node: str) -> Data:
-        """A pod that runs."""
+        """Build a running pod."""
         template = self._template()
         name = f"{self.name}-5d4f8c7b9-{replica:05d}"
         data = self._made("v1", "Pod", name, template["spec"] | {"nodeName": node})

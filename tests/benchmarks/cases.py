@@ -1,4 +1,4 @@
-"""What is measured, in groups that can be chosen."""
+"""Benchmark cases, in groups that `--only` can select."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from .processes import Run, engine, kschedctl, median_run, run
 from .results import Figure
 
 _YAML_LIMIT: Final = 1_000
-"""More nodes than this nobody keeps as YAML."""
+"""Larger clusters are not stored as YAML in practice."""
 _START_UPS: Final = 10
 
 
 def start_up(repeat: int) -> Iterator[Figure]:
-    """Whole processes that have next to nothing to do, and their processor time beside that of their libraries."""
+    """Measure startup time, and its CPU time relative to importing only the libraries."""
     cluster, pod = QUICKSTART / "cluster.yaml", QUICKSTART / "pod.yaml"
     commands = {
         "start --help": (("--help",), "typer"),
@@ -26,7 +26,7 @@ def start_up(repeat: int) -> Iterator[Figure]:
     }
     for name, (arguments, libraries) in commands.items():
         runs, bare = [], []
-        for _ in range(max(repeat, _START_UPS)):  # in turn, so that both meet the same load
+        for _ in range(max(repeat, _START_UPS)):  # alternate, so that both run under the same load
             runs.append(kschedctl(*arguments))
             bare.append(run("-c", f"import {libraries}"))
         yield Figure(name, 0, median_run(runs).seconds, "s", len(runs))
@@ -35,7 +35,7 @@ def start_up(repeat: int) -> Iterator[Figure]:
 
 
 def load(inputs: Inputs, repeat: int) -> Iterator[Figure]:
-    """Explain one pod, from start to end, from each form of input."""
+    """Measure `explain` for one pod end to end, with each input format."""
     forms = {"list": inputs.listed, "snapshot": inputs.snapshot}
     if inputs.nodes <= _YAML_LIMIT:
         forms["yaml"] = inputs.yaml
@@ -46,7 +46,7 @@ def load(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 
 def explain(inputs: Inputs, repeat: int) -> Iterator[Figure]:
-    """One decision on a loaded cluster, by kind of candidate; two nodes in five run a pod with anti-affinity."""
+    """Measure one decision on a loaded cluster for each pod shape. 40% of nodes run a pod with anti-affinity."""
     found = [engine("decide", str(inputs.nodes), str(inputs.per_node)) for _ in range(repeat)]
     for shape in SHAPES:
         for what in ("cold", "warm"):
@@ -55,7 +55,7 @@ def explain(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 
 def preempt(inputs: Inputs, repeat: int) -> Iterator[Figure]:
-    """A preemptor that fits nowhere, every node tried: the whole process, and the decision alone."""
+    """Measure preemption that evaluates every node, both for the whole process and for the decision alone."""
     yield from _process(
         "preempt", inputs.nodes, repeat, "preempt", str(inputs.preemptor), "-c", str(inputs.full), "-q"
     )
@@ -64,7 +64,7 @@ def preempt(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 
 def simulate(inputs: Inputs, repeat: int) -> Iterator[Figure]:
-    """Many pods one after another, all nodes scored: pods a second in the loop, and the whole process."""
+    """Measure sequential scheduling with all nodes scored: pods per second in the loop, and the whole process."""
     for shape in ("plain", "spread", "anti", "preferred"):
         count = str(inputs.candidates(shape))
         found = [engine("simulate", str(inputs.nodes), count, shape) for _ in range(repeat)]
@@ -74,7 +74,7 @@ def simulate(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 
 def drains(inputs: Inputs, repeat: int) -> Iterator[Figure]:
-    """500 drains on one loaded cluster, each undone: what one costs."""
+    """Measure the cost of a drain and its rollback, over 500 drains of one loaded cluster."""
     count = str(max(int(500 * inputs.share), 5))
     found = [engine("drains", str(inputs.nodes), "20", count) for _ in range(repeat)]
     if not all(one["clean"] for one in found):
@@ -83,7 +83,7 @@ def drains(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 
 def trials(inputs: Inputs, repeat: int) -> Iterator[Figure]:
-    """Forks of one transaction on a loaded cluster, each undone: what one costs."""
+    """Measure the cost of forking a transaction and rolling it back on a loaded cluster."""
     count = str(max(int(200 * inputs.share), 5))
     found = [engine("trials", str(inputs.nodes), "20", count) for _ in range(repeat)]
     if not all(one["clean"] for one in found):
@@ -93,7 +93,7 @@ def trials(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 
 def _process(name: str, nodes: int, repeat: int, *arguments: str) -> Iterator[Figure]:
-    """Seconds and memory of a whole process."""
+    """Measure the run time and peak memory of a whole process."""
     runs: list[Run] = [kschedctl(*arguments) for _ in range(repeat)]
     middle = median_run(runs)
     yield Figure(f"{name}, process", nodes, middle.seconds, "s", repeat)

@@ -1,4 +1,4 @@
-"""Made-up clusters of any size, as plain manifests: the same arguments give the same objects."""
+"""Synthetic clusters of any size, as plain manifests. The same arguments always generate the same objects."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ ZONE: Final = "topology.kubernetes.io/zone"
 ZONES: Final = 3
 NAMESPACES: Final = 5
 APPS: Final = 40
-"""Apps among the pods that run; a cluster has few distinct pods and many replicas."""
+"""Number of apps among the running pods. A cluster has few distinct pods and many replicas."""
 CREATED: Final = "2026-01-01T00:00:00Z"
 
 
 def nodes(count: int, *, cpu: int = 32, memory: str = "256Gi") -> Iterator[Data]:
-    """Equal nodes over three zones."""
+    """Yield identical nodes spread across three zones."""
     for i in range(count):
         name = f"node-{i:05d}"
         room = {"cpu": str(cpu), "memory": memory, "pods": "110", "ephemeral-storage": "200Gi"}
@@ -36,7 +36,7 @@ def nodes(count: int, *, cpu: int = 32, memory: str = "256Gi") -> Iterator[Data]
 
 
 def pod(name: str, app: str, *, namespace: str = "default", cpu: str = "100m", memory: str = "128Mi") -> Data:
-    """A pod of an app with one container."""
+    """Build a single-container pod of an app."""
     container = {
         "name": "main",
         "image": f"registry.example/{app}:1",
@@ -51,7 +51,7 @@ def pod(name: str, app: str, *, namespace: str = "default", cpu: str = "100m", m
 
 
 def running(node_count: int, per_node: int, *, cpu: str = "700m", padded: bool = False) -> Iterator[Data]:
-    """Pods that run, `per_node` on each node; `padded` with what an API server adds and no scheduler reads."""
+    """Yield `per_node` running pods for each node. `padded` adds server-set fields that the scheduler ignores."""
     for i in range(node_count * per_node):
         turn = i // node_count
         app = (i * 7 + turn) % APPS
@@ -65,7 +65,7 @@ def running(node_count: int, per_node: int, *, cpu: str = "700m", padded: bool =
 
 
 def pad(data: Data) -> None:
-    """About 4 kB, as in the output of `kubectl get pods -o json`."""
+    """Pad a pod to about 4 kB, as in the output of `kubectl get pods -o json`."""
     fields: Data = {
         f"f:field-{i}": {"f:containers": {'k:{"name":"main"}': {"f:image": {}, "f:resources": {}}}}
         for i in range(6)
@@ -137,11 +137,11 @@ SHAPES: Final[dict[str, Callable[[str], Data]]] = {
     "anti-namespaces": _required("podAntiAffinity", HOST, namespaceSelector={}),
     "preferred": _preferred("podAffinity", ZONE),
 }
-"""Kind of candidate -> the part of the spec that makes it one, for an app."""
+"""Maps each pod shape to a function that returns its scheduling constraints for an app."""
 
 
 def candidates(shape: str, count: int, *, apps: int = 50) -> Iterator[Data]:
-    """Pending pods of one shape, the apps in turn; five sizes."""
+    """Yield pending pods of one shape, cycling through the apps and five CPU requests."""
     for i in range(count):
         data = pod(
             f"new-{i}", f"new-{i % apps}", cpu=f"{100 + 50 * (i % 5)}m", memory=f"{128 * (1 + i % 4)}Mi"
@@ -151,7 +151,7 @@ def candidates(shape: str, count: int, *, apps: int = 50) -> Iterator[Data]:
 
 
 def many_classes(count: int, shapes: Sequence[str], *, classes: int = 200) -> Iterator[Data]:
-    """Pending pods of so many apps, each with requests of its own, in an order without a rule; the shapes in turn."""
+    """Yield pending pods of `classes` apps in random order. Apps have distinct requests and cycle through `shapes`."""
     draw = random.Random(1)
     for i in range(count):
         app = draw.randrange(classes)
@@ -161,7 +161,7 @@ def many_classes(count: int, shapes: Sequence[str], *, classes: int = 200) -> It
 
 
 def apart(node_count: int, count: int) -> Iterator[Data]:
-    """Running pods with required anti-affinity: as many different terms as pods, all of which mean app-0."""
+    """Yield running pods with required anti-affinity. Each has a distinct term, and every term matches app-0."""
     for i in range(count):
         data = pod(f"apart-{i}", f"apart-{i}", namespace="ns-0")
         term = {"topologyKey": HOST, "labelSelector": {"matchExpressions": _either("app-0", f"apart-{i}")}}
@@ -177,14 +177,14 @@ def _either(*apps: str) -> list[Data]:
 
 
 def preemptor() -> Data:
-    """A pod that fits on no node of a cluster whose nodes are full, and whose priority makes room."""
+    """Build a pod that must preempt others to fit in a full cluster."""
     data = pod("vip", "vip", cpu="8", memory="4Gi")
     data["spec"]["priority"] = 1000
     return data
 
 
 def write_list(path: Path, items: Iterable[Data]) -> None:
-    """A `List` as kubectl prints it, one item a line; gzipped where the name ends in `.gz`."""
+    """Write a kubectl-style `List` with one item per line, gzipped if the name ends in `.gz`."""
     with gzip.open(path, "wt") if path.suffix == ".gz" else path.open("w") as file:
         file.write('{"apiVersion": "v1", "kind": "List", "items": [\n')
         for i, item in enumerate(items):
@@ -193,7 +193,7 @@ def write_list(path: Path, items: Iterable[Data]) -> None:
 
 
 def write_yaml(path: Path, items: Sequence[Data]) -> None:
-    """The same objects as YAML documents, in block style as people write it."""
+    """Write the objects as block-style YAML documents."""
     import yaml
 
     with path.open("w") as file:

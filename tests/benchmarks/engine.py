@@ -1,4 +1,4 @@
-"""Loops through the Python API, each run in a process of its own: `python -m tests.benchmarks.engine LOOP ...`."""
+"""Benchmark loops over the Python API, one per process: `python -m tests.benchmarks.engine LOOP ...`."""
 
 from __future__ import annotations
 
@@ -38,20 +38,20 @@ Measured = dict[str, Any]
 
 
 def typed(items: Iterable[Data]) -> Iterator[TopLevel]:
-    """Manifests as objects."""
+    """Convert manifests to typed objects."""
     for item in items:
         yield msgspec.convert(item, BY_GVK[item["apiVersion"], item["kind"]].type)
 
 
 def session(objects: Iterable[Data], **options: Any) -> Session:
-    """A cluster with the default scheduler."""
+    """Build a session with the default scheduler."""
     version = DEFAULT
     configuration = load_configuration(None, version, feature_gates(version, {}), IN_TREE)
     return Session(list(typed(objects)), configuration, SchedulingOptions(**options))
 
 
 def enter(loaded: Session, data: Data) -> PodRecord:
-    """Put a candidate into the cluster."""
+    """Add a pending pod to the cluster."""
     (pod,) = typed([data])
     assert isinstance(pod, Pod)
     record = loaded.enter(pod)
@@ -60,7 +60,7 @@ def enter(loaded: Session, data: Data) -> PodRecord:
 
 
 def simulate(nodes: int, pods: int, shape: str) -> Measured:
-    """Schedule pods one after another on empty nodes; all nodes are scored."""
+    """Schedule pods sequentially onto empty nodes, scoring all nodes."""
     loaded = session(clusters.nodes(nodes))
     records = [enter(loaded, data) for data in clusters.candidates(shape, pods)]
     start = perf_counter()
@@ -74,10 +74,10 @@ def simulate(nodes: int, pods: int, shape: str) -> Measured:
 
 
 def schedule(cluster: str, pods: str) -> Measured:
-    """The same with the nodes and pods of files, without preemption, in seconds of the processor."""
+    """Schedule the pods of one file onto the nodes of another, without preemption, and measure CPU time."""
     loaded = session(_items(cluster), preemption=False)
     records = [enter(loaded, data) for data in _items(pods)]
-    gc.set_threshold(20_000_000)  # as the command does
+    gc.set_threshold(20_000_000)  # same as the CLI
     start = process_time()
     placed = 0
     for record in records:
@@ -93,7 +93,7 @@ def _items(path: str) -> list[Data]:
 
 
 def decide(nodes: int, per_node: int) -> Measured:
-    """One candidate of each shape on a full cluster: milliseconds for all verdicts and scores, at first and later."""
+    """Time filtering and scoring all nodes of a loaded cluster for each pod shape, cold and warm, in milliseconds."""
     full = [
         *clusters.nodes(nodes),
         *clusters.running(nodes, per_node),
@@ -112,7 +112,7 @@ def decide(nodes: int, per_node: int) -> Measured:
 
 
 def preempt(nodes: int, per_node: int) -> Measured:
-    """A preemptor on a full cluster, every node tried."""
+    """Time preemption on a full cluster, evaluating every node."""
     full = [*clusters.nodes(nodes, cpu=16, memory="64Gi"), *clusters.running(nodes, per_node)]
     loaded = session(full)
     record = enter(loaded, clusters.preemptor())
@@ -124,7 +124,7 @@ def preempt(nodes: int, per_node: int) -> Measured:
 
 
 def drains(nodes: int, per_node: int, count: int) -> Measured:
-    """Take one node after another away, place its pods elsewhere, and undo; nothing may be left of it."""
+    """Remove each node in turn, reschedule its pods, and roll back. Check that the cluster ends up unchanged."""
     loaded = session([*clusters.nodes(nodes), *clusters.running(nodes, per_node)])
     before = _fingerprint(loaded)
     probe = enter(loaded, clusters.pod("probe", "app-0", namespace="ns-0"))
@@ -140,7 +140,7 @@ def drains(nodes: int, per_node: int, count: int) -> Measured:
 
 
 def _drain(loaded: Session, row: int) -> int:
-    """Drain one node and take it back; how many pods found another node."""
+    """Drain one node, roll back, and return how many pods were rescheduled."""
     cluster = loaded.cluster
     mark, start = cluster.mark(), cluster.next_start
     gone = cluster.nodes.names[row]
@@ -159,7 +159,7 @@ def _drain(loaded: Session, row: int) -> int:
 
 
 def trials(nodes: int, per_node: int, count: int) -> Measured:
-    """Forks of one transaction, each undone: milliseconds of processor time by what is tried; nothing may be left."""
+    """Measure the CPU milliseconds of a transaction fork per kind of change. Check that rollback is complete."""
     loaded = session([*clusters.nodes(nodes), *clusters.running(nodes, per_node)])
     before = _fingerprint(loaded)
     asked = clusters.pod("asked", "app-0", namespace="ns-0")
@@ -193,7 +193,7 @@ def trials(nodes: int, per_node: int, count: int) -> Measured:
 
 
 def _fingerprint(loaded: Session) -> str:
-    """A digest of all that a decision reads of pods and nodes."""
+    """Hash the pod and node state that a scheduling decision reads."""
     cluster = loaded.cluster
     parts = [
         cluster.nodes.names,
@@ -225,7 +225,7 @@ LOOPS: dict[str, Callable[..., Measured]] = {
 
 
 def main() -> None:
-    """Run one loop and print what it measured as JSON."""
+    """Run one loop and print its measurements as JSON."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.engine")
     parser.add_argument("loop", choices=LOOPS)
     parser.add_argument("arguments", nargs="*", help="those of the loop, in order")

@@ -1,7 +1,7 @@
-"""How seconds and memory grow with a cluster: `python -m tests.benchmarks.growth --plots DIR`.
+"""Measure how CPU time and memory grow with cluster size: `python -m tests.benchmarks.growth --plots DIR`.
 
-One size at a time grows, the others stay; the exponent is the slope of the straight line through the logarithms: 1 is
-in proportion, 0 not at all.
+One dimension grows at a time while the others stay fixed. The exponent is the slope of a log-log fit: 1 means
+linear growth and 0 means none.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ SERIES: Final[dict[str, tuple[str, tuple[int, ...]]]] = {
     "classes of pods": ("apps", (50, 200, 1_000, 5_000)),
     "budgets": ("budgets", (50, 200, 1_000, 4_000)),
 }
-"""What grows -> the field of the cluster, and how large it is."""
+"""Maps each dimension to its `BigCluster` field and the sizes to measure."""
 _QUESTIONS: Final = ("explain", "preempt", "drain")
 
 
 def exponent(points: Sequence[tuple[float, float]]) -> float:
-    """The slope of the straight line through the logarithms of some points, two at least."""
+    """Return the slope of a log-log fit through two or more points."""
     xs, ys = [math.log(x) for x, _ in points], [math.log(y) for _, y in points]
     across, up = sum(xs) / len(xs), sum(ys) / len(ys)
     run = sum((x - across) ** 2 for x in xs)
@@ -44,7 +44,7 @@ def exponent(points: Sequence[tuple[float, float]]) -> float:
 
 
 def measured(folder: Path, share: float) -> Iterator[Figure]:
-    """Seconds and memory of each question by what grows: `drain, budgets`."""
+    """Yield CPU time and memory for each command and dimension, named like `drain, budgets`."""
     inputs = ScaleInputs(folder)
     for what, (field, sizes) in SERIES.items():
         for size in [max(int(size * share), 9) for size in sizes]:
@@ -71,7 +71,7 @@ def _sized(field: str, size: int, share: float) -> BigCluster:
 
 
 def table(figures: Sequence[Figure]) -> str:
-    """A line for each question and what grows: the smallest and the largest figure, and the exponent."""
+    """Format one row per command and dimension: the results at the smallest and largest size, and the exponent."""
     lines: dict[tuple[str, str], list[Figure]] = {}
     for figure in figures:
         lines.setdefault((figure.benchmark, figure.unit), []).append(figure)
@@ -86,7 +86,6 @@ def table(figures: Sequence[Figure]) -> str:
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Measure or show."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.growth", description=__doc__)
     parser.add_argument("--share", type=float, default=1.0, help="of all sizes, for a quick look")
     parser.add_argument("-o", "--output", type=Path, help="write the figures as JSON")

@@ -1,4 +1,4 @@
-"""Input files of a size, made once per run in a folder."""
+"""Input files for one cluster size, generated once per run."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from . import clusters
 from .processes import ROOT, engine
 
 _SIMULATED = {"plain": 10_000, "spread": 2_000, "anti": 2_000, "preferred": 2_000}
-"""How many candidates of each shape."""
+"""Number of pending pods to simulate for each shape."""
 
 
 @dataclass(frozen=True)
 class Inputs:
-    """Clusters of N nodes with some running pods on each.
+    """Input files for a cluster with the same number of running pods on every node.
 
     Attributes:
-        folder: where the files are made.
-        nodes: number of nodes.
-        per_node: running pods on each node.
-        share: how much of the usual number of candidates there is: less than 1 for a quick look.
+        folder: Directory for the generated files.
+        nodes: Number of nodes.
+        per_node: Number of running pods on each node.
+        share: Scale factor for the number of pending pods. Use less than 1 for a quick run.
     """
 
     folder: Path
@@ -32,26 +32,26 @@ class Inputs:
     share: float = 1.0
 
     def candidates(self, shape: str) -> int:
-        """How many candidates of a shape are simulated."""
+        """Return the number of pending pods to simulate for a shape."""
         return max(int(_SIMULATED[shape] * self.share), 10)
 
     @cached_property
     def pod(self) -> Path:
-        """One candidate."""
+        """A single pending pod."""
         path = self._path("pod.json")
         path.write_text(json.dumps(clusters.pod("asked", "app-0", namespace="ns-0")))
         return path
 
     @cached_property
     def preemptor(self) -> Path:
-        """A candidate for which room has to be made."""
+        """A pod that must preempt others."""
         path = self._path("vip.json")
         path.write_text(json.dumps(clusters.preemptor()))
         return path
 
     @cached_property
     def listed(self) -> Path:
-        """The cluster as `kubectl get -o json` prints it, with everything that no scheduler reads."""
+        """The cluster as `kubectl get -o json` prints it, including fields that the scheduler ignores."""
         path = self._path("cluster.json")
         items = chain(clusters.nodes(self.nodes), clusters.running(self.nodes, self.per_node, padded=True))
         clusters.write_list(path, items)
@@ -73,7 +73,7 @@ class Inputs:
 
     @cached_property
     def full(self) -> Path:
-        """A cluster whose nodes have no room for the preemptor."""
+        """A cluster without enough free capacity for the preemptor."""
         path = self._path("full.json")
         nodes = clusters.nodes(self.nodes, cpu=16, memory="64Gi")
         clusters.write_list(path, chain(nodes, clusters.running(self.nodes, 20)))
@@ -81,13 +81,13 @@ class Inputs:
 
     @cached_property
     def empty(self) -> Path:
-        """The nodes alone."""
+        """The nodes without any pods."""
         path = self._path("empty.json")
         clusters.write_list(path, clusters.nodes(self.nodes))
         return path
 
     def pods(self, shape: str) -> Path:
-        """The candidates of a shape."""
+        """Write the pending pods of a shape and return the path."""
         path = self._path(f"{shape}.json")
         clusters.write_list(path, clusters.candidates(shape, self.candidates(shape)))
         return path

@@ -1,10 +1,11 @@
-"""Pods one by one, beside kube-scheduler: `python -m tests.benchmarks.loops --upstream PROGRAM --openb FOLDER`.
+"""Compare throughput with kube-scheduler: `python -m tests.benchmarks.loops --upstream PROGRAM --openb FOLDER`.
 
-All nodes are scored. Figures are pods per second of the processor, of all cores together: of the loop alone, and of
-the whole command with reading and reporting. PROGRAM, where one is given, runs kube-scheduler's own loop (snapshot,
-filter, score, assume, reserve) with its default sampling of nodes, and is called with `-time -cluster FILE -podsfile
-FILE -percent 0`, and with `-n 1` for one pod alone, which is what it takes beside the loop. FOLDER has the trace of
-`openb`.
+Pods are scheduled one at a time, and all nodes are scored. Results are pods per CPU second, summed over all
+cores, for the scheduling loop alone and for the whole command including loading and reporting.
+
+The optional PROGRAM runs kube-scheduler's own loop (snapshot, filter, score, assume, reserve) with its
+default node sampling. It is called with `-time -cluster FILE -podsfile FILE -percent 0`, and again with
+`-n 1` to measure and subtract its overhead outside the loop. FOLDER contains the `openb` trace.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _MIXED: Final = (*["plain"] * 7, "spread", "anti", "preferred")
 
 @dataclass(frozen=True)
 class Work:
-    """Nodes, and the pods that come to them."""
+    """A benchmark case: nodes and the pods to schedule onto them."""
 
     name: str
     nodes: list[Data]
@@ -39,13 +40,13 @@ class Work:
 
 @dataclass(frozen=True)
 class Figures:
-    """Seconds of the processor.
+    """CPU seconds for one case.
 
     Attributes:
-        work: what was done.
-        loop: by our loop.
-        process: by the whole command.
-        upstream: by the loop of kube-scheduler; None where there is no program that runs it.
+        work: The case.
+        loop: Time in kschedctl's scheduling loop.
+        process: Time for the whole command.
+        upstream: Time in kube-scheduler's loop, or None without `--upstream`.
     """
 
     work: Work
@@ -54,7 +55,7 @@ class Figures:
     upstream: float | None
 
     def row(self) -> list[str]:
-        """Pods a second, and how many times as many as kube-scheduler's loop has."""
+        """Format pods per second, and the speedup over kube-scheduler's loop."""
         pods = len(self.work.pods)
         cells = [self.work.name, f"{len(self.work.nodes):,}", f"{pods:,}"]
         cells += [number(pods / seconds) for seconds in (self.loop, self.process)]
@@ -65,7 +66,7 @@ class Figures:
 
 
 def works(share: float, trace: Path | None) -> Iterator[Work]:
-    """What is measured; less of it with a share of less than 1."""
+    """Yield the benchmark cases, scaled by `share`."""
     nodes = list(clusters.nodes(max(int(_NODES * share), 9)))
     count = max(int(_PODS * share), 9)
     for shape in ("plain", "spread", "anti", "preferred"):
@@ -77,7 +78,7 @@ def works(share: float, trace: Path | None) -> Iterator[Work]:
 
 
 def measured(work: Work, folder: Path, upstream: str | None, repeat: int) -> Figures:
-    """Medians, each side in turn."""
+    """Return median times, alternating between kschedctl and kube-scheduler."""
     cluster, pods = (
         _list(folder / f"{name}.json", items)
         for name, items in (("cluster", work.nodes), ("pods", work.pods))
@@ -98,13 +99,12 @@ def _list(path: Path, items: Iterable[Data]) -> str:
 
 
 def table(found: Sequence[Figures]) -> str:
-    """A line for each work."""
+    """Format one row per case."""
     titles = ["work", "nodes", "pods", "loop", "process", "kube-scheduler", "times, loop", "times, process"]
     return markdown(titles, [figures.row() for figures in found])
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Measure the chosen works."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.loops", description=__doc__)
     parser.add_argument("--only", nargs="+", metavar="TEXT", help="works whose name has one of these in it")
     parser.add_argument("--openb", type=Path, metavar="FOLDER", help="where nodes.csv.gz and pods.csv.gz are")

@@ -1,9 +1,9 @@
-"""How full the GPUs of a public trace get as its pods arrive: `python -m tests.benchmarks.openb FOLDER`.
+"""Measure GPU allocation as the pods of a public trace arrive: `python -m tests.benchmarks.openb FOLDER`.
 
-FOLDER holds `nodes.csv.gz` and `pods.csv.gz` as they are published with the trace "openb" (1,523 nodes, 6,212 GPUs,
-8,152 pods; hkust-adsl/kubernetes-scheduler-simulator). Pods arrive by their creation time, and none of them ends.
-`whole` takes a share of a GPU for a whole one, `milli` adds shares up by node: neither is a model of shares of single
-devices.
+FOLDER contains `nodes.csv.gz` and `pods.csv.gz` as published with the "openb" trace (1,523 nodes, 6,212 GPUs,
+8,152 pods; hkust-adsl/kubernetes-scheduler-simulator). Pods arrive in order of creation and never terminate.
+The `whole` model rounds a fractional GPU up to a whole one, and `milli` sums fractions per node. Neither
+models how individual devices are shared.
 """
 
 from __future__ import annotations
@@ -81,13 +81,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def trace(folder: Path, count: int | None = None) -> tuple[list[Row], list[Row]]:
-    """The nodes and the pods of the trace, in order of arrival; only the first so many pods where a number is told."""
+    """Return the trace's nodes, and its pods in arrival order. `count` limits the number of pods."""
     nodes, pods = _rows(folder / "nodes.csv.gz"), _rows(folder / "pods.csv.gz")
     return nodes, sorted(pods, key=lambda pod: int(pod["creation_time"]))[:count]
 
 
 def objects(folder: Path, count: int | None = None) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    """The same as manifests, of the model `whole`."""
+    """Return the trace as manifests, using the `whole` model."""
     nodes, pods = trace(folder, count)
     return [*map(_node, nodes)], [_pod(pod, "whole") for pod in pods]
 
@@ -141,7 +141,7 @@ def _gpus(row: Row) -> int:
 
 
 def _simulated(arguments: Sequence[str]) -> tuple[Any, float]:
-    """The report, and the processor seconds of the whole process."""
+    """Run `simulate` and return its report and the CPU seconds of the whole process."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     command = [sys.executable, "-m", "kschedctl", "simulate", "-o", "json", "-c", *arguments]
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
@@ -154,7 +154,7 @@ def _simulated(arguments: Sequence[str]) -> tuple[Any, float]:
 
 
 def curve(report: Any, pods: Sequence[Row], nodes: Sequence[Row], model: str) -> Iterator[str]:
-    """The share of all GPUs that is allocated once pods have arrived that ask for so many of them, in percent."""
+    """Yield the percentage of GPUs allocated when cumulative requests reach each of `POINTS`, and at the end."""
     weight = {pod["name"]: _weight(pod, model) for pod in pods}
     total = sum(int(node["gpu"] or 0) for node in nodes)
     asked = list(accumulate(weight[pod["name"]] for pod in report["pods"]))

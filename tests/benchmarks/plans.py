@@ -1,6 +1,6 @@
-"""How far plans are above what nobody can do for less, on random problems: `python -m tests.benchmarks.plans`.
+"""Measure how far plan costs exceed the lower bound on random problems: `python -m tests.benchmarks.plans`.
 
-Every answer is proved by a simulation from scratch: with these nodes each pod finds one.
+A fresh simulation verifies each plan: with the planned nodes, every pod must be scheduled.
 """
 
 from __future__ import annotations
@@ -31,18 +31,18 @@ _ZONE = "topology.kubernetes.io/zone"
 _HOST = "kubernetes.io/hostname"
 _OPTIONS = SchedulingOptions(every_failure=False, score_single=False)
 _KINDS = ((2, 4), (4, 4), (4, 8), (8, 2), (8, 4), (16, 4), (16, 8), (32, 4))
-"""Cores, and GiB of memory a core."""
+"""Node types as (cores, GiB of memory per core)."""
 _LARGE = ((16, 8), (32, 4))
-"""One of these is sold everywhere, so that every pod has a place."""
+"""One of these node types is offered in every zone, so that every pod fits somewhere."""
 
 
 class Problem(Struct, frozen=True):
-    """What is to run, and what can be bought.
+    """A capacity planning problem.
 
     Attributes:
-        cluster: what is there.
-        release: what is to run.
-        shapes: what can be bought.
+        cluster: Existing objects.
+        release: Workloads to run.
+        shapes: Available node types.
     """
 
     cluster: list[TopLevel]
@@ -51,17 +51,17 @@ class Problem(Struct, frozen=True):
 
 
 class Solved(Struct, frozen=True):
-    """A problem with its answer.
+    """The result of solving one problem.
 
     Attributes:
-        seed: by which it was made.
-        shapes: how many can be bought.
-        pods: how many are to run.
-        cost: of what is bought.
-        bound: nobody can do it for less.
-        trials: how many mixes were simulated.
-        seconds: of the processor.
-        proved: whether each pod has a node in a simulation from scratch.
+        seed: Seed that generated the problem.
+        shapes: Number of available node types.
+        pods: Number of pods to run.
+        cost: Cost of the added nodes.
+        bound: Lower bound on the cost.
+        trials: Number of node combinations simulated.
+        seconds: CPU time.
+        proved: Whether a fresh simulation schedules every pod.
     """
 
     seed: int
@@ -75,12 +75,12 @@ class Solved(Struct, frozen=True):
 
     @property
     def above(self) -> float:
-        """How far the cost is above the bound, as a part of it."""
+        """The fraction by which the cost exceeds the lower bound."""
         return self.cost / self.bound - 1
 
 
 def problem(seed: int, *, large_pods: bool = False) -> Problem:
-    """A random problem: up to six shapes in up to three zones, up to twenty workloads, a daemon, one old node."""
+    """Generate a problem: up to 6 node types, 3 zones and 20 workloads, plus a DaemonSet and one existing node."""
     rng = random.Random(seed)
     zones = ("a", "b", "c")[: rng.randint(1, 3)]
     cluster = [_node("old", 4, 4, zones[0]), _daemon_set()]
@@ -97,7 +97,7 @@ def problem(seed: int, *, large_pods: bool = False) -> Problem:
 
 
 def solved(seed: int, trials: int, *, large_pods: bool) -> Solved:
-    """The answer to a problem, with its proof."""
+    """Solve a problem and verify the plan by simulation."""
     asked = problem(seed, large_pods=large_pods)
     configuration = load_configuration(None, DEFAULT, feature_gates(DEFAULT), IN_TREE)
     began = time.process_time()
@@ -186,7 +186,7 @@ def _lines(found: list[Solved]) -> Iterator[str]:
 
 
 def main() -> None:
-    """Print a line for each problem, and what they come to."""
+    """Print one line per problem, then a summary."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--count", type=int, default=50)
     parser.add_argument("--first", type=int, default=0, help="the first seed")

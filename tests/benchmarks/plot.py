@@ -1,4 +1,4 @@
-"""How figures grow with the cluster, as an SVG with logarithmic axes: what grows by a power is a straight line."""
+"""SVG plots of results against cluster size. The axes are logarithmic, so a power law is a straight line."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _COLOURS = (
 
 
 def growth_plot(figures: Sequence[Figure], unit: str, title: str, of: str = " nodes") -> str:
-    """A line per benchmark of that unit which was measured for several sizes `of` something."""
+    """Plot each benchmark in `unit` that has results for several sizes. `of` is the suffix of the x-axis labels."""
     lines: dict[str, list[tuple[int, float]]] = {}
     for figure in figures:
         if figure.unit == unit and figure.nodes and figure.value > 0:
@@ -53,24 +53,24 @@ def growth_plot(figures: Sequence[Figure], unit: str, title: str, of: str = " no
 
 
 class _Scale:
-    """Maps values to pixels by their logarithm."""
+    """Maps values to pixels on a logarithmic scale."""
 
     def __init__(self, values: Sequence[float], start: float, end: float) -> None:
         self._low, self._high = math.log10(min(values)), math.log10(max(values))
         self._start, self._end = start, end
 
     def place(self, value: float) -> float:
-        """The pixel of a value."""
+        """Return the pixel position of a value."""
         span = self._high - self._low or 1.0
         return self._start + (math.log10(value) - self._low) / span * (self._end - self._start)
 
     def powers(self) -> list[float]:
-        """The powers of ten within, or the ends where there is none."""
+        """Return the powers of ten in range, or the endpoints if there are none."""
         found = [10.0**p for p in range(math.ceil(self._low), math.floor(self._high) + 1)]
         return found or [10**self._low, 10**self._high]
 
     def steps(self) -> list[float]:
-        """The powers of ten within, or where they are few 1, 2 and 5 times these."""
+        """Return tick values: the powers of ten in range or, if there are few, 1, 2 and 5 times each power."""
         powers = self.powers()
         if len(powers) > 2 or self._high - self._low < 0.4:
             return powers

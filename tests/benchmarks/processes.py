@@ -1,4 +1,4 @@
-"""Whole processes: how long they take and how much memory they need."""
+"""Run time and peak memory of subprocesses."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ROOT = Path(__file__).parents[2]
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """A process that has ended: seconds, those of the processor, peak resident megabytes, and what it printed."""
+    """A finished process: wall-clock seconds, CPU seconds, peak resident megabytes, and output."""
 
     seconds: float
     processor: float
@@ -30,15 +30,15 @@ class Run:
 
 
 def run(*arguments: str, expected: Sequence[int] = (0, 1)) -> Run:
-    """Run Python with these arguments to its end; see `execute`."""
+    """Run Python with these arguments and wait for it. See `execute`."""
     return execute(sys.executable, *arguments, expected=expected)
 
 
 def execute(*command: str, expected: Sequence[int] = (0, 1)) -> Run:
-    """Run a command to its end.
+    """Run a command and wait for it.
 
     Raises:
-        RuntimeError: its exit code is none of the expected ones.
+        RuntimeError: The exit code is not in `expected`.
     """
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
         start = perf_counter()
@@ -64,19 +64,18 @@ def execute(*command: str, expected: Sequence[int] = (0, 1)) -> Run:
 
 
 def kschedctl(*arguments: str) -> Run:
-    """Run a command of kschedctl."""
     return run("-m", "kschedctl", *arguments)
 
 
 def engine(*arguments: str) -> dict[str, Any]:
-    """Run a loop of `engine.py` in a process of its own; what it measured, and the memory it took."""
+    """Run an `engine.py` loop in a subprocess and return its measurements and peak memory."""
     done = run("-m", "tests.benchmarks.engine", *arguments)
     measured: dict[str, Any] = json.loads(done.output)
     return measured | {"megabytes": done.megabytes}
 
 
 def median_run(runs: Sequence[Run]) -> Run:
-    """Medians of seconds and megabytes."""
+    """Combine runs into one with their median times and memory."""
     return Run(
         median(r.seconds for r in runs),
         median(r.processor for r in runs),

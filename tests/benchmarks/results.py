@@ -1,4 +1,4 @@
-"""Figures of a run, kept as JSON, and how they compare with an earlier run."""
+"""Benchmark results: JSON storage and comparison with an earlier run."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """One figure.
+    """One benchmark result.
 
     Attributes:
-        benchmark: what was measured: `simulate plain`.
-        nodes: size of the cluster, 0 where there is none.
-        value: the median.
+        benchmark: Benchmark name, such as `simulate plain`.
+        nodes: Cluster size, or 0 if not applicable.
+        value: Median of the runs.
         unit: `s`, `ms`, `MB`, `pods/s` or `times`.
-        runs: how many values the median is of.
+        runs: Number of runs.
     """
 
     benchmark: str
@@ -36,7 +36,7 @@ class Figure:
 
 
 def save(path: Path, figures: Sequence[Figure]) -> None:
-    """Write a run with what it ran on."""
+    """Write the results with a description of the machine."""
     machine = {
         "python": platform.python_version(),
         "machine": platform.machine(),
@@ -48,13 +48,13 @@ def save(path: Path, figures: Sequence[Figure]) -> None:
 
 
 def load(path: Path) -> list[Figure]:
-    """The figures of a run."""
+    """Read the results that `save` wrote."""
     run: dict[str, Any] = json.loads(path.read_text())
     return [Figure(**figure) for figure in run["figures"]]
 
 
 def speed_ups(now: Iterable[Figure], earlier: Iterable[Figure]) -> Iterator[tuple[Figure, float]]:
-    """Figures that both runs have, with how many times better than before; below 1 is worse."""
+    """Yield each result present in both runs with its improvement factor. Below 1 is a regression."""
     before = {(figure.benchmark, figure.nodes): figure.value for figure in earlier}
     for figure in now:
         was = before.get((figure.benchmark, figure.nodes))

@@ -1,6 +1,6 @@
-"""Questions about large clusters, each with what it may take: `python -m tests.benchmarks.scale`.
+"""Measure commands on large clusters against their targets: `python -m tests.benchmarks.scale`.
 
-Seconds are those of the processor, reading and reporting included; memory is the peak of the process.
+Times are CPU seconds, including loading and reporting. Memory is the peak of the process.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ _GATE: Final = {
 
 @dataclass(frozen=True)
 class ScaleInputs:
-    """Files with clusters of three sizes, made when they are asked for.
+    """Input files for clusters of three sizes, generated on first use.
 
     Attributes:
-        folder: where.
-        share: of nodes, pods and budgets: less than 1 for a quick look.
+        folder: Directory for the generated files.
+        share: Scale factor for the number of nodes, pods and PDBs. Use less than 1 for a quick run.
     """
 
     folder: Path
@@ -43,17 +43,17 @@ class ScaleInputs:
 
     @cached_property
     def roomy(self) -> str:
-        """5,000 nodes, 120,000 pods and 1,400 budgets without a status; two fifths of the processors are free."""
+        """5,000 nodes, 120,000 pods and 1,400 PDBs without a status. 40% of the CPU is free."""
         return self._cluster("roomy", BigCluster(5_000, 120_000, 2_000, 1_400))
 
     @cached_property
     def full(self) -> str:
-        """The same with next to no room."""
+        """Like `roomy`, but with only 5% of the CPU free."""
         return self._cluster("full", BigCluster(5_000, 120_000, 2_000, 1_400, fill=0.95))
 
     @cached_property
     def small(self) -> str:
-        """300 nodes, 6,000 pods and 260 budgets with next to no room."""
+        """300 nodes, 6,000 pods and 260 PDBs, with 5% of the CPU free."""
         return self._cluster("small", BigCluster(300, 6_000, 350, 260, fill=0.95))
 
     @cached_property
@@ -73,12 +73,12 @@ class ScaleInputs:
 
     @cached_property
     def pod(self) -> str:
-        """A pod that fits where there is room."""
+        """A pod that fits without preemption on a node with free capacity."""
         return self._file("pod", clusters.pod("asked", "asked", cpu="2", memory="4Gi"))
 
     @cached_property
     def preemptor(self) -> str:
-        """A pod that fits on no full node, and whose priority makes room."""
+        """A pod that must preempt others to fit on a full node."""
         data = clusters.preemptor()
         data["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "16"
         data["spec"]["priority"] = 5_000
@@ -86,7 +86,7 @@ class ScaleInputs:
 
     @cached_property
     def gate(self) -> str:
-        """A scenario in which any node may fail."""
+        """A scenario that expects the cluster to survive the loss of any single node."""
         return self._file("gate", _GATE)
 
     def _of(self, count: int) -> int:
@@ -109,7 +109,7 @@ class ScaleInputs:
 
 @dataclass(frozen=True)
 class Case:
-    """A question, and what it may take: seconds of the processor, and megabytes where that matters."""
+    """A command with its CPU time target and an optional memory target."""
 
     name: str
     arguments: Callable[[ScaleInputs], Sequence[str]]
@@ -135,7 +135,7 @@ CASES: Final = (
     Case("300,000 pods: explain", lambda i: ("explain", i.pod, "-c", i.huge), 15, 1_500),
     Case("300,000 pods: preempt", lambda i: ("preempt", i.preemptor, "-c", i.huge), 15, 1_500),
 )
-"""Those about 15,000 nodes with 300,000 pods may take 30 seconds together."""
+"""The two cases with 15,000 nodes and 300,000 pods have a combined target of 30 seconds."""
 
 
 def measured(
@@ -151,7 +151,7 @@ def measured(
 
 
 def table(found: Sequence[tuple[Case, Run, Run | None]]) -> str:
-    """What each case took beside what it may take."""
+    """Format the measurements of each case next to its targets."""
     rows = []
     for case, run, baseline in found:
         ratio = "" if baseline is None else f"{run.processor / baseline.processor:.2f}"
@@ -163,7 +163,6 @@ def table(found: Sequence[tuple[Case, Run, Run | None]]) -> str:
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Measure the chosen cases."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.scale", description=__doc__)
     parser.add_argument("--only", nargs="+", metavar="TEXT", help="cases whose name has one of these in it")
     parser.add_argument(

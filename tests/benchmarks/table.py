@@ -1,4 +1,4 @@
-"""Figures as a table: a line per benchmark, a column per size."""
+"""Result tables with one row per benchmark and one column per size."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from .results import Figure, speed_ups
 
 
 def figure_table(figures: Sequence[Figure]) -> str:
-    """A Markdown table of all figures, sizes side by side."""
+    """Format all results as a Markdown table, with sizes side by side."""
     sizes = sorted({figure.nodes for figure in figures})
     by_name: dict[tuple[str, str], dict[int, float]] = {}
     for figure in figures:
@@ -22,7 +22,7 @@ def figure_table(figures: Sequence[Figure]) -> str:
 
 
 def comparison_table(now: Sequence[Figure], earlier: Sequence[Figure]) -> str:
-    """A Markdown table of ratios: above 1 is better than before."""
+    """Format improvement factors as a Markdown table. Above 1 is better than before."""
     rows = [
         [
             figure.benchmark,
@@ -37,14 +37,14 @@ def comparison_table(now: Sequence[Figure], earlier: Sequence[Figure]) -> str:
 
 
 def number(value: float) -> str:
-    """A value with three digits that count."""
+    """Format a value with about three significant digits."""
     if value >= 100:
         return f"{value:,.0f}"
     return f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
 def markdown(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Columns padded, so that it reads well as it stands."""
+    """Format a Markdown table with padded columns, so that it is readable as plain text."""
     cells = [list(titles), *map(list, rows)]
     widths = [max(len(row[i]) for row in cells) for i in range(len(titles))]
     lines = ["| " + " | ".join(c.ljust(w) for c, w in zip(row, widths, strict=True)) + " |" for row in cells]

@@ -1,4 +1,4 @@
-"""The benchmarks run, on clusters so small that it costs next to nothing; nothing here is about time."""
+"""Smoke tests that run the benchmarks on tiny clusters. They make no assertions about time."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -108,7 +108,7 @@ def test_the_plot_has_a_line_for_what_was_measured_twice() -> None:
 
 
 def test_the_curve_of_a_trace() -> None:
-    """Four GPUs; of four pods that ask for one each, the second finds no node."""
+    """The cluster has four GPUs. Four pods request one each, and the second is unschedulable."""
     pods = [{"name": name, "num_gpu": "1", "gpu_milli": "1000"} for name in "abcd"]
     report = {"pods": [{"name": name, "node": None if name == "b" else "n"} for name in "abcd"]}
     nodes = [{"gpu": "4"}, {"gpu": ""}]

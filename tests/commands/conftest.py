@@ -1,4 +1,4 @@
-"""Runs the program in this process, as a user would."""
+"""Fixtures that run the CLI in process, as a user would invoke it."""
 
 import io
 import sys
@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[2]
 
 @dataclass(frozen=True)
 class Done:
-    """What a run left."""
+    """The exit code and output of a run."""
 
     code: int
     out: str
@@ -23,13 +23,13 @@ class Done:
 
 @pytest.fixture
 def in_the_root(monkeypatch):
-    """Paths of fixtures are told as they are given: relate them to the root, wherever pytest was started."""
+    """Run from the repository root, because reports print fixture paths as given."""
     monkeypatch.chdir(ROOT)
 
 
 @pytest.fixture
 def run(capsys, monkeypatch):
-    """A function that runs the program with arguments, and with bytes on stdin."""
+    """Return a function that runs the CLI with arguments and optional bytes on stdin."""
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.delenv("KSCHEDCTL_CLUSTER", raising=False)
 

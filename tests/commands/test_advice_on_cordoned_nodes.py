@@ -1,4 +1,4 @@
-"""What would make a pod fit on a cordoned node with taints: all of them go, whatever their places in the list."""
+"""A suggested fix for a cordoned, tainted node removes all blocking taints, regardless of their order."""
 
 import json
 from itertools import permutations

@@ -1,4 +1,4 @@
-"""What `explain` and `preempt` say of what they are asked about: one pod of many, and what comes with it."""
+"""How `explain` and `preempt` select one pod from their input and report on the objects that accompany it."""
 
 import json
 
@@ -33,7 +33,7 @@ def plain(kind, name, version="v1", **more):
 
 @pytest.fixture
 def asked(run, tmp_path, monkeypatch):
-    """Runs a verb for the objects of `pod.yaml` in the cluster of the objects of `cluster.yaml`."""
+    """Return a function that writes `pod.yaml` and `cluster.yaml` and runs a command on them."""
     monkeypatch.chdir(tmp_path)
 
     def asked_with(verb, candidates, cluster=(), *more):
@@ -340,7 +340,7 @@ def test_a_namespace_that_is_missing_is_told(asked, verb, candidates, cluster, m
     ],
 )
 def test_a_version_that_is_none_of_the_kind_says_which_is(asked, verb, version, kind, right):
-    """Also beside another pod: what is asked about must not be left out in silence."""
+    """The object must not be silently ignored, even if the file also contains a valid pod."""
     for beside in ([], [pod("web")]):
         done = asked(verb, [plain(kind, "api", version, spec={}), *beside])
         assert (done.code, done.out) == (2, "")

@@ -1,4 +1,4 @@
-"""How many groups of pods fit: every set is a group of its own, placed at once or not at all."""
+"""Capacity for pod groups: each set is a separate group, scheduled all or nothing."""
 
 import json
 from pathlib import Path

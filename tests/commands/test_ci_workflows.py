@@ -1,4 +1,4 @@
-"""The workflows to start from do what they say, where kschedctl is installed."""
+"""The example CI workflows work once kschedctl is installed."""
 
 import glob
 import shlex
@@ -12,7 +12,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def commands_in(name: str) -> list[str]:
-    """The shell commands of a workflow."""
+    """Return the shell commands of a workflow."""
     workflow = yaml.safe_load((ROOT / "fixtures/ci" / name).read_text())
     if "jobs" in workflow:
         return [step["run"] for step in workflow["jobs"]["gate"]["steps"] if "run" in step]

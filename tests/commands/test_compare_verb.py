@@ -31,7 +31,7 @@ def test_what_is_printed(run, golden, name, arguments, code):
 
 
 def test_points_of_a_moved_pod_are_those_of_its_sides(run):
-    """On each side the node that is taken has no fewer points than the other one, or the other one is rejected."""
+    """On each side, the selected node scores at least as high as the other node, or the other node is rejected."""
     report = json.loads(run("compare", *SHOP, "--cordon", "w3", "-o", "json").out)
     jsonschema.validate(report, shipped_schema(SideBySide))
 

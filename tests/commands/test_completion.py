@@ -1,4 +1,4 @@
-"""Shell completion: the scripts, and what they get from the program."""
+"""Shell completion scripts and the completions that the CLI returns to them."""
 
 import os
 import shutil
@@ -80,7 +80,7 @@ def test_offered_completions(words, offered):
 
 
 def complete(shell, words):
-    """What the script of a shell gets."""
+    """Return the completions that a shell's script receives."""
     environment = {
         VARIABLE: f"complete_{shell}",
         "_TYPER_COMPLETE_ARGS": words,

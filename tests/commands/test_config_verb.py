@@ -1,4 +1,4 @@
-"""`kschedctl config`: the effective configuration, and whether one is valid."""
+"""`kschedctl config`: printing the effective configuration and validating one."""
 
 import json
 

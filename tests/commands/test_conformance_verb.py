@@ -1,4 +1,4 @@
-"""`kschedctl conformance`: counts, exit codes, and results in the golden shape."""
+"""`kschedctl conformance`: counts, exit codes, and results in the golden format."""
 
 import gzip
 import json
@@ -17,7 +17,7 @@ def golden():
 
 @pytest.fixture
 def half_wrong(tmp_path):
-    """Two pods, of which one golden result was made wrong."""
+    """Write two cases, one of which has a deliberately wrong golden result."""
     right = next(c for c in golden() if len(c["expected"]["results"]) == 1)
     wrong = json.loads(json.dumps(right))
     wrong["expected"]["results"][0]["outcome"] = "Gated"

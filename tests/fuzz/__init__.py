@@ -1,1 +1,1 @@
-"""Hostile inputs by the thousand: made from our own types, and from fixtures that are damaged."""
+"""Fuzz tests with inputs generated from kschedctl's own types and from corrupted fixtures."""

@@ -1,4 +1,4 @@
-"""Try hostile inputs for long: `python -m tests.fuzz --hours 2`, or one again: `--only typed --number 17`."""
+"""Run the fuzzer: `python -m tests.fuzz --hours 2`. To reproduce one input, use `--only typed --number 17`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _MOST_MEMORY = 3 * 2**30
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run, and return 1 where something was found."""
+    """Run the fuzzer and return 1 if it finds a violation."""
     asked = _parsed(arguments)
     os.environ.setdefault("COLUMNS", "80")
     gc.set_threshold(5_000_000)
@@ -71,7 +71,7 @@ def _parsed(arguments: Sequence[str] | None) -> argparse.Namespace:
 
 
 def _tell(tally: Tally, kinds: Counter[str]) -> None:
-    """Say each finding when it is there, with its arguments if it is the first of its kind."""
+    """Print each finding, with its arguments if it is the first of its kind."""
     for found in tally.findings:
         told = "" if kinds[found.what] else f"  {' '.join(found.arguments)}"
         print(f"--only {found.generator} --number {found.number}: {found.what}{told}", flush=True)
@@ -79,7 +79,7 @@ def _tell(tally: Tally, kinds: Counter[str]) -> None:
 
 
 if __name__ == "__main__":
-    program.root = cache(program.root)  # the verbs are made of their options once, not for every input
-    sys.path.append(str(ROOT / "tests"))  # where the server of the client's tests is
+    program.root = cache(program.root)  # build the CLI once, not for every input
+    sys.path.append(str(ROOT / "tests"))  # for the API server of the client tests
     resource.setrlimit(resource.RLIMIT_AS, (_MOST_MEMORY, _MOST_MEMORY))
     raise SystemExit(main())

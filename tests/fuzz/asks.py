@@ -1,4 +1,4 @@
-"""What each verb is asked about a scenario: its words, the files that it reads, and the formats it writes."""
+"""The invocations to fuzz for each command: arguments, input files and output formats."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ _OWN = {"apiVersion": "kschedctl.dev/v1alpha1"}
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """A verb with what it is asked.
+    """A command invocation to fuzz.
 
     Attributes:
-        words: its arguments; `{node}` and `{other}` are nodes of the cluster, `{changes}` stands for some changes.
-        outputs: formats.
-        decides: whether it takes a cluster, the configuration of a scheduler and its gates.
-        reads: files beside `cluster.json` and `pod.json`.
+        words: Arguments. `{node}` and `{other}` expand to node names, and `{changes}` to change options.
+        outputs: Output formats.
+        decides: Whether the command takes a cluster, a scheduler configuration and feature gates.
+        reads: Input files in addition to `cluster.json` and `pod.json`.
     """
 
     words: str
@@ -101,12 +101,12 @@ _CHANGES = (
     *("--taint|{node} a=b:NoSchedule", "--taint|* a:NoExecute", "--label|{node} a=b", "--label|* zone-"),
     *("--rollout add", "--rollout rolling"),
 )
-"""Options with their values; where a value has a space, `|` stands before it."""
+"""Options with their values. `|` separates an option from a value that contains a space."""
 _WORKLOADS = ("Deployment", "StatefulSet", "ReplicaSet", "Job", "DaemonSet", "ReplicationController")
 
 
 def arguments_of(rng: Random, ask: Ask, cluster: Sequence[Any]) -> list[str]:
-    """The arguments of a verb, chance filled in with what the cluster has."""
+    """Return a command's arguments, with placeholders filled in at random from the cluster."""
     words = ask.words.split()
     if "{changes}" in words:
         at = words.index("{changes}")
@@ -124,7 +124,7 @@ def _parts(change: str) -> list[str]:
 
 
 def _names(cluster: Sequence[Any], *kinds: str) -> list[str]:
-    """`kind/name` of objects of some kinds, of all without any, that can be given as an argument."""
+    """Return `kind/name` for objects that are usable as arguments, limited to `kinds` if given."""
     found = []
     for one in cluster:
         metadata = one.get("metadata") if isinstance(one, dict) else None
@@ -154,19 +154,19 @@ _FILLED: Mapping[str, Callable[[Sequence[Any]], Sequence[str]]] = {
 
 
 def write_files(rng: Random, ask: Ask, arguments: Sequence[str], seed: Seed) -> None:
-    """Write what a verb reads beside the cluster and the candidates into the working directory."""
+    """Write a command's input files, other than the cluster and the pods, to the working directory."""
     changed = [name for name in ("other.json", "patch.json") if name in arguments]
     for name in {*ask.reads, *changed}:
         Path(name).write_bytes(_FILES[name](rng, seed))
 
 
 def node_names(cluster: Sequence[Any]) -> list[str]:
-    """The names of nodes that can be given as an argument."""
+    """Return the node names that are usable as arguments."""
     return [name.removeprefix("node/") for name in _names(cluster, "Node")]
 
 
 def whole(config: Mapping[str, Any]) -> dict[str, Any]:
-    """The configuration of a scheduler with its kind."""
+    """Add apiVersion and kind to a scheduler configuration."""
     return _HEAD | dict(config)
 
 
@@ -257,7 +257,7 @@ def _scenario(rng: Random, seed: Seed) -> bytes:
         ("headroom", {"cpu": "10%"}),
         ("survives", {rng.choice(("nodes", "zones")): rng.choice((1, 1, 2))}),
     ]
-    if not workloads and rng.random() < 0.9:  # what is about a workload that is not there is refused
+    if not workloads and rng.random() < 0.9:  # references to a missing workload are rejected
         changes, expectations = (
             [one for one in part if web not in str(one)] for part in (changes, expectations)
         )
@@ -302,7 +302,7 @@ def _report(rng: Random, seed: Seed) -> bytes:
 
 
 def _page(rng: Random, seed: Seed) -> bytes:
-    """A report within a page, damaged in the data or in the page."""
+    """Build an HTML report in which the embedded data or the page itself is corrupted."""
     count = rng.choice((0, 1, 2))
     if rng.random() < 0.5:
         return damaged_bytes(rng, b"<!doctype html>" + _SCRIPT % _report(rng, seed), count)
@@ -311,7 +311,7 @@ def _page(rng: Random, seed: Seed) -> bytes:
 
 @cache
 def _saved_reports() -> tuple[Any, ...]:
-    """A report of each kind, as it is saved."""
+    """Return one saved report of each kind."""
     here = os.getcwd()
     os.chdir(ROOT / "fixtures")
     try:

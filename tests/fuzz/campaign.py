@@ -1,4 +1,4 @@
-"""Inputs by number: the same number gives the same input, so that whatever is found can be made again."""
+"""Numbered fuzz inputs. The same number always generates the same input, so every finding is reproducible."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _SNAPSHOT = (ROOT / "fixtures/snapshots/shop.json").read_bytes()
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A rule that was broken, and by what."""
+    """A violation and the input that caused it."""
 
     generator: str
     number: int
@@ -41,7 +41,7 @@ class Finding:
 
 @dataclass(slots=True)
 class Tally:
-    """What a campaign did."""
+    """Statistics and findings of a campaign."""
 
     inputs: Counter[str] = field(default_factory=Counter)
     codes: Counter[int] = field(default_factory=Counter)
@@ -53,20 +53,20 @@ Check = Callable[[int, Path, Tally], Iterator[tuple[str, Sequence[str]]]]
 
 
 def generators() -> Mapping[str, Check]:
-    """Name -> what makes input number N in a folder, tries it and yields what is broken."""
+    """Return the generators by name. Each writes input N to a folder, runs it, and yields violations."""
     return {"typed": _typed, "damaged": _damaged, "read": _read, "bytes": _bytes, "served": _served}
 
 
 def campaign(
     names: Sequence[str], numbers: Sequence[int] | range, folder: Path, until: float = float("inf")
 ) -> Tally:
-    """Try inputs, one of each generator a number.
+    """Run one input from each generator for each number.
 
     Args:
-        names: generators.
-        numbers: which inputs.
-        folder: for files; the working directory.
-        until: `time.monotonic()` after which no more are tried.
+        names: Generator names.
+        numbers: Input numbers.
+        folder: Directory for input files. It must be the working directory.
+        until: Deadline, as a `time.monotonic()` value.
     """
     tally, known = Tally(), generators()
     for number in numbers:
@@ -80,7 +80,7 @@ def campaign(
 
 
 def _typed(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
-    """A good scenario to which objects of our types are added, and in which fields are set anew by their types."""
+    """Fuzz a valid scenario by adding generated objects and replacing fields with values of their type."""
     rng = Random(f"typed {number}")
     maker = Maker(rng, rng.choice((0.0, 0.0, 0.0, 0.01, 0.05)))
     seed = rng.choice(seeds())
@@ -99,7 +99,7 @@ def _typed(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seque
 
 
 def _damaged(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
-    """A good scenario with some fields changed."""
+    """Fuzz a valid scenario by corrupting some fields."""
     rng = Random(f"damaged {number}")
     seed = rng.choice(seeds())
     where = rng.random()
@@ -115,7 +115,7 @@ def _damaged(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seq
 
 
 def _ask(rng: Random, seed: Seed, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
-    """Put a scenario before a verb in a format."""
+    """Run a random command on a scenario, with a random output format."""
     ask = rng.choice(ASKS)
     output = rng.choice(ask.outputs)
     (folder / "cluster.json").write_bytes(encoded(list(seed.cluster)))
@@ -139,7 +139,7 @@ def _ask(rng: Random, seed: Seed, folder: Path, tally: Tally) -> Iterator[tuple[
 
 
 def _read(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
-    """Objects made from our types, as JSON or YAML, read as a cluster and as manifests."""
+    """Load generated JSON or YAML objects as a cluster or as manifests."""
     rng = Random(f"read {number}")
     maker = Maker(rng, rng.choice((0.0, 0.01, 0.05)))
     objects = [maker.top_level(any_kind(rng)) for _ in range(rng.choice((1, 2)))]
@@ -158,7 +158,7 @@ def _as_yaml(objects: list[Any]) -> bytes:
 
 
 def _bytes(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
-    """A good text, plain or gzipped, with damaged bytes."""
+    """Load a valid file, plain or gzipped, after corrupting some bytes."""
     rng = Random(f"bytes {number}")
     kind = rng.random()
     if kind < 0.3:
@@ -173,9 +173,9 @@ def _bytes(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seque
 
 
 def _served(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
-    """A live cluster with answers that are generated or damaged."""
+    """Run a command against a fake API server that sends generated or corrupted responses."""
     done, arguments, output = served(number, folder)
-    gc.collect()  # the client keeps connections, and the server a thread for each, until then
+    gc.collect()  # closes the client's connections, each of which holds a server thread
     tally.codes[done.code] += 1
     tally.slowest = max(tally.slowest, done.seconds)
     for what in (*violations(done, output), *unreadable(done, arguments)):

@@ -1,4 +1,4 @@
-"""Damage: to the tree of a document, and to the bytes of a text."""
+"""Mutations that corrupt a parsed document or raw bytes."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ _HEAD = ("apiVersion", "kind")
 
 
 def damaged_tree(rng: Random, documents: Sequence[Any], count: int) -> list[Any]:
-    """A copy of the documents with `count` fields taken away, doubled, moved or given another value."""
+    """Copy the documents with `count` fields removed, duplicated, moved or replaced."""
     copied = copy.deepcopy(list(documents))
     for _ in range(count):
         found = _somewhere(rng, copied)
@@ -76,7 +76,7 @@ def damaged_tree(rng: Random, documents: Sequence[Any], count: int) -> list[Any]
         if deed < 0.55:
             container[key] = copy.deepcopy(
                 hostile(rng, field)
-            )  # it is one of many, and may be damaged in turn
+            )  # the value is shared, and a later mutation may change it
         elif deed < 0.75:
             del container[key]
         elif deed < 0.85:
@@ -91,12 +91,12 @@ def damaged_tree(rng: Random, documents: Sequence[Any], count: int) -> list[Any]
 
 
 def _somewhere(rng: Random, documents: list[Any]) -> tuple[Any, Any] | None:
-    """A container and one of its keys; each level is as likely as its parent's other members."""
+    """Pick a container and one of its keys, choosing uniformly among siblings at each level."""
     container: Any = documents
     while container:
         keys = list(container) if isinstance(container, dict) else range(len(container))
         key = rng.choice(keys)
-        if key in _HEAD and rng.random() < 0.9:  # without them all else is refused at the door
+        if key in _HEAD and rng.random() < 0.9:  # without these, the whole object is rejected early
             key = rng.choice(keys)
         inner = container[key]
         if not isinstance(inner, dict | list) or not inner or rng.random() < 0.12:
@@ -106,7 +106,7 @@ def _somewhere(rng: Random, documents: list[Any]) -> tuple[Any, Any] | None:
 
 
 def damaged_bytes(rng: Random, text: bytes, count: int) -> bytes:
-    """The text with a few bytes replaced, removed or put in."""
+    """Replace, remove or insert a few bytes."""
     changed = bytearray(text)
     for _ in range(count):
         start = rng.randrange(len(changed) + 1)

@@ -1,4 +1,4 @@
-"""The program in this process under watch: what it may do whatever it is given."""
+"""Runs the CLI in process and checks the invariants that must hold for any input."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ _YAML_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _UNSAFE_SHOWN = re.compile(r"\\u\{[0-9a-f]+\}")
 
 SECONDS = 20.0
-"""Processor time that a run over an input of some kilobytes may take; the slowest takes a tenth of it."""
+"""CPU time limit for a run on a few kilobytes of input. The slowest run takes a tenth of it."""
 _WAITING = 300.0
-"""How long a run may take by the clock: one that waits for something that never comes uses no processor."""
+"""Wall-clock limit for a run, because a run that blocks forever uses no CPU time."""
 BYTES = 4_000_000
-"""What a run over such an input may print."""
+"""Output size limit for a run on such an input."""
 
 
 class OutOfTimeError(BaseException):
-    """The run does not end; no handler of the program may keep it."""
+    """The run timed out. This is a BaseException so that the CLI's handlers do not catch it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """What a run left."""
+    """The exit code, output and CPU time of a run."""
 
     code: int
     out: str
@@ -45,7 +45,7 @@ class Done:
 
 @contextlib.contextmanager
 def limited(seconds: float) -> Iterator[None]:
-    """Raise OutOfTimeError where a block takes longer on a processor; in the main thread only."""
+    """Raise OutOfTimeError if the block exceeds `seconds` of CPU time. Works only in the main thread."""
 
     def give_up(signal_: int, frame: FrameType | None) -> None:
         raise OutOfTimeError
@@ -63,7 +63,6 @@ def limited(seconds: float) -> Iterator[None]:
 
 
 def run(arguments: Sequence[str], stdin: bytes = b"") -> Done:
-    """Run the program with arguments."""
     out, err, own = _text(), _text(), sys.stdin
     sys.stdin = io.TextIOWrapper(io.BytesIO(stdin))
     code: object = None
@@ -93,11 +92,11 @@ def _content(stream: io.TextIOWrapper) -> str:
 
 
 def violations(done: Done, output: str) -> list[str]:
-    """What a run did that no run may do.
+    """Return the invariants that a run violated.
 
     Args:
-        done: what it left.
-        output: the format that was asked for.
+        done: The result of the run.
+        output: The requested output format.
     """
     found = []
     if done.code == 124:
@@ -112,7 +111,7 @@ def violations(done: Done, output: str) -> list[str]:
         found.append("exit code 2 without a word")
     if len(done.out) + len(done.err) > BYTES:
         found.append(f"prints {len(done.out) + len(done.err)} bytes")
-    # What is written to a file is data of its own, not for a terminal.
+    # File content is data, not terminal output, so it need not be escaped.
     if output != "-" and (raw := safe_text(done.out + done.err, lines=True)) != done.out + done.err:
         found.append(f"prints {_UNSAFE_SHOWN.findall(raw)[0]} as it is")
     if done.out and (problem := _unparsed(done.out, output)):

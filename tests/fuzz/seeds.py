@@ -1,4 +1,4 @@
-"""Good inputs to begin with: golden scenarios, fixtures, and what each field holds in them."""
+"""Valid seed inputs: golden scenarios, fixtures, and the field values found in them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Data = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Seed:
-    """A cluster and what is asked about it."""
+    """A cluster and the pods to evaluate against it."""
 
     name: str
     cluster: Sequence[Data]
@@ -34,7 +34,7 @@ class Seed:
 
 @cache
 def seeds() -> tuple[Seed, ...]:
-    """All seeds, in the same order on every machine."""
+    """Return all seeds, in the same order on every machine."""
     return (*_golden(), *_fixtures())
 
 
@@ -63,14 +63,14 @@ def _fixtures() -> Iterator[Seed]:
 
 
 def documents(path: Path) -> list[Data]:
-    """The objects of a YAML file, Lists opened."""
+    """Read the objects of a YAML file, flattening Lists."""
     found = [document for document in yaml.safe_load_all(path.read_text()) if isinstance(document, dict)]
     return [item for document in found for item in document.get("items", [document])]
 
 
 @cache
 def observed() -> Mapping[str, tuple[Any, ...]]:
-    """Field -> values that it has somewhere in the seeds; an item of a list counts as its field's."""
+    """Map each field name to its values in the seeds. A list item counts as a value of the list's field."""
     known: dict[str, dict[str, Any]] = defaultdict(dict)
 
     def note(key: str, value: Any) -> None:

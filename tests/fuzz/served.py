@@ -1,4 +1,4 @@
-"""A live cluster that answers as it likes: recorded answers of an API server, some of them generated or damaged."""
+"""A fake API server that replays recorded responses and replaces some with generated or corrupted ones."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from live.server import ApiServer, Reply
 
 TIMEOUT = "1"
-"""Seconds: servers that fail are asked again until it is over."""
+"""Timeout in seconds. The client retries a failing server until it expires."""
 _VERBS = (
     *(("snapshot", "take", "-o", "taken.json"),) * 4,
     ("snapshot", "take", "-o", "taken.json", "--redact", "names", "--names-to", "names.json"),
@@ -34,9 +34,9 @@ _DISCOVERY = ("/version", "/api", "/apis", "/apis/resource.k8s.io", "/apis/sched
 
 
 def served(number: int, folder: Path) -> tuple[Done, Sequence[str], str]:
-    """Ask the cluster of a number: what the run left, its arguments, and the format that was asked for.
+    """Run input `number` against the fake server. Return the result, the arguments and the output format.
 
-    The tests of the client have the server, in a folder that is on the path.
+    The server comes from the client tests, whose directory must be on `sys.path`.
     """
     from live.server import CERTIFICATE, TOKENS, running
 
@@ -65,7 +65,7 @@ def served(number: int, folder: Path) -> tuple[Done, Sequence[str], str]:
 
 
 def unreadable(done: Done, arguments: Sequence[str]) -> Iterator[str]:
-    """Why what was taken cannot be read, if it cannot."""
+    """Yield an error if the run wrote a snapshot that cannot be loaded."""
     if done.code == 0 and "taken.json" in arguments:
         try:
             load(["taken.json"])
@@ -74,7 +74,7 @@ def unreadable(done: Done, arguments: Sequence[str]) -> Iterator[str]:
 
 
 def _upset(rng: Random, api: ApiServer) -> None:
-    """Let the server answer some requests in another way."""
+    """Override the server's responses to some requests."""
     for kind in rng.sample(KINDS, rng.choice((1, 1, 2, 5))):
         version = rng.choice(kind.api_versions)
         path = f"/{'apis' if kind.group else 'api'}/{version}/{kind.plural}"
@@ -108,7 +108,7 @@ def _reply(rng: Random, kind: Kind) -> Reply:
 
 
 def _items(rng: Random, kind: Kind) -> list[Any]:
-    """Objects of a good scenario, some of them changed by their types, or made."""
+    """Return objects from a valid scenario, some with replaced fields, plus some generated ones."""
     maker = Maker(rng, rng.choice((0.0, 0.0, 0.0, 0.02)))
     found = [one for one in rng.choice(seeds()).cluster if one.get("kind") == kind.kind]
     items = [maker.changed(one) if rng.random() < 0.3 else one for one in found]

@@ -1,4 +1,4 @@
-"""Values for a field: what it has elsewhere, what its type allows, the extreme, the wrong, the foreign."""
+"""Field values for fuzzing: taken from the seeds, valid for the type, extreme, invalid, or of another type."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ _ANNOTATIONS = (
     "volume.beta.kubernetes.io/storage-class",
     "storage.alpha.kubernetes.io/migrated-plugins",
 )
-"""What is read of annotations."""
+"""The annotations that kschedctl reads."""
 NUMBERS = (
     0,
     1,
@@ -175,12 +175,12 @@ _QUANTITY_FIELDS = frozenset(
 
 
 def any_kind(rng: Random) -> Kind:
-    """A kind that scheduling reads."""
+    """Pick a kind that affects scheduling."""
     return rng.choice(KINDS)
 
 
 def hostile(rng: Random, field: str) -> Any:
-    """A value of any type for a field, often one that the field could have."""
+    """Pick a value of any type for a field, often a plausible one."""
     kind = rng.random()
     if kind < 0.35 and (values := observed().get(field)):
         return rng.choice(values)
@@ -197,18 +197,18 @@ def hostile(rng: Random, field: str) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Maker:
-    """Makes values by type.
+    """Generates random values from types.
 
     Attributes:
-        rng: where chance comes from.
-        wild: how often a value is hostile in place of one of its type.
+        rng: Random number generator.
+        wild: Probability of a hostile value instead of one of the declared type.
     """
 
     rng: Random
     wild: float
 
     def top_level(self, kind: Kind) -> dict[str, Any]:
-        """An object of a kind; each of its fields may be absent."""
+        """Generate an object of a kind. Any field may be missing."""
         made = self._struct(_info(kind.type), 0)
         made["apiVersion"], made["kind"] = self.rng.choice(kind.api_versions), kind.kind
         metadata = made.get("metadata")
@@ -218,7 +218,7 @@ class Maker:
         return made
 
     def changed(self, given: Any) -> Any:
-        """A copy of an object with one field of its type set anew, deep inside or not."""
+        """Copy an object and regenerate one field, at any depth, from its type."""
         kind = _kind_of(given) if isinstance(given, dict) else None
         return given if kind is None else self._changed(given, _info(kind.type), "", 0)
 
@@ -243,7 +243,7 @@ class Maker:
         return self.of_type(type_, field, depth)
 
     def of_type(self, type_: inspect.Type, field: str, depth: int) -> Any:
-        """A value of a type, sometimes one of another."""
+        """Generate a value of a type, or occasionally of a wrong type."""
         rng = self.rng
         if rng.random() < self.wild:
             return hostile(rng, field)
@@ -300,7 +300,7 @@ def _info(type_: type[TopLevel]) -> inspect.StructType:
 
 
 def encoded(documents: list[Any]) -> bytes:
-    """The documents as JSON, one after another; numbers that no encoder takes are written as they are."""
+    """Encode the documents as concatenated JSON. Numbers that an encoder would reject are written verbatim."""
     return b"\n".join(map(_json, documents))
 
 

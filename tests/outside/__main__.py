@@ -1,4 +1,7 @@
-"""Check random clusters from outside: `python -m tests.outside --count 100`; one again: `--first 17 --count 1`."""
+"""Run black-box checks on random clusters: `python -m tests.outside --count 100`.
+
+To reproduce one cluster, use `--first 17 --count 1`.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from .campaign import answers
 
 
 def main() -> int:
-    """Run, and return 1 where something was found."""
+    """Run the checks and return 1 if any fails."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--count", type=int, default=100)
     parser.add_argument("--first", type=int, default=0)

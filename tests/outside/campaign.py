@@ -1,4 +1,4 @@
-"""Asks the program about random clusters, as anybody would, and checks what it prints."""
+"""Runs the CLI on random clusters, as a user would, and checks its output."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ SHAPES: list[dict[str, Any]] = [
 
 @dataclass
 class Answer:
-    """What a verb said of a cluster, and what is wrong with it."""
+    """The problems found in one command's report on one cluster."""
 
     seed: int
     verb: str
@@ -50,7 +50,7 @@ class Answer:
 
 
 def answers(seed: int, folder: Path, *, least: int = 60, most: int = 300) -> Iterator[Answer]:
-    """Every verb that places or moves pods, asked about a random cluster."""
+    """Run and check every command that schedules or moves pods, on one random cluster."""
     made = RandomCluster(seed, least, most)
     pods = sum(one["kind"] == "Pod" for one in made.objects)
     for arguments, check in _cases(made, folder):
@@ -60,7 +60,7 @@ def answers(seed: int, folder: Path, *, least: int = 60, most: int = 300) -> Ite
 
 
 def _cases(made: RandomCluster, folder: Path) -> list[tuple[Sequence[str], Callable[[Any], Iterator[str]]]]:
-    """Command lines, and the check of what each says."""
+    """Return command lines, each with a function that checks its report."""
     cluster = _written(folder / "cluster.json", made.objects)
     release = _written(folder / "release.json", made.release)
     changes, candidate, drained = made.changes(), made.candidate(), made.some_nodes()
@@ -109,7 +109,7 @@ def _cases(made: RandomCluster, folder: Path) -> list[tuple[Sequence[str], Calla
 
 
 def _shrunk(cluster: str, world: Callable[..., World], report: Any) -> Iterator[str]:
-    """What is wrong with a consolidation; the first node with pods is drained as it is said to be."""
+    """Yield problems with a consolidation, and drain its first nonempty node to verify that it can be removed."""
     yield from verbs.shrink(world(), report)
     first = [node for node in report["nodes"] if node["round"] == 1]
     at = next((at for at, node in enumerate(first) if node["pods"]), None)
@@ -126,7 +126,7 @@ def _shrunk(cluster: str, world: Callable[..., World], report: Any) -> Iterator[
 
 
 def asked(folder: Path, made: RandomCluster, arguments: Sequence[str]) -> Any:
-    """What a verb says of a random cluster; `release.json` are its manifests."""
+    """Run a command on a random cluster and return its report. `release.json` stands for the cluster's release."""
     cluster = _written(folder / "cluster.json", made.objects)
     release = _written(folder / "release.json", made.release)
     words = [release if word == "release.json" else word for word in arguments]

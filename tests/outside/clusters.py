@@ -1,4 +1,4 @@
-"""Random clusters with what is to happen to them: plain objects, made of a seed."""
+"""Random clusters, releases and changes, generated from a seed as plain objects."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ CLASSES = {"low": -10, "normal": 0, "high": 1000}
 
 
 class RandomCluster:
-    """A cluster, and questions about it.
+    """A random cluster and inputs for the commands to run on it.
 
     Attributes:
-        objects: what is in it.
-        release: manifests to apply.
-        nodes: names of its nodes.
+        objects: The cluster's objects.
+        release: Manifests to apply.
+        nodes: Node names.
     """
 
     def __init__(self, seed: int, least: int = 60, most: int = 300) -> None:
@@ -176,7 +176,7 @@ class RandomCluster:
     def _placed(
         self, name: str, app: str, spec: Data, owner: str, labels: Data | None = None
     ) -> dict[str, Any]:
-        """A pod on a node that takes it, or pending."""
+        """Build a pod on a feasible node, or a pending pod if none of the sampled nodes is feasible."""
         rng = self._rng
         pod = Pod("default", name, {"app": app, **(labels or {})}, spec)
         for node in rng.sample(self.nodes, min(12, len(self.nodes))):
@@ -205,7 +205,7 @@ class RandomCluster:
         return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": own_spec, "status": status}
 
     def _release(self) -> Iterator[dict[str, Any]]:
-        """New workloads, and one that is there already in another form."""
+        """Yield new workloads, and usually a modified version of an existing one."""
         rng = self._rng
         for number in range(rng.randint(3, 8)):
             name = f"new{number}"
@@ -220,7 +220,7 @@ class RandomCluster:
             yield _workload("Deployment", name, rng.randint(1, 12), template)
 
     def changes(self) -> list[tuple[str, str]]:
-        """Some changes, each an option and its value, about nodes that are not the same."""
+        """Return changes as (option, value) pairs that affect distinct nodes."""
         rng = self._rng
         lost = rng.sample(self.nodes, 6)
         pairs = [
@@ -239,11 +239,11 @@ class RandomCluster:
         return rng.sample(pairs, rng.randint(1, len(pairs)))
 
     def some_nodes(self) -> list[str]:
-        """Nodes to drain."""
+        """Pick nodes to drain."""
         return self._rng.sample(self.nodes, self._rng.randint(1, 4))
 
     def candidate(self) -> dict[str, Any]:
-        """A pod that may have to preempt."""
+        """Build a pod that may have to preempt others."""
         template = self._random_template("candidate")
         template["spec"]["priorityClassName"] = "high"
         container = template["spec"]["containers"][0]

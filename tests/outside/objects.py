@@ -1,4 +1,4 @@
-"""Kubernetes objects as far as the checks need them, read from JSON; nothing here comes from the product."""
+"""A minimal model of Kubernetes objects for the checks, read from JSON. It imports nothing from kschedctl."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ HOST = "kubernetes.io/hostname"
 
 
 def quantity(text: str | int) -> Decimal:
-    """The number that a quantity is."""
+    """Parse a Kubernetes quantity."""
     text = str(text)
     number = text.rstrip("".join(set("".join(_SUFFIXES))))
     return Decimal(number) * _SUFFIXES[text[len(number) :]]
 
 
 def matches(selector: Data | None, labels: Mapping[str, str]) -> bool:
-    """Whether a label selector accepts labels; one that is absent accepts none, an empty one all."""
+    """Check labels against a label selector. A missing selector matches nothing, an empty one everything."""
     if selector is None:
         return False
     equal = all(labels.get(key) == value for key, value in (selector.get("matchLabels") or {}).items())
@@ -39,7 +39,7 @@ def matches(selector: Data | None, labels: Mapping[str, str]) -> bool:
 
 
 def requirement(one: Data, labels: Mapping[str, str]) -> bool:
-    """Whether labels are as one requirement says."""
+    """Check labels against one selector requirement."""
     value, wanted = labels.get(one["key"]), one.get("values") or []
     match one["operator"]:
         case "In":
@@ -59,8 +59,6 @@ def requirement(one: Data, labels: Mapping[str, str]) -> bool:
 
 @dataclass
 class Node:
-    """A node."""
-
     name: str
     labels: dict[str, str]
     taints: list[Data]
@@ -80,7 +78,7 @@ class Node:
 
 @dataclass
 class Pod:
-    """A pod, on a node or on none."""
+    """A pod, bound or pending."""
 
     namespace: str
     name: str
@@ -101,7 +99,7 @@ class Pod:
 
     @property
     def ports(self) -> set[tuple[int, str]]:
-        """Host ports, each with its protocol; the input has no addresses."""
+        """Host ports with their protocols. The generated input never sets hostIP."""
         return {
             (port["hostPort"], port.get("protocol", "TCP"))
             for container in self.spec["containers"]
@@ -121,7 +119,7 @@ class Pod:
 
     @property
     def spread(self) -> list[Data]:
-        """The constraints that keep a pod away."""
+        """The DoNotSchedule topology spread constraints."""
         constraints = self.spec.get("topologySpreadConstraints") or ()
         return [one for one in constraints if one["whenUnsatisfiable"] == "DoNotSchedule"]
 
@@ -132,7 +130,7 @@ def _required(spec: Data, kind: str) -> Sequence[Data]:
 
 
 def requests(spec: Data) -> Iterator[tuple[str, Decimal]]:
-    """What a pod asks for: the sum of its containers, or the largest of those that run before."""
+    """Yield a pod's requests: the sum of its containers or its largest init container, whichever is greater."""
     sums: dict[str, Decimal] = {"pods": Decimal(1)}
     for container in spec["containers"]:
         for name, value in _asked(container):
@@ -150,7 +148,6 @@ def _asked(container: Data) -> Iterator[tuple[str, Decimal]]:
 
 
 def tolerates(spec: Data, taint: Data) -> bool:
-    """Whether a pod bears a taint."""
     return any(_bears(one, taint) for one in spec.get("tolerations") or ())
 
 
@@ -163,7 +160,7 @@ def _bears(toleration: Data, taint: Data) -> bool:
 
 
 def selects(spec: Data, node: Node) -> bool:
-    """Whether node selector and required node affinity of a pod accept a node."""
+    """Check a node against a pod's node selector and required node affinity."""
     if any(node.labels.get(key) != value for key, value in (spec.get("nodeSelector") or {}).items()):
         return False
     part = (spec.get("affinity") or {}).get("nodeAffinity") or {}

@@ -1,4 +1,4 @@
-"""Replays a timeline over the input, and holds every placement against the cluster as it was then."""
+"""Replays a timeline on the input and checks each placement against the cluster state at that moment."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ _NUMBER = re.compile(r"-\d+$")
 def replayed(
     world: World, report: Data, before: Mapping[int, Callable[[], Iterator[str]]] | None = None
 ) -> Iterator[str]:
-    """What is wrong with the timeline of a report.
+    """Replay a report's timeline and yield the problems found.
 
     Args:
-        world: the input, which becomes what it is at the end.
-        report: with a timeline.
-        before: number of an event -> what happens before it, and tells what is wrong with that.
+        world: The input, which is updated to the final state.
+        report: A report with a timeline.
+        before: Maps an event number to a callback that runs before that event and yields problems.
     """
     state = world.state
     workload = {
@@ -66,7 +66,7 @@ def replayed(
 
 
 def simulation(world: World, report: Data) -> Iterator[str]:
-    """What is wrong with a simulation that has a timeline."""
+    """Yield problems with a simulation report that has a timeline."""
     names = Counter((pod["namespace"], pod["name"]) for pod in report["pods"])
     yield from (f"{name} is reported {count} times" for name, count in names.items() if count > 1)
     over = {name for name in world.state.nodes if world.state.overcommitted(name)}
@@ -77,7 +77,7 @@ def simulation(world: World, report: Data) -> Iterator[str]:
 
 
 def _accounted(world: World, report: Data) -> Iterator[str]:
-    """Whether everything that changes take off its node comes up again."""
+    """Check that the report accounts for every pod that the changes displace."""
     found = Counter(
         (_own(pod["workload"]), pod["cameFrom"]) for pod in report["pods"] if pod["origin"] == "displaced"
     )
@@ -95,7 +95,7 @@ def _accounted(world: World, report: Data) -> Iterator[str]:
 
 
 def base(name: str, known: Container[str]) -> str:
-    """The name of the pod in whose place one was made: names of those are numbered."""
+    """Return the name of the original pod by stripping the numeric suffixes of a replacement."""
     while name not in known and _NUMBER.search(name):
         name = _NUMBER.sub("", name)
     return name
@@ -106,13 +106,13 @@ def _own(workload: str) -> str:
 
 
 def at_the_end(world: World, pods: Sequence[Data], over: set[str], evicted: set[str]) -> Iterator[str]:
-    """What is wrong with the end: full nodes, pods that are lost or that are there twice.
+    """Yield problems with the final state: overcommitted nodes, and lost or duplicated pods.
 
     Args:
-        world: at the end.
-        pods: those of the report that were to be scheduled.
-        over: nodes that were over-committed before.
-        evicted: pods that others have taken the place of; bare ones are gone for good.
+        world: The final state.
+        pods: The pods that the report tried to schedule.
+        over: Nodes that were already overcommitted.
+        evicted: Preempted pods. Those without a controller are not recreated.
     """
     state = world.state
     for name in state.nodes:

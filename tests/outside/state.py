@@ -1,4 +1,4 @@
-"""A cluster at a moment, and what forbids a pod a node then."""
+"""The cluster state at one moment, and the rules that exclude a pod from a node."""
 
 from __future__ import annotations
 
@@ -17,35 +17,33 @@ class State:
         self._on: dict[str, dict[str, Pod]] = {name: {} for name in self.nodes}
 
     def add(self, node: Node) -> None:
-        """A node is added."""
         self.nodes[node.name] = node
         self._on[node.name] = {}
 
     def put(self, key: str, pod: Pod) -> None:
-        """A pod is there, perhaps on a node."""
+        """Add a bound or pending pod."""
         assert key not in self.pods, f"{key} is there twice"
         self.pods[key] = pod
         if pod.node is not None:
             self._on[pod.node][key] = pod
 
     def bind(self, key: str, node: str) -> None:
-        """A pod gets its node."""
         self.pods[key].node = node
         self._on[node][key] = self.pods[key]
 
     def take(self, key: str) -> Pod:
-        """A pod is gone."""
+        """Remove a pod and return it."""
         pod = self.pods.pop(key)
         if pod.node is not None:
             del self._on[pod.node][key]
         return pod
 
     def on(self, node: str) -> Iterable[Pod]:
-        """The pods of a node."""
+        """Return the pods on a node."""
         return self._on[node].values()
 
     def used(self, node: str) -> Mapping[str, Decimal]:
-        """What the pods of a node ask for."""
+        """Sum the requests of the pods on a node."""
         sums: dict[str, Decimal] = {}
         for pod in self.on(node):
             for name, value in pod.asks.items():
@@ -53,17 +51,17 @@ class State:
         return sums
 
     def overcommitted(self, node: str) -> list[str]:
-        """Resources of which a node has less than its pods ask for."""
+        """Return the resources whose requests exceed the node's allocatable."""
         room = self.nodes[node].room
         return [name for name, value in self.used(node).items() if value > room.get(name, 0)]
 
     def forbids(self, pod: Pod, name: str, *, between_pods: bool = True) -> Iterator[str]:
-        """Why a pod may not come to a node now.
+        """Yield the reasons why a pod cannot be scheduled on a node now.
 
         Args:
-            pod: the pod, which is on no node.
-            name: the node.
-            between_pods: look at spread and affinity between pods, which later pods may break.
+            pod: An unbound pod.
+            name: The node name.
+            between_pods: Also check topology spread and inter-pod affinity, which later pods may violate.
         """
         node, used = self.nodes[name], self.used(name)
         for resource, asked in pod.asks.items():
@@ -135,7 +133,7 @@ class State:
 
 
 def _counts(constraint: Data, pod: Pod, node: Node) -> bool:
-    """Whether a node counts for a constraint."""
+    """Check whether a spread constraint's node inclusion policies include a node."""
     if constraint.get("nodeAffinityPolicy", "Honor") == "Honor" and not selects(pod.spec, node):
         return False
     if constraint.get("nodeTaintsPolicy", "Ignore") == "Ignore":
@@ -145,7 +143,7 @@ def _counts(constraint: Data, pod: Pod, node: Node) -> bool:
 
 
 def _meets(term: Data, pod: Pod, other: Pod) -> bool:
-    """Whether a term of a pod is about another one."""
+    """Check whether an affinity term of `pod` matches `other`."""
     where = term.get("namespaces") or [pod.namespace]
     return other.namespace in where and matches(term.get("labelSelector"), other.labels)
 

@@ -1,4 +1,4 @@
-"""A few random clusters checked from outside in every run, and that the checks find what is wrong."""
+"""Runs the black-box checks on a few random clusters, and tests that they detect wrong reports."""
 
 import copy
 
@@ -146,13 +146,13 @@ def test_taints(toleration, told):
 
 @pytest.fixture(scope="module")
 def simulated(tmp_path_factory):
-    """A cluster with a simulation of it."""
+    """Return a cluster and its simulation report."""
     return _asked_of(tmp_path_factory, lambda made: ["simulate", "release.json", "--timeline", *RECREATE])
 
 
 @pytest.fixture(scope="module")
 def drained(tmp_path_factory):
-    """A cluster with a drain of nodes on which budgets hold pods back."""
+    """Return a cluster and the report of a drain in which PDBs delay evictions."""
     return _asked_of(tmp_path_factory, lambda made: ["drain", *made.nodes[:12], "--timeline", "--force"])
 
 

@@ -1,4 +1,4 @@
-"""What is wrong with the answers of the other verbs, each held against the input alone."""
+"""Checks for the reports of commands other than `simulate`, based only on the input."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _GRACE = 30
 
 
 def drain(world: World, report: Data) -> Iterator[str]:
-    """A drain: budgets in every wave, where everything goes, nobody lost."""
+    """Check a drain: every wave respects the PDBs, all placements are valid, and no pod is lost."""
     over = {name for name in world.state.nodes if world.state.overcommitted(name)}
     drained = set(report["nodes"])
     remade = [
@@ -24,7 +24,7 @@ def drain(world: World, report: Data) -> Iterator[str]:
         for pod in report["pods"]
         if pod["wave"] is not None and pod["treatment"] == "evict"
     ]
-    # Who is preempted again is told again, with where the last one in its place is.
+    # A pod that is preempted again is reported again, with the node of its latest replacement.
     victims = {
         one["pod"]: {
             "namespace": "default",
@@ -50,7 +50,7 @@ def drain(world: World, report: Data) -> Iterator[str]:
     if sorted(expected) != sorted(told):
         yield f"pods of the nodes: {Counter(told) - Counter(expected)} {Counter(expected) - Counter(told)}"
     if any(pod["treatment"] == "refuse" for pod in report["pods"]):
-        return  # it does not begin
+        return  # the drain does not start
     cordon = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
     for name in drained:
         world.state.nodes[name].taints.append(cordon)
@@ -83,7 +83,7 @@ def _stays(pod: Pod) -> bool:
 
 
 def _waves(world: World, report: Data) -> dict[int, Callable[[], Iterator[str]]]:
-    """Number of an event -> the wave that begins before it."""
+    """Map an event number to the check for the wave that starts before that event."""
     timeline = report["timeline"]
     waves: dict[int, list[str]] = {}
     for pod in report["pods"]:
@@ -108,7 +108,7 @@ def _waves(world: World, report: Data) -> dict[int, Callable[[], Iterator[str]]]
 
 
 def _wave(world: World, wave: int, names: Sequence[str]) -> Iterator[str]:
-    """A wave: whether it leaves each budget what that asks for; the pods end from then on."""
+    """Check that a wave respects every PDB, then mark its pods as terminating."""
     state = world.state
     there = [pod for pod in state.pods.values() if not pod.terminating]
     for budget in world.budgets:
@@ -145,7 +145,7 @@ def _of(value: str | int, expected: int) -> int:
 
 
 def preemption(world: World, candidate: Pod, report: Data) -> Iterator[str]:
-    """A preemption: the victims give way to a pod that then fits, and what they do next can be done."""
+    """Check a preemption: the pod fits once the victims are gone, and their new placements are valid."""
     state = world.state
     outcome = report["outcome"]
     if outcome == "Scheduled":
@@ -175,7 +175,7 @@ def preemption(world: World, candidate: Pod, report: Data) -> Iterator[str]:
 
 
 def _moves(world: World, displaced: Sequence[Data]) -> Iterator[str]:
-    """Whether all that move have room in the end; on the way others may have made it for them."""
+    """Check that all moved pods fit in the final state. Other moves may have freed capacity for them."""
     for one in displaced:
         if (name := f"{one['namespace']}/{one['name']}") in world.state.pods:
             world.state.take(name)
@@ -197,7 +197,7 @@ def _all(displaced: Sequence[Data]) -> Iterator[Data]:
 
 
 def capacity(world: World, candidate: Pod, report: Data) -> Iterator[str]:
-    """A capacity: what is said to fit does, and where nothing but the node limits it, no more does."""
+    """Check that the reported replicas fit, and that no more fit if only node-local constraints apply."""
     state = world.state
     total = sum(node["fits"][0] for node in report["nodes"])
     if total != report["sets"]:
@@ -223,7 +223,7 @@ def capacity(world: World, candidate: Pod, report: Data) -> Iterator[str]:
 
 
 def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
-    """A plan: the cost is that of the nodes, and all that is placed has room and may be there."""
+    """Check a plan: the cost matches the added nodes, and every placement is feasible."""
     by_name = {shape["name"]: shape for shape in shapes}
     cost = sum(bought["count"] * by_name[bought["shape"]]["pricePerHour"] for bought in report["nodes"])
     if not math.isclose(cost, report["cost"], abs_tol=1e-9):
@@ -281,13 +281,13 @@ def _planned(world: World, key: str, name: str) -> Pod:
 
 
 def shrink(world: World, report: Data) -> Iterator[str]:
-    """A consolidation: who goes is there once, has nobody whom nothing brings back, and sends pods to who stays."""
+    """Check a consolidation: nodes are removed once, lose no pod permanently, and move pods to remaining nodes."""
     state = world.state
     names = [node["name"] for node in report["nodes"]]
     yield from (f"{name} goes twice" for name, count in Counter(names).items() if count > 1)
     staying = [name for group in report["stays"] for name in group["nodes"]]
     if not names and (report["pending"] or report["lacking"] or report["failed"]):
-        return  # nobody looks further
+        return  # the search does not start
     if sorted([*names, *staying]) != sorted(state.nodes):
         yield f"{len(names)} nodes go, {len(staying)} stay, and {len(state.nodes)} are there"
     if not math.isclose(report["cost"] - report["costAfter"], len(names)):
@@ -310,7 +310,7 @@ def shrink(world: World, report: Data) -> Iterator[str]:
 
 
 def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
-    """A gate: whether each expectation holds is worked out anew."""
+    """Check a gate report by evaluating each expectation independently."""
     (scenario,) = report["scenarios"]
     pods = scenario["simulation"]["pods"]
     state = world.state

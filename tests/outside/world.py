@@ -1,4 +1,4 @@
-"""The input of a question as a cluster, with its changes made."""
+"""A command's input as a cluster state, with the requested changes applied."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ _WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job")
 
 
 class World:
-    """The input of a question, with its changes made.
+    """A command's input, with the requested changes applied.
 
     Attributes:
-        state: the cluster at the beginning.
-        templates: workload -> template of its pods.
-        wanted: workload -> how many pods it is to have; bare pods are workloads of one.
-        displaced: pods that changes take off their nodes, and that controllers make anew.
-        lost: pods that changes take away for good.
-        waiting: pods that are on no node at the beginning.
+        state: The initial cluster state.
+        templates: Pod template of each workload.
+        wanted: Desired pod count of each workload. A bare pod counts as a workload with one replica.
+        displaced: Pods that the changes evict and that controllers recreate.
+        lost: Pods that the changes delete permanently.
+        waiting: Pods that are initially pending.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class World:
     def _changed(
         self, nodes: dict[str, Node], changes: Iterable[tuple[str, str]]
     ) -> tuple[set[str], set[str]]:
-        """Make the changes: the nodes that are emptied, and those that are gone."""
+        """Apply the changes and return the drained nodes and the removed nodes."""
         emptied, gone = set(), set()
         for kind, what in changes:
             match kind:
@@ -80,7 +80,7 @@ class World:
         return emptied, gone
 
     def _put(self, pod: Pod, emptied: set[str], gone: set[str]) -> None:
-        """A pod of the input on its node, or where changes leave it."""
+        """Add an input pod to its node, or record that the changes displace or delete it."""
         daemon = pod.workload.startswith("DaemonSet/")
         bare = pod.workload.startswith("Pod/")
         if pod.node in gone or (pod.node in emptied and not daemon):
@@ -96,7 +96,7 @@ class World:
             self.wanted[pod.workload] = 1
 
     def _count_daemons(self) -> None:
-        """How many pods a DaemonSet is to have: where one runs it stays, unless a taint evicts it."""
+        """Compute the desired pod count of each DaemonSet. A running pod stays unless a taint evicts it."""
         for key, template in self.templates.items():
             if key.startswith("DaemonSet/"):
                 there = {pod.node for pod in self.state.pods.values() if pod.workload == key}
@@ -122,13 +122,13 @@ class World:
         )
 
     def top(self, owner: str) -> str:
-        """The workload at the top of an owner."""
+        """Resolve an owner to its top-level workload."""
         own = owner.removeprefix("default/")
         kind, _, name = own.partition("/")
         return self._owners[name] if kind == "ReplicaSet" else own
 
     def made(self, full_name: str, workload: str, node: str | None = None) -> Pod:
-        """A pod of a workload, as its controller makes it."""
+        """Build a pod from a workload's template, as its controller would."""
         template = self.templates[workload]
         spec = template["spec"]
         if workload.startswith("DaemonSet/"):
@@ -151,7 +151,7 @@ def _named(kind: str) -> str:
 
 
 def _copies(model: Node, count: int) -> Iterator[Node]:
-    """Copies as they are named: NAME-new-1 and so on; they are neither cordoned nor tainted by hand."""
+    """Yield copies named NAME-new-1 and so on, without the cordon taint that the changes added."""
     for number in range(1, count + 1):
         name = f"{model.name}-new-{number}"
         labels = model.labels | {"kubernetes.io/hostname": name}
