@@ -1,4 +1,4 @@
-"""Pods behind custom resources, and custom resources without any."""
+"""Custom resources that create pods, and custom resources that do not."""
 
 import json
 
@@ -23,13 +23,13 @@ THERE = {
 
 
 def template(cpu="1", **metadata):
-    """A template of pods that ask for cpu."""
+    """Build a pod template with a CPU request."""
     container = {"name": "c", "image": "app", "resources": {"requests": {"cpu": cpu}}}
     return {"metadata": {"labels": {"app": "web"}} | metadata, "spec": {"containers": [container]}}
 
 
 def custom(api_version, kind, **spec):
-    """A custom resource named web."""
+    """Build a custom resource named web."""
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "web"}, "spec": spec}
 
 
@@ -39,7 +39,7 @@ def pod_of(name):
 
 @pytest.fixture
 def simulated(run, tmp_path, monkeypatch):
-    """The report on a release, as data."""
+    """Return a function that runs a command on a release and returns the parsed report."""
     monkeypatch.chdir(tmp_path)
 
     def of(*release, cluster=(NODE, THERE), options=(), verb="simulate"):
@@ -53,7 +53,7 @@ def simulated(run, tmp_path, monkeypatch):
 
 
 def pods(report):
-    """Workload -> pods that are placed of it."""
+    """Map each workload to its number of scheduled pods."""
     return {f"{one['kind']}/{one['name']}": one["placed"] for one in report["workloads"]}
 
 
@@ -215,7 +215,7 @@ def test_commands_name_the_group_of_the_custom_resource(simulated):
 
 
 def spark(kind="Scala", executor=None, **spec):
-    """An application with a driver of a core."""
+    """Build a SparkApplication with a one-core driver."""
     roles = {
         "driver": {"cores": 1, "memory": "512m"},
         "executor": executor or {"instances": 2, "cores": 2, "memory": "4g"},
@@ -272,7 +272,7 @@ def test_where_spark_goes(simulated):
     assert edits
     assert "SparkApplication" not in {
         edit["target"]["kind"] for edit in edits
-    }  # its template is not written down
+    }  # it has no pod template to edit
 
 
 def test_memory_that_spark_does_not_know(run, simulated, tmp_path):
@@ -300,7 +300,7 @@ OWN = {
 
 @pytest.fixture
 def own(tmp_path):
-    """A file with kinds of one's own."""
+    """Return a function that writes a `--pod-templates` file with user-defined kinds."""
 
     def write(data=OWN):
         (tmp_path / "templates.yaml").write_text(yaml.safe_dump(data))

@@ -1,4 +1,4 @@
-"""Feature gates that decide are named, with what the answer is when they are set otherwise."""
+"""Reports name the feature gates that affect the result, and the result with the opposite setting."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _TAINTED = node("n1", taints=["level=5:NoSchedule"])
 
 @pytest.fixture
 def told(run, tmp_path):
-    """What is said of a pod beside its answer."""
+    """Return a function that explains a pod and returns the report's `surprises`."""
 
     def explained(objects, candidate, *options):
         cluster, manifest = tmp_path / "cluster.json", tmp_path / "pod.json"

@@ -1,4 +1,4 @@
-"""Policies of spread constraints but for which the pod would find no node."""
+"""Topology spread policies without which the pod would be unschedulable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Directories of manifests: what is read of them, and what is left out."""
+"""Which files in a manifest directory are read and which are skipped."""
 
 import json
 
@@ -14,14 +14,14 @@ NODE = {
 
 
 def pod(name):
-    """A pod, as text."""
+    """Return a pod manifest as YAML."""
     spec = {"containers": [{"name": "c", "image": "app"}]}
     return yaml.safe_dump({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
 
 
 @pytest.fixture
 def release(tmp_path, monkeypatch):
-    """A directory with a file, one with nothing of interest, and one with a file two levels down."""
+    """Create a release directory with a manifest, a subdirectory without any, and nested manifests."""
     monkeypatch.chdir(tmp_path)
     (tmp_path / "cluster.yaml").write_text(yaml.safe_dump(NODE))
     for path, text in {
@@ -36,7 +36,7 @@ def release(tmp_path, monkeypatch):
 
 
 def asked(run, verb, *arguments):
-    """The report, or reports, as data."""
+    """Run a command and return its parsed JSON output."""
     return json.loads(run(verb, *arguments, "-c", "cluster.yaml", "-o", "json").out)
 
 

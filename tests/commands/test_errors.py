@@ -1,4 +1,4 @@
-"""Exceptions become text on stderr and an exit code, in one place."""
+"""A single handler turns exceptions into a message on stderr and an exit code."""
 
 import os
 import subprocess

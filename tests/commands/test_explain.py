@@ -1,4 +1,4 @@
-"""`kschedctl explain`: what is printed, in every format, and the exit code."""
+"""`kschedctl explain`: output in every format, and the exit code."""
 
 import json
 import re

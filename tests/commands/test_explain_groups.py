@@ -1,4 +1,4 @@
-"""`kschedctl explain` of pods that are scheduled with their group: what is printed, and what JSON says."""
+"""`kschedctl explain` for pods that are scheduled as a group: text and JSON output."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`explain` of a pending pod beside what kube-scheduler wrote about it."""
+"""`explain` compares its result for a pending pod with the message that kube-scheduler recorded."""
 
 from __future__ import annotations
 

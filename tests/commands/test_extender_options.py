@@ -1,4 +1,4 @@
-"""`--allow-extenders` and `--extender-recording`: nothing leaves the machine without the former."""
+"""`--allow-extenders` and `--extender-recording`. No request is sent without `--allow-extenders`."""
 
 import json
 
@@ -22,7 +22,7 @@ def server():
 
 @pytest.fixture
 def explain(run, server, tmp_path):
-    """A function that explains a pod in a cluster of three nodes whose scheduler has the extender."""
+    """Return a function that explains a pod in a three-node cluster whose scheduler uses the extender."""
     files = {
         "cluster": {"apiVersion": "v1", "kind": "List", "items": [node(f"n{i}") for i in (1, 2, 3)]},
         "pod": pod("a", cpu="1"),

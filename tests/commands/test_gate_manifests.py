@@ -1,4 +1,4 @@
-"""What a gate says of the manifests themselves, and where."""
+"""Gate findings about the manifests themselves, and their source locations."""
 
 import json
 from pathlib import Path
@@ -53,7 +53,7 @@ metadata: {{name: web}}
 
 @pytest.fixture
 def scenario(tmp_path, monkeypatch):
-    """Writes a scenario about the rendered release, and goes where it is."""
+    """Return a function that writes a scenario for the rendered release and changes to its directory."""
 
     def write(expectations, release=RENDERED, manifests=("release.yaml",)):
         (tmp_path / "cluster.yaml").write_text(CLUSTER)
@@ -69,7 +69,7 @@ def scenario(tmp_path, monkeypatch):
 
 
 def findings_of(done):
-    """Message, line and template of each finding of the only expectation."""
+    """Return the message, line and template of each finding of the only expectation."""
     (one,) = json.loads(done.out)["scenarios"]
     (expectation,) = one["expectations"]
     return [(f["message"], f["source"]["line"], f["source"]["template"]) for f in expectation["findings"]]

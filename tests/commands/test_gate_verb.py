@@ -41,7 +41,7 @@ def test_what_is_printed(run, golden, name, arguments, code):
 
 
 def scenario(tmp_path, **parts) -> str:
-    """A scenario file; expectations and all else by name."""
+    """Write a scenario file. Keyword arguments set its top-level fields."""
     data = {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "Scenario",
@@ -83,7 +83,7 @@ def test_a_scenario_that_cannot_be_run_is_an_error_in_junit(run, tmp_path):
 
 
 def check_sarif(log):
-    """What GitHub's code scanning needs of SARIF 2.1.0."""
+    """Check the parts of SARIF 2.1.0 that GitHub code scanning requires."""
     assert log["version"] == "2.1.0"
     assert log["$schema"].endswith("sarif-2.1.0.json")
     (run,) = log["runs"]
@@ -196,12 +196,12 @@ def test_annotations_escape_what_would_end_them(run, tmp_path):
         ({"headroom": {"cpu": "30%"}}, 0),
         ({"headroom": {"cpu": "31%"}}, 1),
         ({"drainable": "w1"}, 0),
-        ({"drainable": "w2"}, 1),  # w1 is not there to take its pods
+        ({"drainable": "w2"}, 1),  # w1 is unavailable to take its pods
         ({"drainable": {"nodes": "*", "together": True}}, 1),
         ({"nodesNeeded": {"shape": "like=w2", "atMost": 0}}, 0),
         ({"cost": {"catalogue": str(ROOT / "fixtures/plan/catalogue.yaml"), "atMost": 0}}, 2),  # like old-1
         ({"noUnread": True}, 0),
-        ({"survives": {"nodes": 1}}, 1),  # w1 is drained, and the volume of db-0 is in its zone
+        ({"survives": {"nodes": 1}}, 1),  # w1 is drained, and db-0's volume is in w1's zone
     ],
 )
 def test_expectations(run, tmp_path, expectations, code):
@@ -258,7 +258,7 @@ def test_a_cluster_that_cannot_be_loaded_is_an_error_of_the_scenario(run, tmp_pa
 
     assert done.code == 2
     assert "1 of 2 scenarios failed, 1 of 2 scenarios could not be run" in done.out
-    # A long path is folded wherever the line ends.
+    # A long path wraps at any character.
     assert "nothing.yaml: no such file".replace(" ", "") in "".join(done.out.split())
 
 
@@ -268,7 +268,7 @@ def test_two_nodes_at_once(run, tmp_path):
 
     ((expectation,),) = (s["expectations"] for s in report["scenarios"])
     lost = [finding["message"].split(",")[0] for finding in expectation["findings"]]
-    assert "if w1 and w2 fail" in lost  # nothing else reaches the volume of db-0
+    assert "if w1 and w2 fail" in lost  # no other node can access db-0's volume
 
 
 @pytest.mark.parametrize(

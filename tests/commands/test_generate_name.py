@@ -1,4 +1,4 @@
-"""Manifests that leave the name to the API server, as kubectl create takes them."""
+"""Manifests that use generateName, as `kubectl create` accepts them."""
 
 import json
 
@@ -15,7 +15,7 @@ NODE = {
 
 
 def manifest(kind, **metadata):
-    """A workload, or a pod, of one pod."""
+    """Build a pod, or a workload with one pod."""
     spec = {"containers": [CONTAINER]}
     if kind != "Pod":
         spec["restartPolicy"] = "Never" if kind == "Job" else "Always"
@@ -27,7 +27,7 @@ def manifest(kind, **metadata):
 
 @pytest.fixture
 def files(tmp_path):
-    """Writes a cluster and manifests."""
+    """Return a function that writes a cluster and manifests."""
 
     def write(*manifests):
         (tmp_path / "cluster.yaml").write_text(yaml.safe_dump(NODE))

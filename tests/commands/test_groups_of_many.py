@@ -1,4 +1,4 @@
-"""Groups of pods in the verbs about many pods: all of minCount members, or none."""
+"""Pod groups in multi-pod commands: at least minCount members are scheduled, or none."""
 
 import json
 from pathlib import Path
@@ -66,7 +66,7 @@ def test_with_immediate_effects_groups_are_not_looked_at(run):
 
 
 def test_a_drain_places_members_anew(run):
-    """Members that nothing controls are gone for good; none of their group waits."""
+    """Members without a controller are deleted permanently, so the group has no pending pods."""
     groups, codes = groups_of(run, "drain", "a1", *CLUSTER, "--force")
     assert groups == []
     assert "pod-groups-not-evaluated" not in codes

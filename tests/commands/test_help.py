@@ -1,4 +1,4 @@
-"""What `--help` says, of every command there is."""
+"""The `--help` output of every command."""
 
 import re
 
@@ -31,7 +31,7 @@ FORMATS = {
 
 
 def entries(text):
-    """Option or argument -> its description, from every section of a help text but the examples."""
+    """Map each option and argument in a help text to its description, skipping the examples."""
     found = {}
     current = None
     for line in text.splitlines():
@@ -73,7 +73,7 @@ def test_every_option_is_described_and_there_are_examples(run, command):
 
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
 def test_the_same_option_is_described_alike_everywhere(run, command):
-    """Beside `-o`, which differs by what there is, and `-q` where nothing is reported."""
+    """The exceptions are `-o`, whose formats vary, and `-q` for a command without a report."""
     mine = entries(run(*command, "--help").out)
     others = entries(run("explain", "--help").out)
     own = {"-o, --output FORMAT"} | ({"-q, --quiet"} if command == ("snapshot", "take") else set())

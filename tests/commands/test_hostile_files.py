@@ -1,4 +1,4 @@
-"""Damaged snapshots, files that leak or are left behind, absurd terminals: an answer or an error, never more."""
+"""Corrupt snapshots, leaked or leftover files, and absurd terminal sizes produce a result or an error, no crash."""
 
 import json
 import os
@@ -193,7 +193,7 @@ def test_a_field_of_a_scenario(run, field, value, output):
 
 
 def test_a_filter_whose_first_half_is_switched_off(run):
-    """It fails on every node, and has no details of its own."""
+    """Without its PreFilter, the filter fails on every node and provides no details."""
     plugins = {"preFilter": {"disabled": [{"name": "VolumeBinding"}]}}
     head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     Path("config.json").write_text(json.dumps(head | {"profiles": [{"plugins": plugins}]}))

@@ -1,4 +1,4 @@
-"""What every verb asks of its inputs: stdin once, and no other namespace than that of the command line."""
+"""Input rules of every command: stdin is read once, and namespaces must match the one on the command line."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What every command prints with `-o json` has a schema in the package, by which it is valid."""
+"""The `-o json` output of every command is valid against a schema shipped in the package."""
 
 import json
 from importlib.resources import files

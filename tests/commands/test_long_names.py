@@ -1,4 +1,4 @@
-"""Names of nodes as clouds give them: in tables for people no two look the same, and none is broken."""
+"""Long cloud-provider node names stay distinguishable and unbroken in tables."""
 
 import json
 import re
@@ -67,7 +67,7 @@ def test_names_are_whole_or_cut_in_the_middle(run, monkeypatch, verb, output, wi
     out = run(*VERBS[verb], "-c", "cluster.yaml", "-o", output).out
 
     assert max(map(len, out.splitlines())) <= (160 if (verb, output) == ("preempt", "wide") else width)
-    joined = re.sub(r"(\(gke-\S+-)\n +(\S+-new-1\))", r"\1\2", out)  # longer than the line of its sentence
+    joined = re.sub(r"(\(gke-\S+-)\n +(\S+-new-1\))", r"\1\2", out)  # too long for one line
     words = {
         word.partition(":")[0].removesuffix("-new-1") for word in re.findall(r"(?:gke|ip)-[^\s;,)]+", joined)
     }

@@ -1,4 +1,4 @@
-"""The program itself: version, help, names, and that starting it imports little."""
+"""The CLI entry point: version, help, names, and minimal imports at startup."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Verbs work without the libraries that they do not need, and say which one they lack."""
+"""Commands work without libraries that they do not need, and name any required library that is missing."""
 
 import os
 import subprocess

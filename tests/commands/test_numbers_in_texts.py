@@ -1,4 +1,4 @@
-"""Numbers that are written as texts, of more digits than any number has; JSON within texts, without end."""
+"""Strings that contain extremely long numbers or extremely deep JSON."""
 
 import json
 from pathlib import Path
@@ -58,7 +58,7 @@ def near(value):
 
 
 def pending(message):
-    """A pod that waits, of which the scheduler has said why."""
+    """Build a pending pod with a scheduler message in its PodScheduled condition."""
     data = pod("waiting")
     data["status"] = {
         "conditions": [

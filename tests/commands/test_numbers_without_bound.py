@@ -1,4 +1,4 @@
-"""Numbers that no cluster holds: an answer where they need not be counted out, else an error that names them."""
+"""Huge counts produce a result if they need no enumeration, and otherwise an error that names them."""
 
 import json
 from pathlib import Path
@@ -80,7 +80,7 @@ def asked(run, *arguments):
 @pytest.mark.parametrize("change", [(), ("--effects", "immediate"), ("--rollout", "rolling")], ids=str)
 @pytest.mark.usefixtures("fewer_generated_pods")
 def test_a_workload_is_placed_as_far_as_it_goes(run, workload, change):
-    """Members of a stateful set that its controller does not create are no pending pods."""
+    """StatefulSet replicas that the controller does not create do not count as pending."""
     Path("w.json").write_text(json.dumps(workload))
     done = asked(run, "simulate", "-f", "w.json", "-c", "cluster.json", *change, "-o", "json")
     assert done.code == 1
@@ -129,7 +129,7 @@ def test_a_gate_counts_them(run):
 
 
 def test_a_sweep_counts_them(run):
-    """Where the same pods are on the same nodes it does not matter how many of the others are made."""
+    """Trials with the same placements are equal, however many of the unschedulable pods are materialized."""
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     more = {"add-node": "like=n1=9"}
     cordons = [{"cordon": f"n1-new-{i}"} for i in range(1, 10)]

@@ -1,4 +1,4 @@
-"""Gangs as 1.35 has them, parts of a workload whose members wait for each other once they have a node."""
+"""Gang scheduling in 1.35, where a gang is part of a Workload and its pods wait for each other after placement."""
 
 import json
 

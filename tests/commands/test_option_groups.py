@@ -1,4 +1,4 @@
-"""Groups of options are values for verbs and single options on the command line."""
+"""Option groups appear as single values to commands and as individual options on the command line."""
 
 import inspect
 from typing import Annotated

@@ -1,4 +1,4 @@
-"""Pods that another scheduler places are not said to stay pending, whatever is asked."""
+"""No command reports pods of another scheduler as staying pending."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`explain` and `preempt` without a pod: all that is pending, equal pods together."""
+"""Without a pod argument, `explain` and `preempt` cover all pending pods and group equivalent ones."""
 
 import json
 from importlib.resources import files
@@ -35,7 +35,7 @@ MIXED = [*NODES, LOW, *SMALL, *LARGE, GATED, *EAGER]
 
 @pytest.fixture
 def asked(run, tmp_path, monkeypatch):
-    """Runs a verb in a cluster of some objects."""
+    """Return a function that runs a command on a cluster of the given objects."""
     monkeypatch.chdir(tmp_path)
 
     def asked_in(objects, *arguments):
@@ -72,7 +72,7 @@ def test_every_pod_is_told_once(asked, verb):
 
 
 def without_name(report):
-    """A report as it would be about a pod of another name, and without the room that is told of one pod alone."""
+    """Remove the pod's name from a report, along with `rooms`, which only single-pod reports have."""
     text = json.dumps(report).replace(report["pod"]["name"], "POD")
     return json.loads(text) | {"pod": None, "rooms": []}
 
@@ -153,7 +153,7 @@ def test_caveats_of_any_answer_count(asked, verb):
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "json"])
 def test_nothing_is_printed_where_one_answer_cannot_be_given(asked, monkeypatch, verb, output):
-    monkeypatch.setattr(search, "MAX_STEPS", 0)  # so small a search stands for one that does not end
+    monkeypatch.setattr(search, "MAX_STEPS", 0)  # simulates a search that never finishes
     resource = {"apiVersion": "resource.k8s.io/v1"}
     request = {"name": "r", "exactly": {"deviceClassName": "x"}}
     objects = [

@@ -46,7 +46,7 @@ def test_what_is_printed(run, golden, name, arguments, code):
 
 
 def test_one_node_less_does_not_do(run, tmp_path):
-    """The example with its proof: eighteen workloads, one shape; sixteen nodes, the one that is there included."""
+    """Verify the example of 18 workloads and one node type, which needs 16 nodes including the existing one."""
     report = json.loads(run("plan", *RELEASE, *ONE, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(NodePlan))
     zones = {bought["zone"]: bought["count"] for bought in report["nodes"]}
@@ -64,7 +64,7 @@ def test_one_node_less_does_not_do(run, tmp_path):
         return run("simulate", *RELEASE, *added).code
 
     assert simulated(zones) == 0
-    for there in range(15):  # one node less does not do, wherever they are
+    for there in range(15):  # one node fewer is not enough, in any split across zones
         less = {"zone-a": there, "zone-b": 14 - there}
         assert simulated({zone: count for zone, count in less.items() if count}) == 1
 

@@ -28,7 +28,7 @@ class Broken(Quiet):
 
 @pytest.fixture
 def plugin(tmp_path):
-    """A file with plugins; a function that names one of them."""
+    """Write a plugin file and return a function that builds a reference to one of its plugins."""
     path = tmp_path / "quiet.py"
     path.write_text(SOURCE)
     return lambda name: f"{path}:{name}"
@@ -36,7 +36,7 @@ def plugin(tmp_path):
 
 @pytest.fixture
 def config(tmp_path):
-    """A function that writes a configuration which enables Quiet."""
+    """Return a function that writes a configuration with Quiet enabled."""
 
     def write(*arguments):
         path = tmp_path / "scheduler.json"

@@ -1,4 +1,4 @@
-"""`kschedctl preempt`: what is printed, in every format, the exit code, and the graph."""
+"""`kschedctl preempt`: output in every format, the exit code, and the graph."""
 
 import json
 from pathlib import Path
@@ -56,7 +56,7 @@ def node(name, cpu):
 
 @pytest.fixture
 def written(tmp_path):
-    """A function that writes objects to a file and returns its path."""
+    """Return a function that writes objects to a file and returns its path."""
 
     def write(name, *objects):
         path = tmp_path / name

@@ -1,4 +1,4 @@
-"""Whom a group of pods evicts, asked of each of its members."""
+"""The victims of a pod group's preemption, as reported for each member."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The sentences about a preemption: ages, budgets, fates, and what becomes of all victims."""
+"""Wording of preemption reports: ages, PDBs, each victim's outcome, and the summary of all victims."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""`--priority`: pods as if their class had been another one all the time, whatever is asked."""
+"""With `--priority`, every command treats pods as if they had always had the other priority."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is answered about a redacted snapshot, read with the list of names, is the answer about the snapshot."""
+"""Results for a redacted snapshot equal those for the original once the names are mapped back."""
 
 import json
 import re
@@ -12,7 +12,7 @@ ZONES = str(ROOT / "fixtures/zone-drain/cluster.yaml")
 
 
 class Names:
-    """The list of names, both ways."""
+    """The redaction name map, in both directions."""
 
     def __init__(self, path):
         self.originals = json.loads(Path(path).read_text())
@@ -59,6 +59,6 @@ def test_the_answers_are_the_same(run, tmp_path, monkeypatch, cluster, words):
 
 
 def without_drawn(text):
-    """The text without what is drawn by names and labels: ends of the names of made pods, their uids, hashes."""
+    """Remove values derived from names and labels: generated pod name suffixes, UIDs and hashes."""
     text = re.sub(r'("uid": )"[0-9a-f-]{36}"|("controller-revision-hash": )"\w+"', r'\1\2""', text)
     return re.sub(r'("name": "[\w-]+-)[bcdf-hj-np-tv-xz2-9]{5}"', r'\1"', text)

@@ -1,4 +1,4 @@
-"""Pods that the API server does not let anybody create: quotas that are full, limits of a namespace."""
+"""Pods that the API server rejects because of an exhausted ResourceQuota or a namespace limit."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def _web(replicas, image, cpu="1", **strategy):
 
 
 def _running(count):
-    """Pods of the deployment, with the replica set between."""
+    """Yield a Deployment, its ReplicaSet and its running pods."""
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "d", "controller": True}
     of_set = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-1"}
     labels = _LABELS | {"pod-template-hash": "1"}
@@ -63,7 +63,7 @@ def _running(count):
 
 @pytest.fixture
 def asked(run, tmp_path):
-    """A verb about manifests in a cluster."""
+    """Return a function that runs a command on manifests and a cluster."""
 
     def ask(verb, manifests, cluster, *options):
         paths = []
@@ -179,7 +179,7 @@ def test_a_gate_sees_full_quotas(run, asked, tmp_path):
 
 
 def _gated(run, tmp_path):
-    """The gate over what was asked before."""
+    """Run `gate` on the files that `asked` wrote."""
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "Scenario",

@@ -182,7 +182,7 @@ spec: {replicas: 3, selector: {matchLabels: {app: web}}, template: {metadata: {l
 
 @pytest.fixture
 def replicas(tmp_path):
-    """A cluster with three pods of a replica set, one of them pending."""
+    """Write a cluster with three pods of a ReplicaSet, one of them pending."""
 
     def web(name, on):
         owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}

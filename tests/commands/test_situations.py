@@ -1,4 +1,4 @@
-"""Situations from public reports: the whole answer at 80 columns, and what a person has to learn from it."""
+"""Situations from public reports: the full output at 80 columns, and the facts that it must convey."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ _EXPLAINED = {
         "p-share can be scheduled on n1",
     ],
 }
-"""Folder -> what a person has to read in the explanation of its pods."""
+"""Maps each fixture folder to phrases that its `explain` output must contain."""
 
 _OTHERS = {
     "01-maxskew2-rollout-one-zone": (
@@ -145,7 +145,7 @@ _OTHERS = {
         ],
     ),
 }
-"""Folder -> the question, and what a person has to read in its answer."""
+"""Maps each fixture folder to a command and phrases that its output must contain."""
 
 
 def _arguments(folder, question):

@@ -1,4 +1,4 @@
-"""`kschedctl snapshot take` and questions to a live cluster, against recorded answers of a real API server."""
+"""`kschedctl snapshot take` and live-cluster commands, tested against recorded API server responses."""
 
 import json
 import os
@@ -143,7 +143,7 @@ def test_without_a_cluster_the_live_one_is_asked(run, server):
 
 
 class TestRightsOnNodesAndPodsAlone:
-    """What hangs on anything else is no "no"."""
+    """A result that depends on unreadable objects is not reported as a definite failure."""
 
     VOLUMES = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]  # noqa: RUF012 - only read
 
@@ -188,7 +188,7 @@ class TestRightsOnNodesAndPodsAlone:
 class TestRightsInOneNamespaceAlone:
     @pytest.fixture(autouse=True)
     def shop(self, server):
-        """A server that lets nothing be read but what is in the namespace shop."""
+        """Configure the server to allow reads only in the namespace shop."""
         inside = "/namespaces/shop/"
 
         def hook(seen):
@@ -231,7 +231,7 @@ class TestRightsInOneNamespaceAlone:
 
 
 class TestStderr:
-    """What libraries would print themselves is said in our words, or not at all."""
+    """Messages that libraries would print are reworded or suppressed."""
 
     @pytest.fixture
     def explain(self, server):

@@ -1,4 +1,4 @@
-"""`kschedctl snapshot` end to end: files that are written, what is said of them, exit codes."""
+"""`kschedctl snapshot` end to end: written files, messages and exit codes."""
 
 import json
 import re
@@ -32,7 +32,7 @@ def names(path):
 
 
 def age(text):
-    """The text without the age, which grows."""
+    """Replace the snapshot's age, which changes over time, with a fixed one."""
     return re.sub(r"\(\d+ \w+ ago\)", "(7 d ago)", text)
 
 
@@ -79,7 +79,7 @@ class TestConvert:
         names = {obj.name for obj in load([str(PLAIN)]).objects if obj.kind in ("Node", "Pod", "Deployment")}
         assert not any(
             f'"{name}"' in text for name in names - {"web"}
-        )  # also a container, which keeps its name
+        )  # also the name of a container, which is not redacted
         assert "release-shop" not in text
         assert '"namespace":"shop"' not in text
         originals = json.loads(Path("n.json").read_text())
@@ -187,7 +187,7 @@ class TestInfo:
 class TestDiff:
     @pytest.fixture
     def changed(self):
-        """The shop with a new node, a pod less, a cordon and a pod that has moved."""
+        """Write the shop snapshot with a node added, a node cordoned, a pod removed and a pod moved."""
         data = json.loads(SHOP.read_text())
         nodes = [item for item in data["items"] if item["kind"] == "Node"]
         nodes[0].setdefault("spec", {})["unschedulable"] = True

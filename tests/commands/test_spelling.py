@@ -1,4 +1,4 @@
-"""Options in the ways in which kubectl takes them."""
+"""Options accept the same syntax as in kubectl."""
 
 import pytest
 

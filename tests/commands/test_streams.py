@@ -1,4 +1,4 @@
-"""Standard streams that are closed, full, or left by their reader: as a user's shell makes them."""
+"""Standard streams that are closed, full, or a broken pipe, set up by a real shell."""
 
 import os
 import signal
@@ -40,7 +40,7 @@ pytestmark = pytest.mark.skipif(os.name == "nt", reason="needs a POSIX shell")
 
 
 def shell(line, *arguments):
-    """Run `line`, in which "$@" is the program with its arguments."""
+    """Run `line` in a shell, with "$@" set to the CLI and its arguments."""
     command = ["sh", "-c", line, "sh", *PROGRAM, *arguments]
     environment = {**os.environ, "COLUMNS": "80"}
     return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
@@ -93,12 +93,12 @@ def test_an_interrupt_is_one_line_and_130():
 
 
 def test_an_interrupted_file_is_not_there(tmp_path):
-    """The cluster comes from a pipe that never ends; what is interrupted is the reading."""
+    """The cluster comes from a pipe that never closes, so the interrupt arrives while reading."""
     command = [*PROGRAM, "snapshot", "convert", "-", "-o", str(tmp_path / "out.json.gz")]
     with subprocess.Popen(
         command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
     ) as process:
-        for _ in range(20):  # a pipe holds 64 KiB: when all is written, reading has begun
+        for _ in range(20):  # a pipe holds 64 KiB, so reading has begun once this is written
             process.stdin.write(b"# " + b"x" * 16000 + b"\n")
             process.stdin.flush()
         process.send_signal(signal.SIGINT)

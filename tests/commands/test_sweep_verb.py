@@ -24,7 +24,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 
 @pytest.fixture
 def sweep_of(run, tmp_path):
-    """A function that sweeps over axes; the cluster has two nodes of 1 CPU in two zones, and a pod that waits."""
+    """Return a function that runs a sweep on two 1-CPU nodes in two zones, with one pending pod."""
     objects = [node("n1", "a", cpu="1"), node("n2", "b", cpu="1"), pod("waits", cpu="600m")]
     (tmp_path / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
@@ -94,7 +94,7 @@ def test_several_processes_say_the_same(run):
 
 
 def test_what_is_lost_goes_last(sweep_of):
-    """A node may be lost although others are copies of it, whichever axis stands first."""
+    """A sweep can remove a node that other nodes are copied from, regardless of axis order."""
     done = sweep_of([{"loseNodes": "n1"}, {"addNodes": {"shape": "like=n1", "count": [2]}}], "-o", "json")
     (trial,) = trials_of(done)
     assert (trial["error"], trial["nodes"], done.code) == (None, 3, 0)
@@ -135,7 +135,7 @@ def test_expectations(sweep_of):
 def test_weights_and_seeds_decide(sweep_of):
     axes = [{"weight": {"plugin": "NodeResourcesFit", "values": [1, 5]}}, {"seeds": {"from": 0, "to": 9}}]
     trials = trials_of(sweep_of(axes, "-o", "json"))
-    assert len({trial["placements"] for trial in trials}) == 2  # either node, as both are alike
+    assert len({trial["placements"] for trial in trials}) == 2  # either node, as they are identical
 
 
 def test_an_unknown_weight_is_told_in_each_scenario(sweep_of):
@@ -154,7 +154,7 @@ def test_results_are_taken_up(sweep_of, tmp_path, monkeypatch):
     again = sweep_of([{"seeds": [1, 2, 3]}], *resumed)
     assert trials_of(again) == trials_of(first)
     assert json.loads(again.out)["resumed"] == 1
-    monkeypatch.setattr("kschedctl.questions.trials.run_of", None)  # nothing is run any more
+    monkeypatch.setattr("kschedctl.questions.trials.run_of", None)  # no trial may run from here on
     more = sweep_of([{"name": "tie", "seeds": [3, 2]}], *resumed)
     assert [trial["values"] for trial in trials_of(more)] == [["3"], ["2"]]
     assert json.loads(more.out)["resumed"] == 2

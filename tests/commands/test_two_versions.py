@@ -1,4 +1,4 @@
-"""`--kubernetes-version A,B`: what two versions of kube-scheduler answer otherwise."""
+"""`--kubernetes-version A,B`: differences between the results of two kube-scheduler versions."""
 
 import json
 from pathlib import Path

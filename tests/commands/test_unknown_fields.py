@@ -1,4 +1,4 @@
-"""A misspelt field of a manifest is a warning on stderr and a caveat of the answer, whatever is asked."""
+"""Every command reports a misspelled manifest field as a warning on stderr and as a caveat."""
 
 import json
 import shutil
@@ -64,7 +64,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def caveats_in(answer) -> list[dict]:
-    """The caveats about unknown fields of the first report."""
+    """Return the unknown-field caveats of the first report."""
     cluster = answer["scenarios"][0]["simulation"]["cluster"] if "scenarios" in answer else answer["cluster"]
     return [caveat for caveat in cluster["caveats"] if caveat["code"] == "unknown-fields"]
 

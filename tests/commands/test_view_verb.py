@@ -1,4 +1,4 @@
-"""`kschedctl view`: what was saved says the same in every format."""
+"""`kschedctl view`: a saved report renders the same as the original in every format."""
 
 import json
 import webbrowser
@@ -143,7 +143,7 @@ def test_reports_of_several_kinds_are_refused(run):
 
 
 def test_a_page_says_the_same_whatever_is_in_its_names(run, tmp_path, monkeypatch):
-    """What could end the element with the report in it does not."""
+    """Names cannot close the script element that embeds the report."""
     write_hostile_inputs(tmp_path, "</script><!-- \u2028 &lt; \\u003c")
     monkeypatch.chdir(tmp_path)
     command = ("explain", "-A", "-c", "cluster.json")

@@ -1,4 +1,4 @@
-"""Every source of a volume that the API has, through every verb."""
+"""Runs every command with every volume source in the API."""
 
 import json
 from pathlib import Path
@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 from builders import node, pod
 
-DISK = "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute/disks/d"  # of the form that the API asks for
+# the format that the API requires
+DISK = "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute/disks/d"
 SOURCES = {
     "awsElasticBlockStore": {"volumeID": "vol-1"},
     "azureDisk": {"diskName": "d", "diskURI": DISK, "kind": "Managed"},

@@ -1,4 +1,4 @@
-"""What InterPodAffinity says to people: who attracts or repels, by which term, in which direction."""
+"""InterPodAffinity details: which pod attracts or repels, through which term, and in which direction."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -28,7 +28,7 @@ NODES = [node(f"n{i}", zone) for i, zone in enumerate(("a", "a", "b", "b", ""), 
 
 
 def decided(*running: Data, app: str = "api", others: Sequence[Data] = (), **affinity: Any) -> Decision:
-    """Zones a (n1, n2) and b (n3, n4), n5 without a zone."""
+    """Evaluate a pod on n1 and n2 in zone a, n3 and n4 in zone b, and n5 without a zone."""
     asked = session(NODES, list(running), list(others), every_failure=True, version=parse_version("1.36.5"))
     return decide(asked, pod("new", labels={"app": app}, affinity=affinity))
 

@@ -36,7 +36,7 @@ def test_change_of_balance(used, asked, expected):
 
 
 def test_fractions_are_capped():
-    """3,900 of 4,000 in use and 500 more: the filter is off, so the score sees it."""
+    """3,900 of 4,000 are in use and the pod adds 500. The filter is disabled, so the node is still scored."""
     config = profile(plugins={"filter": {"disabled": [{"name": "NodeResourcesFit"}]}})
     assert score({"cpu": "3900m"}, {"cpu": "500m"}, config=config) == {"n1": 74}
 
@@ -79,7 +79,7 @@ def test_1_34_scores_the_balance_afterwards():
     ],
 )
 def test_a_balance_beyond_int64_is_the_smallest_int64(version, outcome):
-    """Memory in use has wrapped below zero, on a node that has one byte."""
+    """Requested memory has overflowed to a negative value on a node with one byte."""
     old = [pod(f"old{i}", "n1", memory="5E") for i in range(2)]
     alone = profile(plugins={"score": {"disabled": [{"name": "NodeResourcesFit"}]}})
     asked = session(node("n1", memory="1"), old, config=alone, version=version)

@@ -11,7 +11,7 @@ UU = "UnschedulableAndUnresolvable"
 
 
 def waiting(wanted, has, reason="Deferred", priority=9):
-    """A pod on n1 that was resized from `has` to `wanted` cpu."""
+    """Build a pod on n1 with a pending CPU resize from `has` to `wanted`."""
     data = pod("p", "n1", cpu=wanted, priority=priority)
     container = data["spec"]["containers"][0]["name"]
     held = {"requests": {"cpu": has}}

@@ -31,7 +31,7 @@ CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
 def on(name):
-    """Metadata of a claim whose node was chosen."""
+    """Return the metadata of a PVC with a selected node."""
     return {"annotations": {"volume.kubernetes.io/selected-node": name}}
 
 
@@ -75,7 +75,7 @@ def test_a_claim_whose_node_was_chosen(objects, expected):
 
 
 def test_a_chosen_node_comes_before_what_other_claims_lack():
-    """Elsewhere the search ends at once; on the node the chosen claim is provisioned before the smaller one."""
+    """Other nodes fail immediately. On the selected node, that PVC is provisioned before the smaller one."""
     objects = (
         FAST,
         LOCAL,
@@ -183,7 +183,7 @@ def test_a_volume_reserved_by_an_earlier_pod_stays_available_to_its_claim_alone(
 
 
 def test_scores_are_rounded_half_away_from_zero():
-    """Two classes, 25 and 50 percent full: 37.5."""
+    """The two StorageClasses are 25% and 50% full, which averages 37.5."""
     config = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",

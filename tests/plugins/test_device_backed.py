@@ -24,7 +24,7 @@ def gpus(*names: str) -> list[dict[str, Any]]:
 
 
 def cluster(*more: Any, config: Any, **options: Any) -> Any:
-    """The four nodes; objects that are no raw data are added to what is loaded."""
+    """Build a session with the four nodes. Typed objects in `more` are added to the loaded ones."""
     zone = {"matchExpressions": [{"key": "fabric", "operator": "In", "values": ["a"]}]}
     shared = [device(name, attributes={"kind": "gpu"}, allowMultipleAllocations=True) for name in ("e", "f")]
     part = {"request": "r", "driver": "drv", "pool": "net", "device": "e", "shareID": "1"}
@@ -70,7 +70,7 @@ ONE = pod("p", cpu="2", more={GPU: "1"})
             {"n1": 50, "n2": 40, "n3": 37, "n4": 100},
             id="ratio",
         ),
-        # cpu counts once, 2 of 4 free; the devices twice.
+        # cpu has weight 1, with 2 of 4 free. The devices have weight 2.
         pytest.param(
             strategy("LeastAllocated", "cpu", GPU), {"n1": 50, "n2": 56, "n3": 58, "n4": 16}, id="weights"
         ),
@@ -113,7 +113,7 @@ def test_devices_of_a_slice_may_each_serve_their_own_nodes() -> None:
 
 
 def test_a_node_whose_devices_cannot_be_judged_has_no_score() -> None:
-    """The allocation finds what it needs on n1 before it meets the device without the attribute."""
+    """On n1, allocation succeeds before it reaches the device that lacks the attribute."""
     asked = cluster(
         resource_slice("t", [device("odd")], pool="z", on="n1"), config=strategy("LeastAllocated")
     )
@@ -144,7 +144,7 @@ def test_1_34_with_the_gate_passes_scalars_of_pods_that_ask_for_no_extended_reso
 
 
 def two_profiles(plugin: str, args: dict[str, Any]) -> dict[str, Any]:
-    """One profile that scores by devices alone and never allocates any, beside the usual one that does."""
+    """Configure the default profile, and one that scores only by devices and never allocates them."""
     off = {"filter": [], "score": [{"name": "*"}], "preScore": []}
     points = ("preEnqueue", "preFilter", "filter", "postFilter", "score", "reserve", "preBind")
     blind: dict[str, Any] = {p: {"disabled": [{"name": "DynamicResources"}, *off.get(p, [])]} for p in points}
@@ -155,7 +155,7 @@ def two_profiles(plugin: str, args: dict[str, Any]) -> dict[str, Any]:
 
 
 def fabric_pair(names: tuple[str, str], config: dict[str, Any], *, reuse: bool) -> Any:
-    """Two nodes, each with two network devices that the other cannot reach, but a door can; others have none."""
+    """Build two nodes with two network devices each. Only the node itself and the `door` node can access them."""
     slices = [
         resource_slice(
             f"net-{name}",
@@ -187,7 +187,7 @@ def fabric_pair(names: tuple[str, str], config: dict[str, Any], *, reuse: bool) 
 def test_a_kept_class_sees_devices_that_others_take_and_give_back_elsewhere(
     plugin: str, args: dict[str, Any]
 ) -> None:
-    """A pod at the door takes the devices of `a`: the score of `a` changes, though no pod on it does."""
+    """A pod on `door` takes the devices of `a`, so the score of `a` changes although its pods do not."""
     told: list[list[Any]] = []
     for reuse in (True, False):
         asked = fabric_pair(("a", "b"), two_profiles(plugin, args), reuse=reuse)

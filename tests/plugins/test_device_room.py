@@ -1,4 +1,4 @@
-"""Devices that are, or take, resources of their node: what a pod counts for depends on the devices that it gets."""
+"""Devices that map to or consume node resources, so that a pod's requests depend on its allocated devices."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def session(*objects: TopLevel, version: Version = V1_36, on: bool = True) -> Se
 
 
 def pod(name: str, *claims: str, cpu: str = "1", used: bool = True, **spec: Any) -> Pod:
-    """A pod whose one container uses its claims."""
+    """Build a pod whose only container uses its ResourceClaims."""
     entries = [{"name": c, "resourceClaimName": c} for c in claims]
     container: dict[str, Any] = {"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}
     if used:
@@ -52,19 +52,19 @@ def decide(questions: Session, who: Pod) -> Decision:
 
 
 def told(decision: Decision) -> str:
-    """The reason for the only node, `fits` where there is none."""
+    """Return the only node's rejection reason, or `fits`."""
     if decision.outcome is Outcome.SCHEDULED:
         return FITS
     return decision.event.removeprefix("0/1 nodes are available: 1 ").partition(". ")[0]
 
 
 def old(cpu: str, **mapping: Any) -> dict[str, Any]:
-    """A device of 1.36 that is some cpu."""
+    """Return the 1.36 device fields that map a device to CPU."""
     return {"nodeAllocatableResourceMappings": {"cpu": {"allocationMultiplier": cpu, **mapping}}}
 
 
 def new(mapping: dict[str, str] | None = None, **overhead: str) -> dict[str, Any]:
-    """A device of 1.37 that is some cpu, or takes some."""
+    """Return the 1.37 device fields that map a device to CPU or add CPU overhead."""
     parts = {"mapping": mapping, "overhead": overhead or None}
     return {
         "nodeAllocatableResources": {"cpu": {name: part for name, part in parts.items() if part is not None}}
@@ -204,7 +204,7 @@ def test_figures_of_the_pod_must_cover_the_devices(
 
 
 def test_a_device_whose_share_is_not_known_is_an_error() -> None:
-    """The mapping is of a capacity, and nothing is consumed of a device that is held alone."""
+    """The mapping refers to a capacity, but an exclusively allocated device has no consumed capacity."""
     fields = {"capacity": {"cores": "8"}, **old("1", **PER_CORE)}
     decision = decide(session(offered(**fields), claim("a", exactly())), pod("p", "a"))
     assert decision.outcome is Outcome.ERROR

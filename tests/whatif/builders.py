@@ -1,4 +1,4 @@
-"""Clusters and plans in few words."""
+"""Builders for clusters and simulation plans."""
 
 from __future__ import annotations
 
@@ -27,17 +27,17 @@ CONFIGURATION = load_configuration(None, DEFAULT, feature_gates(DEFAULT), IN_TRE
 
 
 def controlled(kind: str, name: str) -> Data:
-    """An owner reference of a pod."""
+    """Build an owner reference for a pod."""
     return {"apiVersion": "apps/v1", "kind": kind, "name": name}
 
 
 def replica(name: str, on: str = "", owner: str = "web-abc", **more: Any) -> Data:
-    """A pod of a replica set."""
+    """Build a pod owned by a ReplicaSet."""
     return pod(name, on, owner=controlled("ReplicaSet", owner), **more)
 
 
 def workload(kind: str, name: str, replicas: int | None = None, *, cpu: str = "1", **spec: Any) -> Data:
-    """A workload whose pods ask for cpu."""
+    """Build a workload whose pods have a CPU request."""
     template_spec: Data = {
         "containers": [{"name": "c", "image": "app", "resources": {"requests": {"cpu": cpu}}}]
     }
@@ -53,7 +53,7 @@ def workload(kind: str, name: str, replicas: int | None = None, *, cpu: str = "1
 
 
 def owned_replica_set(name: str, deployment: Data) -> Data:
-    """The replica set of a deployment's template, as a live cluster has it."""
+    """Build the ReplicaSet for a Deployment's template, as it appears in a live cluster."""
     spec = deployment["spec"]
     label = name.rpartition("-")[2]
     labels = {**spec["template"]["metadata"]["labels"], "pod-template-hash": label}
@@ -74,7 +74,7 @@ def owned_replica_set(name: str, deployment: Data) -> Data:
 
 
 def objects(*data: Data | Iterable[Data]) -> list[TopLevel]:
-    """Typed objects of manifests."""
+    """Convert manifests to typed objects."""
     return [made(one) for item in data for one in ([item] if isinstance(item, dict) else item)]
 
 
@@ -116,22 +116,22 @@ def without_controllers(session, loop):
 
 
 def placements(simulation: SimulationResult) -> Mapping[str, str | None]:
-    """Pod -> node, without the default namespace."""
+    """Map pod names, without the default namespace, to nodes."""
     return {task.name.removeprefix("default/"): task.node for task in simulation.tasks}
 
 
 def nodes_of(simulation: SimulationResult, workload: str) -> list[str | None]:
-    """The nodes of the pods of a workload, sorted."""
+    """Return the sorted nodes of a workload's pods."""
     found = [task.node for task in simulation.tasks if str(task.workload) == workload]
     return sorted(found, key=lambda name: name or "")
 
 
 OTHER: Data = {"pod": {"terminationGracePeriodSeconds": 5}}
-"""What makes a template another one."""
+"""A change that makes a pod template differ."""
 
 
 def roll(cluster: Sequence[Data], release: Data) -> tuple[RollingUpdate, SimulationResult]:
-    """Simulate the rolling update to a manifest."""
+    """Simulate a rolling update to `release`."""
     found = run(cluster, manifests=[release], rollout=RolloutMode.ROLLING)
     (update,) = found.rollouts
     return update, found
@@ -142,7 +142,7 @@ def _was_on_a_node(record: PodRecord) -> bool:
 
 
 def left(simulation: SimulationResult) -> list[str]:
-    """Old pods that still run."""
+    """Return the names of old pods that are still running."""
     cluster = simulation.session.cluster
     return [r.name for r in cluster.pods.records if _was_on_a_node(r) and cluster.pods.node[r.id] >= 0]
 

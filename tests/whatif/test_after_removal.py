@@ -1,4 +1,4 @@
-"""Pods that wait for a drained node to be deleted, and what is said of them."""
+"""Pods that stay pending until a drained node is deleted, and how they are reported."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Files of pods and changes that come at their times."""
+"""Arrival files, which list timed pods and changes."""
 
 import pytest
 

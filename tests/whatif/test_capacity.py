@@ -1,4 +1,4 @@
-"""Capacity against placing one by one, and against numbers made by hand."""
+"""Checks capacity against one-by-one scheduling and against precomputed numbers."""
 
 import random
 from collections import Counter
@@ -118,7 +118,7 @@ def random_pod(choose: random.Random, name: str = "more") -> Data:
 
 
 def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
-    """Place one by one, each decided in full, until nothing fits."""
+    """Schedule copies one at a time, each with a full scheduling cycle, until none fits."""
     options = SchedulingOptions(preemption=False, reuse=False)
     session = Session(objects(cluster), CONFIGURATION, options)
     placed: Counter[str] = Counter()
@@ -150,7 +150,7 @@ def test_capacity_is_what_placing_one_by_one_gives(seed):
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
 def test_sets_at_a_time_are_what_sets_one_by_one_are(seed, monkeypatch):
-    """Some nodes have room for hundreds: once the others are full little is decided pod by pod."""
+    """Some nodes fit hundreds of pods. Once the others are full, few pods are scheduled individually."""
     choose = random.Random(f"sets {seed}")
     monkeypatch.setattr(filling, "_SHORT", choose.choice([1, 2, 5]))
     monkeypatch.setattr(copies, "MOST_WORLDS", choose.choice([3, 16, 4096]))
@@ -179,19 +179,19 @@ def test_sets_at_a_time_are_what_sets_one_by_one_are(seed, monkeypatch):
     assert found.usage.non_zero.tolist() == expected.usage.non_zero.tolist()
     assert [len(pods) for pods in found.usage.pods] == found.usage.pod_count.tolist()
     assert found.next_start == expected.next_start
-    if len(kinds) > 1:  # pods of one kind alone come node by node
+    if len(kinds) > 1:  # with a single pod class, pods are added node by node
         assert named_places(found) == named_places(expected)
 
 
 def named_places(cluster: ClusterState) -> list[tuple[str, int, int, int]]:
-    """Every pod with its node, its place there and its class."""
+    """Return each pod with its node, its position on that node, and its class."""
     table = cluster.pods
     columns = (table.node.tolist(), table.place.tolist(), table.pod_class.tolist())
     return [(r.full_name, *values) for r, *values in zip(table.records, *columns, strict=True)]
 
 
 def huge_node(choose: random.Random, name: str) -> Data:
-    """A node that takes hundreds of pods, and may be in a zone with others."""
+    """Build a node that fits hundreds of pods and may share a zone with others."""
     amounts = {
         "cpu": choose.choice(["60", "500", "8Ei"]),
         "memory": choose.choice(["1Ti", "1Ei"]),
@@ -201,7 +201,7 @@ def huge_node(choose: random.Random, name: str) -> Data:
 
 
 def repelling(choose: random.Random) -> Data:
-    """Maybe an anti-affinity that some nodes know nothing of."""
+    """Randomly return an anti-affinity whose topology key some nodes may lack."""
     if choose.random() < 0.5:
         return {}
     term = {"topologyKey": choose.choice(["rack", ZONE]), "labelSelector": {}}
@@ -450,7 +450,7 @@ def test_missing_nodes():
     question = FillingQuestion([ask(pod("m", cpu="1"))])
 
     assert estate.capacity(question).filling.sets == 1
-    # A copy of n1 holds 3: its daemon comes along, its other pods do not.
+    # A copy of n1 fits 3 pods: it gets the DaemonSet pod, but not the other pods of n1.
     found = [estate.missing_nodes(question, wanted, [AddNode(like="n1")]).nodes for wanted in (2, 4, 5, 40)]
     assert found == [1, 1, 2, 13]
 
@@ -485,7 +485,7 @@ def test_no_number_of_nodes_may_help():
 
 @pytest.mark.parametrize("names", [("n1",), ("n1", "n2")], ids=["one node", "several"])
 def test_nodes_without_bound_end_at_the_limit(names):
-    """Where one node takes all there is nothing to choose, and pods need not be placed one by one."""
+    """If one node fits everything, there is no choice to make, so pods need not be scheduled one by one."""
     with max_calls(150_000):
         found = capacity([node(name, cpu="8Ei", pods="8Ei") for name in names], ask(pod("more")), limit=3_000)
     assert found.filling.sets == 3_000

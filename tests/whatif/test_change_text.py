@@ -1,4 +1,4 @@
-"""Changes as people write them, and what they are told of those that have no meaning."""
+"""Parsing changes from text, and the errors for invalid ones."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Devices in what-ifs: what becomes of the claims of pods that go."""
+"""Devices in simulations: what happens to the ResourceClaims of removed pods."""
 
 from typing import Any
 
@@ -21,18 +21,18 @@ TEMPLATE = make(
 
 
 def in_default(made: Any, **meta: Any) -> TopLevel:
-    """The same claim in the namespace of these pods."""
+    """Copy a ResourceClaim into the default namespace, where these pods are."""
     return make(type(made), made.name, "default", meta=meta, spec=made.spec, status=made.status)
 
 
 def gpus(*names: str) -> list[TopLevel]:
-    """One device on each of these nodes, the class, and the template of claims."""
+    """Build one device on each node, the DeviceClass, and the ResourceClaimTemplate."""
     offered = [resource_slice(f"s-{name}", devices("a"), pool=name, on=name) for name in names]
     return [device_class(), TEMPLATE, *offered]
 
 
 def trainer(name: str, on: str = "", **more: Any) -> Data:
-    """A pod with a claim of its own, made from the template if the pod is on a node."""
+    """Build a pod that uses the template. If the pod is bound, its status names the generated ResourceClaim."""
     entry = {"name": "gpu", "resourceClaimTemplateName": "gpu"}
     made = replica(name, on, resourceClaims=[entry], **more)
     if on:
@@ -41,7 +41,7 @@ def trainer(name: str, on: str = "", **more: Any) -> Data:
 
 
 def held_by(name: str, on: str) -> TopLevel:
-    """The claim that was made for a pod, with the device of its node."""
+    """Build the ResourceClaim generated for a pod, allocated to the device on its node."""
     owner = {"kind": "Pod", "name": name, "uid": f"default/{name}", "controller": True}
     held = allocated(f"{name}-gpu", (on, "a"), on=on, reserved_for=(f"default/{name}",))
     return in_default(held, ownerReferences=[owner])
@@ -55,7 +55,7 @@ def run(data: list[Data], more: list[TopLevel], *changes: Any) -> dict[str, str 
 
 
 def test_a_victim_comes_back_with_a_claim_of_its_own():
-    """It was on n1 and is made anew for n2, which is too small for the pod that took its place."""
+    """The victim ran on n1. Its replacement goes to n2, which is too small for the preemptor."""
     cluster = [
         node("n1", cpu="4"),
         node("n2", cpu="2"),
@@ -92,7 +92,7 @@ def test_a_drained_pod_needs_a_device_elsewhere(others: tuple[str, ...], target:
 def test_the_device_of_a_pod_is_taken_until_a_drain_evicts_it(
     shared: bool, evictable: bool, target: dict[str, str | None]
 ):
-    """The only device is within reach of every node; the pod that waits for it comes after what is evicted."""
+    """Every node can access the only device. The pod that needs it is scheduled after the evicted pod."""
     old = trainer("old", "n1", labels={"app": "old"}, priority=1)
     held = held_by("old", "pool")
     if shared:
@@ -117,7 +117,7 @@ def test_the_device_of_a_pod_is_taken_until_a_drain_evicts_it(
 
 
 def test_a_claim_that_nobody_uses_any_more_follows_its_pod():
-    """The node with its device is gone; PostFilter frees the claim, and the next try finds another device."""
+    """The device's node is gone. PostFilter deallocates the claim, and the retry finds another device."""
     held = in_default(allocated("x", ("gone", "a"), on="gone"))
     cluster = [node("n1"), pod("p", resourceClaims=[{"name": "g", "resourceClaimName": "x"}])]
     assert run(cluster, [*gpus("n1"), held]) == {"p": "n1"}

@@ -1,4 +1,4 @@
-"""Equal pods that no node can hold are only counted: all else ends as if each of them were there."""
+"""Equivalent pods that fit on no node are only counted. All other results are the same as if they were created."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_counting_changes_nothing_else(monkeypatch, effects, sampling, seed):
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("seed", range(4))
 def test_counting_what_is_scaled_changes_nothing_else(monkeypatch, effects, seed):
-    """The workloads run already; other nodes come after they are scaled."""
+    """The workloads are already running, and nodes are added after they are scaled."""
     monkeypatch.setattr(limits, "ONE_BY_ONE", 1)
     cluster, release = _release(seed)
     changes = [Scale(f"{one['kind']}/{one['metadata']['name']}", REPLICAS) for one in release[1::2]]
@@ -114,7 +114,7 @@ def test_counting_what_is_scaled_changes_nothing_else(monkeypatch, effects, seed
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_sides_that_are_compared_count_alike(monkeypatch, tmp_path, seed):
-    """Whatever the second side has more or less: nodes, replicas, what else runs, another way to decide."""
+    """The second side may differ in nodes, replicas, other workloads, or scheduler settings."""
     rng = random.Random(f"sides {seed}")
     cluster, release = _release(seed)
     for name, items in (("cluster", cluster), ("release", release)):

@@ -1,4 +1,4 @@
-"""Daemons that start and end with the labels and taints of their nodes."""
+"""DaemonSet pods that are created and deleted when node labels and taints change."""
 
 import pytest
 

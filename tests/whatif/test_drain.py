@@ -43,9 +43,9 @@ def waves(found: DrainPlan) -> dict[str, int]:
 
 
 def expected_waves(zone: str) -> dict[str, int]:
-    """Pod -> wave, from the budgets' rules alone: each wave of a budget is as large as what it allows.
+    """Compute each pod's wave from the PDB rules alone. Each wave evicts as many pods as a PDB allows.
 
-    Every replacement finds a node in this fixture, so a budget has its whole allowance back in the next wave.
+    Every replacement is scheduled in this fixture, so each PDB has its full allowance again in the next wave.
     """
     documents = [d for d in yaml.load_all(FIXTURE.read_text(), yaml.CSafeLoader) if d]
     rules = {
@@ -158,7 +158,7 @@ def test_a_budget_that_waits_for_a_pod_that_finds_no_node_is_a_deadlock():
 
 
 def test_a_budget_counts_the_pending_replicas_that_find_a_node():
-    """The scheduler goes on while a drain waits: with web-2 placed, web-1 may go."""
+    """Scheduling continues while a drain waits. Once web-2 is scheduled, web-1 can be evicted."""
     cluster = [
         node("n1"),
         node("n2"),
@@ -173,7 +173,7 @@ def test_a_budget_counts_the_pending_replicas_that_find_a_node():
 
 
 def test_a_pending_replica_is_placed_once_a_wave_makes_room():
-    """web-2 bears no blocker in its zone; that one has gone with the first wave."""
+    """web-2 has zone anti-affinity to the blocker, which the first wave evicts."""
     term = {"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "blocker"}}}
     alone = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     cluster = [
@@ -192,7 +192,7 @@ def test_a_pending_replica_is_placed_once_a_wave_makes_room():
 
 
 def test_pods_that_changes_ask_for_are_there_too():
-    """The daemon of an added node takes its part of the room, a further replica lets the budget give way."""
+    """The added node's DaemonSet pod uses some of its capacity, and the extra replica lets the PDB allow eviction."""
     cluster = [
         node("n1", cpu="2"),
         workload("DaemonSet", "agent"),
@@ -208,7 +208,7 @@ def test_pods_that_changes_ask_for_are_there_too():
 
 
 def test_a_pod_that_is_preempted_before_its_turn_is_not_evicted_again():
-    """boss tolerates the cordon and may not return to n2: its replacement takes the place of web-1 on n1."""
+    """boss tolerates the cordon but cannot return to n2, so its replacement preempts web-1 on n1."""
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "keeper"}}}
     elsewhere = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     drained = {"disk": "ssd"}
@@ -288,7 +288,7 @@ def test_an_empty_selector_covers_the_namespace():
 
 
 def test_what_is_owed_counts_by_the_scale_of_the_workload():
-    """A budget in percent counts the replicas that are asked for, not those that are there."""
+    """A percentage PDB is based on the desired replicas, not on the existing pods."""
     deployment = workload("Deployment", "web", 10)
     pods = [web(f"web-abc-{i}", "n1") for i in range(4)]
     for p in pods:

@@ -12,7 +12,7 @@ NODES = [node("n1", cpu="2", labels={"pool": "old"}), node("n2", cpu="2", labels
 
 
 def budget(status: Data | None = None, name: str = "web", **rule: int) -> Data:
-    """A budget over the pods of web."""
+    """Build a PDB that selects the web pods."""
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
@@ -23,7 +23,7 @@ def budget(status: Data | None = None, name: str = "web", **rule: int) -> Data:
 
 
 def drainable(cluster: list[Data], manifests: list[Data] = (), nodes: str = "*", *, together: bool = False):
-    """The check, of a cluster with a release."""
+    """Evaluate the `drainable` expectation for a cluster with a release."""
     (check,) = check_all(
         Expectations(drainable=Drainable(nodes, together)), run(cluster, manifests=manifests)
     )

@@ -1,4 +1,4 @@
-"""Which pending pods get the same answer, each asked about alone."""
+"""Which pending pods get the same result when each is evaluated alone."""
 
 import pytest
 from builders import node, pod, session

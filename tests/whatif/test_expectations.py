@@ -1,4 +1,4 @@
-"""What findings say of the pods that they are about."""
+"""How findings describe the pods that they refer to."""
 
 import pytest
 
@@ -50,7 +50,7 @@ def test_pods_that_a_kubelet_refuses_are_not_schedulable_and_count_as_pending():
 
 
 def operated(*on: str) -> list[Data]:
-    """A stateful set of a custom resource, its pods on nodes or, for an empty name, pending."""
+    """Build a StatefulSet owned by a custom resource, with a pod on each node. An empty name makes the pod pending."""
     own = workload("StatefulSet", "prom", len(on))
     own["metadata"]["ownerReferences"] = [
         {"apiVersion": "monitoring.coreos.com/v1", "kind": "Prometheus", "name": "main", "controller": True}

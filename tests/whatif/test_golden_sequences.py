@@ -1,4 +1,4 @@
-"""A single pass of the simulator takes the decisions of kube-scheduler in golden sequences."""
+"""A single simulator pass makes the same decisions as kube-scheduler in the golden sequences."""
 
 import pickle
 from pathlib import Path
@@ -28,9 +28,9 @@ CASES = [
 
 
 def decided_in_turn(case: GoldenCase, *, travels: bool) -> list[tuple[str, str | None, list[str]]]:
-    """Name, node and victims of each candidate at its turn; golden sequences follow the list, not the queue.
+    """Return the name, node and victims of each pod, in list order as in the golden sequences, not queue order.
 
-    A session that travels is another copy for each of them.
+    If `travels` is set, each pod is scheduled in a new copy of the session.
     """
     scenario = case.scenario
     gates = feature_gates(scenario.version, scenario.gates)

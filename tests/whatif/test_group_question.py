@@ -1,4 +1,4 @@
-"""A member is judged in the cycle of its group, together with those that wait and those that are asked about."""
+"""A pod is evaluated in its group's scheduling cycle, together with pending members and members in the input."""
 
 import pytest
 from builders import made, node, pod, session
@@ -14,7 +14,7 @@ TWO = [node("a"), node("b")]
 
 
 def answers(objects, asked, *, gates=None):
-    """Outcome, node and group of each pod that is asked about."""
+    """Return the outcome, node and group of each pod in `asked`."""
     where = session(*objects, version=V1_37, gates=GATES["1.37"] if gates is None else gates)
     pods = [made(data) for data in asked]
     before, found = where.cluster.pods.node.tolist(), []

@@ -1,4 +1,4 @@
-"""Many pods while victims still terminate, several workloads that roll at once, and the order in which pods arrive."""
+"""Scheduling many pods while victims terminate, concurrent rollouts, and pod arrival order."""
 
 import random
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Jobs that run no pods, and jobs whose pods are replaced only once they have ended."""
+"""Jobs that run no pods, and Jobs whose pods are replaced only after they terminate."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Spread constraints that the result of a rolling update does not keep."""
+"""Topology spread constraints that are violated at the end of a rolling update."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Members of a stateful set are created one after another, but for `podManagementPolicy: Parallel`."""
+"""StatefulSet replicas are created one at a time, unless `podManagementPolicy` is `Parallel`."""
 
 from typing import Any
 
@@ -28,7 +28,7 @@ def member(ordinal: int, on: str = "n1", cpu: str = "1", status: Data | None = N
 
 
 def states(found: SimulationResult) -> dict[str, str | None]:
-    """Pod -> its node, what its creation waits for, or None where it is pending."""
+    """Map each pod to its node, to what its creation waits for, or to None if it is pending."""
     return {t.pod.name: t.node or (f"waits for {t.waits_for}" if t.waits_for else None) for t in found.tasks}
 
 
@@ -56,7 +56,7 @@ def test_parallel_creates_all():
 
 
 def test_a_member_is_created_once_the_one_before_has_room_after_all():
-    """db-0 fits only after the evictions of another pod; its followers come then."""
+    """db-0 fits only after another pod's evictions. The later replicas are created after that."""
     cluster = [
         node("n1", cpu="4", labels={"disk": "ssd"}),
         pod("anchor", cpu="1", nodeName=None, labels={"app": "anchor"}),

@@ -1,4 +1,4 @@
-"""The fewest nodes that a target needs: the number is right, whatever the nodes gain, and few tries find it."""
+"""The search for the fewest nodes that reach a target is correct for any gain per node, and needs few tries."""
 
 import pytest
 from hypothesis import given
@@ -9,7 +9,7 @@ from kschedctl.workloads.limits import SUPPORTED_NODES
 
 
 def tries_for(gains, target, now=0, shapes=1):
-    """What is found, and the numbers that were tried; the count ends at the target, as fillings do."""
+    """Return the search result and the node counts tried. As in a real fill, counting stops at the target."""
     tried = []
 
     def sets_with(count):

@@ -1,4 +1,4 @@
-"""Numbers of the files that are written for this program: each has an end, and none counts as infinite or as none."""
+"""Numbers in kschedctl's own file formats are bounded, and none is treated as infinite or as missing."""
 
 import json
 from importlib.resources import files

@@ -1,4 +1,4 @@
-"""Workloads that have a controller themselves."""
+"""Workloads that are owned by another controller."""
 
 import pytest
 
@@ -22,7 +22,7 @@ from .builders import (
 
 
 def operated(replicas: int = 2) -> list[Data]:
-    """A stateful set of a custom resource, with its pods."""
+    """Build a StatefulSet owned by a custom resource, with its pods."""
     own = workload("StatefulSet", "prom", replicas)
     own["metadata"]["ownerReferences"] = [
         {"apiVersion": "monitoring.coreos.com/v1", "kind": "Prometheus", "name": "main", "controller": True}
@@ -86,7 +86,7 @@ def test_a_budget_counts_by_the_replica_set_unless_a_deployment_has_it(owner, ex
 
 
 def expected_pods(cluster: list[Data], app: str) -> int:
-    """How many pods a budget in percent says there should be."""
+    """Return the expected pod count of a percentage PDB."""
     budget = {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",

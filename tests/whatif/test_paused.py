@@ -1,4 +1,4 @@
-"""Paused deployments are scaled and not rolled out."""
+"""Paused Deployments are scaled but not rolled out."""
 
 from typing import Any
 
@@ -20,14 +20,14 @@ def web(replicas: int, cpu: str, **spec: Any) -> Data:
 
 
 def cluster(*, replica_set: bool = True, paused: bool = False, changed: bool = False) -> list[Data]:
-    """Two pods of 1 cpu; the template may have changed to 3 cpu while the deployment was paused."""
+    """Build two 1-CPU pods. With `changed`, the template was raised to 3 CPUs while the Deployment was paused."""
     more = {"paused": True} if paused else {}
     sets = [owned_replica_set("web-abc", web(2, "1"))] if replica_set else []
     return [*NODES, web(2, "3" if changed else "1", **more), *sets, *PODS]
 
 
 def sizes(found: SimulationResult) -> list[str]:
-    """The cpu of the pods that were made."""
+    """Return the CPU requests of the newly scheduled pods."""
     return [str(t.pod.spec.containers[0].resources.requests["cpu"]) for t in found.tasks if t.placed]
 
 

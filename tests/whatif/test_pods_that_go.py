@@ -1,4 +1,4 @@
-"""What is made anew of pods that a change takes away, and what is not."""
+"""Which pods are recreated after a change removes them."""
 
 import pytest
 

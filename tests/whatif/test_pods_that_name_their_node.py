@@ -1,4 +1,4 @@
-"""Pods that name their node: bound as they are made, admitted or refused by the kubelet of that node."""
+"""Pods with spec.nodeName are bound on creation, then admitted or rejected by that node's kubelet."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from .builders import CONFIGURATION, node, nodes_of, objects, placements, pod, r
 
 
 def refusals(found):
-    """Pod -> why its kubelet refuses it, without the default namespace."""
+    """Map pod names, without the default namespace, to the kubelet's rejection reason."""
     return {task.name.removeprefix("default/"): str(task.refusal) for task in found.refused}
 
 
@@ -110,7 +110,7 @@ def test_a_refused_pod_holds_no_room():
 
 
 def test_a_bare_pod_is_refused_once_and_one_with_a_controller_until_there_is_room():
-    """The pod with priority evicts the victim, and leaves room beside it."""
+    """The high-priority pod preempts the victim, which leaves spare capacity on the node."""
     cluster = [node("n0"), pod("victim", "n0", cpu="4"), pod("large", cpu="1", priority=10)]
     bare = run(cluster, manifests=[pod("p", nodeName="n0", cpu="2")])
     owned = run(cluster, manifests=[workload("ReplicaSet", "web", 1, cpu="2", pod={"nodeName": "n0"})])

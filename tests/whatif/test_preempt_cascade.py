@@ -1,4 +1,4 @@
-"""What becomes of the victims: who moves where, who evicts whom, and that nothing of it stays."""
+"""Preemption cascades: where victims move, which pods they preempt, and that the cluster is left unchanged."""
 
 from collections import Counter
 
@@ -25,7 +25,7 @@ def follow(asked, vip=VIP, **more):
 
 
 def drawn(victims):
-    """The tree as nested lists of `name fate node`."""
+    """Format the tree as nested lists of `name fate node`."""
     return [
         " ".join(filter(None, (v.pod.name, v.fate.value, v.node)))
         if not v.victims
@@ -89,7 +89,7 @@ def test_victims_evict_in_turn():
 
 
 def test_victims_queue_by_priority():
-    """Of two victims and one place, the more important one gets it, whoever is evicted first."""
+    """If only one of two victims fits, the higher-priority one is scheduled, regardless of eviction order."""
     objects = [
         node("n1"),
         node("n2", cpu="2"),
@@ -109,7 +109,7 @@ def test_nominations_of_lower_pods_are_dropped():
 
 
 def columns(decision: Decision):
-    """All that a decision reads of pods and nodes, for those that were there before."""
+    """Return the state that a decision reads, for the pods and nodes that existed before it."""
     cluster = decision.cluster
     count = decision.pod.id + 1
     usage = cluster.usage

@@ -1,4 +1,4 @@
-"""What is read off a decision: budgets behind each victim, and why nodes are no candidates."""
+"""Details of a preemption decision: the PDBs of each victim, and why nodes are not candidates."""
 
 import pytest
 from builders import HOST, decide, node, pod, session

@@ -1,4 +1,4 @@
-"""What a scenario would have to buy."""
+"""The nodes that a scenario would have to add."""
 
 import pytest
 import yaml
@@ -16,7 +16,7 @@ from .builders import CONFIGURATION, Data, node, objects, workload
 
 
 def basis(*manifests: Data) -> Basis:
-    """A node of two cpus, and a release."""
+    """Build a cluster with one 2-CPU node, and a release."""
     loaded = Session(objects([node("n1", cpu="2")]), CONFIGURATION)
     return Basis(loaded, SchedulingOptions(), Plan(objects(manifests)))
 
@@ -32,9 +32,9 @@ def messages(check: Check) -> list[str]:
 
 
 WEB = workload("Deployment", "web", 7)
-"""Takes four nodes of two cpus: three more."""
+"""Needs four 2-CPU nodes, so three must be added."""
 AGENT = workload("DaemonSet", "agent", cpu="1")
-"""Takes half of every node."""
+"""Uses half of every node."""
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
-"""Releases and drains that real control planes carried out: what runs at the end, and what waits.
+"""Releases and drains recorded on real control planes: which pods end up running and which pending.
 
-Which of equal nodes, and which of equal replicas a controller removes, is chance there: nodes are compared as counts.
+A real cluster chooses randomly among tied nodes, and among equivalent replicas to remove, so the tests
+compare pod counts per node.
 """
 
 import json
@@ -37,10 +38,10 @@ BY_CHANCE: Final = {
     "1.37 drain_job": "how many pods of the job had ended; it differs from run to run",
     "1.37 preempt_scale": "which of equal nodes a preemptor chooses",
 }
-"""What ends otherwise, and why."""
+"""Cases whose results differ because of randomness, with the reason."""
 
 Ends = dict[str, tuple[int, int, Counter[str], list[int]]]
-"""App -> pods placed, pods pending, image/cpu -> pods, how many pods the nodes have, most first."""
+"""Maps each app to: scheduled pods, pending pods, pods per image/cpu, and pods per node in descending order."""
 
 
 def really(after: Any) -> Ends:

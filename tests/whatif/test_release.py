@@ -1,4 +1,4 @@
-"""What an applied manifest keeps of the workload that is there."""
+"""Which fields of an existing workload are kept when a manifest is applied."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Pods that controllers make anew in a run."""
+"""Pods that controllers recreate during a run."""
 
 import json
 import re
@@ -63,7 +63,7 @@ def test_replacement_name_suffix_increments():
 @pytest.mark.skipif(not REAL.is_dir(), reason="what real clusters did is not at hand")
 @pytest.mark.parametrize("name", ["preempt_pair", "preempt_scale"])
 def test_what_a_real_cluster_did(name, tmp_path):
-    """Every node gives one victim, and not the first one both: deletions took longer than the next cycles."""
+    """Each node loses one victim, not the first node both, because deletions outlasted the next cycles."""
     folder, slow = REAL / name, tmp_path / "cluster.json"
     text = (folder / "cluster.json").read_text()
     slow.write_text(re.sub('"terminationGracePeriodSeconds": *0', '"terminationGracePeriodSeconds": 1', text))
@@ -77,5 +77,5 @@ def test_what_a_real_cluster_did(name, tmp_path):
     for app, expected in real.items():
         pods = [made for made in world.pods if made.metadata.labels["app"] == app]
         placed = Counter(made.spec.node_name for made in pods if made.spec.node_name)
-        assert sorted(placed.values()) == sorted(expected["nodes"].values())  # which of equal nodes is chance
+        assert sorted(placed.values()) == sorted(expected["nodes"].values())  # ties are broken at random
         assert sum(not made.spec.node_name for made in pods) == expected["pending"]

@@ -1,4 +1,4 @@
-"""The queue replayed: pods come, change and end at their times."""
+"""Queue replay: pods arrive, change and terminate at set times."""
 
 from typing import Any
 
@@ -73,7 +73,7 @@ def test_a_node_that_comes_wakes_who_waits():
 
 
 def test_pods_wait_for_five_minutes_at_most():
-    """Nothing happens: the flush tries it again, and in vain."""
+    """No event occurs, so the periodic flush retries the pod, which fails again."""
     _, queue = replayed([node("n", cpu="1")], comes(0, pod("big", cpu="3")), until=400)
 
     assert waits(queue) == {"big": (0, None, 2)}

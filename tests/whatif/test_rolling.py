@@ -70,7 +70,7 @@ def test_a_rollout_of_bigger_pods_is_stuck_half_way():
         [node("n1", cpu="5"), *running(4)], deployment(4, cpu="2", maxSurge=0, maxUnavailable=1)
     )
 
-    # 3 old + 1 new of 2 cpu make 5; the next one needs 2 where one old pod frees 1.
+    # 3 old pods and 1 new 2-CPU pod use 5 CPUs. The next new pod needs 2, but an old pod frees only 1.
     assert (done.updated, done.old) == (1, 2)
     assert "Insufficient cpu" in done.stuck
     assert len(left(found)) == 2

@@ -1,4 +1,4 @@
-"""Rolling updates of daemon sets: `updateStrategy`."""
+"""Rolling updates of DaemonSets: `updateStrategy`."""
 
 import pytest
 
@@ -17,7 +17,7 @@ def agents(cpu: str = "1", kind: str = "RollingUpdate", pod: Data | None = None,
 
 
 def cluster(*nodes: Data, without: tuple[str, ...] = ()) -> list[Data]:
-    """Nodes with an old daemon of 1 cpu each."""
+    """Build nodes that each run an old 1-CPU DaemonSet pod, except those in `without`."""
     there = [n["metadata"]["name"] for n in nodes if n["metadata"]["name"] not in without]
     return [*nodes, workload("DaemonSet", "agent", **OTHER), *(daemon(name) for name in there)]
 

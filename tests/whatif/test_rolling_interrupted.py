@@ -1,4 +1,4 @@
-"""Old pods that are pending, one too many, ending, or preempted before their rolling update comes to them."""
+"""Old pods that are pending, surplus, terminating or preempted before the rolling update reaches them."""
 
 from typing import Any
 
@@ -63,7 +63,7 @@ def test_a_member_that_is_preempted_before_its_turn_comes_in_its_new_form_alone(
     both = pod("high", cpu="2", priority=1000)
     found = run(cluster, manifests=[db(2, **OTHER), both], rollout=RolloutMode.ROLLING)
 
-    (lost,) = found.evictions  # the controller has deleted db-1 before
+    (lost,) = found.evictions  # the controller had already deleted db-1
     assert placements(found) == {"high": "n1", "db-1": None, "db-0": None}
     assert lost.victim == "default/db-0"
     assert lost.successor is None

@@ -1,4 +1,4 @@
-"""Rolling updates of stateful sets: which template members get, and which stay."""
+"""Rolling updates of StatefulSets: which template each replica gets, and which replicas are kept."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ NODES = [node("n1", cpu="20")]
 
 
 def stateful(replicas: int, kind: str = "RollingUpdate", start: int = 0, **rolling: Any) -> Data:
-    """The new form: 2 cpu."""
+    """Build the new revision, which requests 2 CPUs."""
     more: Data = {"updateStrategy": {"type": kind, **({"rollingUpdate": rolling} if rolling else {})}}
     if start:
         more["ordinals"] = {"start": start}
@@ -25,12 +25,12 @@ def member(ordinal: int) -> Data:
 
 
 def before(replicas: int, *there: int) -> list[Data]:
-    """The old form, 1 cpu, and those of its members that exist."""
+    """Build the old revision, which requests 1 CPU, and its replicas with the ordinals in `there`."""
     return [*NODES, workload("StatefulSet", "db", replicas, **OTHER), *(member(i) for i in there)]
 
 
 def forms(found: SimulationResult) -> dict[str, str]:
-    """Member that was made -> of which form."""
+    """Map each created replica to its revision, "old" or "new"."""
     cpu = {task.pod.name: task.pod.spec.containers[0].resources.requests["cpu"] for task in found.tasks}
     return {name: "new" if str(amount) == "2" else "old" for name, amount in cpu.items()}
 

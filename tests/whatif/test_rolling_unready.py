@@ -61,7 +61,8 @@ def test_old_pods_that_are_not_ready_do_not_count_as_available():
         unready(replica("web-abc-c", "n1", cpu="1")),
         unready(replica("web-abc-d", "n1", cpu="1")),
     ]
-    # The new ones are too big. One of four may be missing: both that are not ready cannot go, the ready ones stay.
+    # The new pods are too big. One of four may be unavailable, so the two unready pods cannot both be
+    # deleted, and the ready pods stay.
     done, found = roll([node("n1", cpu="4"), *old(4, *pods)], web(4, cpu="3", maxSurge=0, maxUnavailable=1))
 
     assert (done.updated, done.old) == (0, 3)

@@ -1,4 +1,4 @@
-"""What is said of rolling updates that wait for themselves."""
+"""Notes about rolling updates that block themselves."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sessions and clusters travel: what comes out of a pickle gives the same answers, and goes on in the same way."""
+"""Unpickled sessions and clusters give the same results and continue in the same way as the originals."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ FIXTURES = Path(__file__).parents[2] / "fixtures"
 
 
 def copied(value: Any) -> Any:
-    """What another process gets."""
+    """Copy a value through pickle, as when sending it to another process."""
     return pickle.loads(pickle.dumps(value))
 
 
 def told(decision: Decision) -> object:
-    """All that a decision says."""
+    """Return the full content of a decision in comparable form."""
     rows = range(decision.cluster.nodes.count)
     preemption = decision.preemption
     return (
@@ -52,7 +52,7 @@ def told(decision: Decision) -> object:
 
 
 def follow(session: Session, decision: Decision) -> None:
-    """Do what comes of a decision."""
+    """Apply a decision, including any preemption."""
     if decision.preemption is not None and decision.preemption.nominated is not None:
         decision = evict_and_retry(session.scheduler, decision)
     if decision.outcome is Outcome.SCHEDULED:
@@ -144,7 +144,7 @@ CASES = [
 
 
 def answers(cluster: Cluster, candidate: str) -> list[object]:
-    """What `explain` says."""
+    """Return the results of `explain`."""
     return list(explain(cluster, candidate))
 
 

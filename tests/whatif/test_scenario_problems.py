@@ -1,4 +1,4 @@
-"""What is wrong with a scenario file, in words of ours: the field, what belongs there, what is there."""
+"""Scenario file errors name the field, the expected value and the actual value."""
 
 import pytest
 import yaml

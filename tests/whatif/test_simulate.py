@@ -208,7 +208,7 @@ def test_a_bare_pod_of_a_release_replaces_the_one_of_its_name():
 
 
 def test_victims_that_were_placed_in_this_run_go_back_to_the_queue():
-    # `high` needs `db` beside it, so the low ones are there before it comes in a second pass.
+    # `high` has affinity to `db`, so it is scheduled in a second pass, after the low-priority pods.
     affinity = {
         "podAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": [

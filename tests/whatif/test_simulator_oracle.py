@@ -1,4 +1,4 @@
-"""The simulator on random clusters: what it does is what one plain attempt after another would do."""
+"""On random clusters, the simulator matches a naive loop that attempts one pod at a time."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ CONFIGURATION = load_configuration(None, V1_36, feature_gates(V1_36, {}), IN_TRE
 
 @dataclass
 class Plain:
-    """Sorts the queue before every attempt, remembers nothing of earlier ones, and makes no victim anew.
+    """A naive simulator that sorts the queue before every attempt, caches nothing, and does not recreate victims.
 
-    Each decision is taken in full.
+    Every decision runs a full scheduling cycle.
     """
 
     session: Session
@@ -50,7 +50,7 @@ class Plain:
         waiting, moved = list(self.queue), True
         while moved and waiting:
             moved, again = False, []
-            for record in sorted(waiting, key=lambda r: -r.priority):  # stable: equal ones as they came
+            for record in sorted(waiting, key=lambda r: -r.priority):  # stable: ties keep arrival order
                 before = len(self.evicted) + self.cleared
                 if not self._try(record):
                     again.append(record)
@@ -78,7 +78,7 @@ class Plain:
 
 
 def pending(rng: random.Random) -> Iterator[Pod]:
-    """Replicas of a few kinds, so that many are equal, of several priorities, and some that are nominated."""
+    """Yield replicas of a few templates, so that many are equivalent, with mixed priorities and some nominations."""
     kinds = [random_pod(rng, "") for _ in range(5)]
     for i in range(24):
         kind = rng.choice(kinds)
@@ -129,7 +129,7 @@ def play(seed: int) -> Counter[str]:
 
 
 def check(cluster: ClusterState) -> None:
-    """What nodes hold is the sum of the pods on them."""
+    """Check that each node's usage equals the sum of its pods."""
     anew = Usage(cluster.nodes.count, cluster.pods)
     assert np.array_equal(anew.requested, cluster.usage.requested)
     assert np.array_equal(anew.non_zero, cluster.usage.non_zero)

@@ -1,4 +1,4 @@
-"""Failures after a simulation, and the cluster that is left of it."""
+"""Node failures after a simulation, and the cluster that remains."""
 
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim

@@ -1,4 +1,4 @@
-"""Nodes by name or by labels, and the words about those that are not there."""
+"""Selecting nodes by name or labels, and the errors for nodes that are not found."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Transactions: what is done in them, what they answer, and that nothing is left of them."""
+"""Transactions: their operations, their results, and complete rollback."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from tests.whatif.builders import without_controllers
 
 
 def shop(*more: Data) -> Session:
-    """Two nodes of 2 cpu, one of them tainted; one pod runs, one waits."""
+    """Build two 2-CPU nodes, one of them tainted, with one running pod and one pending pod."""
     return session(
         [node("n1", "a", cpu="2"), node("n2", "b", cpu="2", taints=["dedicated=db:NoSchedule"])],
         [pod("old", "n1", cpu="1500m"), pod("waits", cpu="500m")],
@@ -159,7 +159,7 @@ def test_a_pod_that_names_its_node_is_not_scheduled() -> None:
 
 @pytest.mark.parametrize("seed", range(8))
 def test_pods_go_where_a_simulation_puts_them(seed: int) -> None:
-    """One after another, with preemption: the same nodes, and the same pods that have to go."""
+    """Sequential placement with preemption selects the same nodes and the same victims."""
     rng = random.Random(seed)
     candidates = [random_pod(rng, f"c{i}") for i in range(20)]
     for data in candidates:
@@ -384,7 +384,7 @@ def test_claims_of_templates_are_made() -> None:
         assert trial.place("two").node == "n1"
 
 
-# What holds of any transaction
+# Invariants of all transactions
 
 OPERATIONS = ("place", "place some", "preempt", "remove", "change", "lose", "add", "fork", "keep", "undo")
 STEPS = st.lists(st.tuples(st.sampled_from(OPERATIONS), st.integers(0, 999)), min_size=3, max_size=14)
@@ -401,7 +401,7 @@ CHANGES: tuple[Callable[[Transaction, str], None], ...] = (
 
 
 def play(asked: Session, steps: list[tuple[str, int]], look: Callable[[Transaction], None]) -> None:
-    """Do what makes sense of the steps, and look at the end, with everything open."""
+    """Perform the applicable steps, then call `look` while all transactions are still open."""
 
     with Transaction(asked, diagnose=False) as outermost:
         open_ones = [outermost]
@@ -437,7 +437,7 @@ def play(asked: Session, steps: list[tuple[str, int]], look: Callable[[Transacti
 
 
 def everything(asked: Session) -> dict[str, Any]:
-    """What is kept of a cluster, as values."""
+    """Return the cluster state as comparable values."""
     cluster = asked.cluster
     return {
         "nodes": cluster.nodes.objects,
@@ -470,7 +470,7 @@ def test_nothing_is_left_of_a_transaction(seed: int, steps: list[tuple[str, int]
 @settings(max_examples=40)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_a_transaction_decides_as_a_cluster_of_its_objects(seed: int, steps: list[tuple[str, int]]) -> None:
-    """Which nodes fit, and why others do not; ties may fall otherwise, since nodes may be in another order."""
+    """Compare feasible nodes and rejection reasons only. Ties may differ because node order may differ."""
 
     def look(trial: Transaction) -> None:
         candidates = [random_pod(random.Random(number), f"c{number}") for number in range(8)]

@@ -1,4 +1,4 @@
-"""Shares are those of the nodes that take pods."""
+"""Utilization counts only schedulable nodes."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Small problems whose cheapest packing is found by trying every one."""
+"""Small bin-packing problems, solved by exhaustive search."""
 
 import random
 from itertools import product
@@ -7,7 +7,7 @@ import numpy as np
 
 
 def packs(room, counts, requests):
-    """Whether pods fit on nodes, each tried on every node."""
+    """Check by exhaustive search whether the pods fit on the nodes."""
     if not any(counts):
         return True
     at = next(i for i, count in enumerate(counts) if count)
@@ -20,11 +20,11 @@ def packs(room, counts, requests):
 
 
 def random_packing(seed, most):
-    """Two shapes and two kinds of pods, as fields of a problem, and what the cheapest packing costs.
+    """Generate a problem with two node types and two pod classes. Return its fields and the cheapest cost.
 
     Args:
-        seed: of what is random.
-        most: fewer nodes than this of each shape.
+        seed: Random seed.
+        most: Exclusive upper bound on the number of nodes of each type.
     """
     rng = random.Random(seed)
     rooms, prices = [rng.randint(3, 6), rng.randint(7, 12)], [rng.randint(2, 4), rng.randint(4, 8)]

@@ -1,4 +1,4 @@
-"""Catalogues: what is read, and how each mistake is told with its line."""
+"""Loading catalogues, and reporting each error with its line number."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Nodes that can go: each answer is proved by drains from scratch, and none is below what is possible."""
+"""Node consolidation. Fresh drains verify each result, and no result beats the lower bound."""
 
 import random
 from collections import Counter
@@ -57,7 +57,7 @@ def names(found: ShrunkCluster) -> list[str]:
 
 
 def after_each_step(cluster, found: ShrunkCluster) -> Session:
-    """The nodes of a round cordoned, then drained and deleted one after the other, each by a drain of its own."""
+    """Replay each round: cordon its nodes, then drain and delete them one at a time."""
     now = session(cluster)
     for number in range(1, len(found.drains) + 1):
         going = [removal.node.name for removal in found.removed if removal.round == number]
@@ -74,7 +74,7 @@ def after_each_step(cluster, found: ShrunkCluster) -> Session:
 
 
 def random_cluster(rng, count, *, full=0.7):
-    """Nodes of three sizes in three zones, with replicas that are on them as luck had it."""
+    """Build nodes of three sizes in three zones, with randomly placed replicas."""
     sizes = [rng.choice((4, 8, 16)) for _ in range(count)]
     cluster = [sized(f"n{i}", size, f"z{i % 3}") for i, size in enumerate(sizes)]
     free, wanted = [size * 1000 for size in sizes], sum(sizes) * 1000 * (1 - full)
@@ -117,14 +117,14 @@ def test_each_answer_is_proved_and_none_is_below_the_bound(seed, priced):
     assert {n.name for n in left.cluster.nodes.objects} == found.held.keys()
     running = Counter(one["metadata"]["labels"]["app"] for one in cluster if one["kind"] == "Pod")
     assert Counter(pod.pod.labels["app"] for pod in left.cluster.pods.records) == running
-    for name, held in found.held.items():  # with any node less pods are left
+    for name, held in found.held.items():  # removing any further node leaves pods pending
         if held.hold is Hold.ROOM:
             assert not drain(left, OPTIONS, [name]).possible
 
 
 @pytest.mark.parametrize("seed", range(2))
 def test_no_choice_of_nodes_saves_much_more(seed):
-    """Against every choice of six nodes, drained from scratch."""
+    """Compare with every subset of six nodes, each drained from scratch."""
     cluster = random_cluster(random.Random(100 + seed), 6, full=0.5)
     found = shrunk(cluster, shapes=shapes())
     price = {n["metadata"]["name"]: PRICES[int(n["status"]["allocatable"]["cpu"])] for n in cluster[:6]}
@@ -312,7 +312,7 @@ def test_daemons_and_static_pods_do_not_keep_a_node():
 
 
 def test_pods_that_move_twice_are_moved_in_rounds():
-    """What goes only once others have gone is closed in a round of its own."""
+    """A node that can be removed only after others is cordoned in a later round."""
     cluster = random_cluster(random.Random(10), 10, full=0.5)
     found = shrunk(cluster, shapes=shapes())
 

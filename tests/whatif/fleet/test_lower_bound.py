@@ -9,7 +9,7 @@ from .packings import random_packing
 
 
 def problem(**changes):
-    """Two shapes with cpu and pods, one class of ten pods, nothing at home."""
+    """Build a problem with two node types (cpu and pods), ten equivalent pods, and no existing capacity."""
     known = {
         "price": np.array([1.0, 3.0]),
         "shape": np.array([0, 1]),

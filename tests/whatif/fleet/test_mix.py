@@ -1,4 +1,4 @@
-"""Mixes of nodes: each is proved by a simulation from scratch, and none is below what is possible."""
+"""Node mixes. A fresh simulation verifies each mix, and no mix beats the lower bound."""
 
 import random
 
@@ -39,7 +39,7 @@ def counts(fleet, shapes):
 
 
 def from_scratch(cluster, release, shapes, mix, columns):
-    """The simulation with these nodes, as somebody else would run it."""
+    """Run an independent simulation with the nodes of a mix."""
     added = [
         shapes[column.shape].bought(column.zone, count)
         for column, count in zip(columns, mix, strict=True)
@@ -65,7 +65,7 @@ def test_the_cheaper_of_two_shapes():
 
 
 def test_scores_by_a_resource_that_nobody_has():
-    """It is met where scores are first taken: on the one node that is there none are."""
+    """The resource first appears during scoring, which is skipped while there is only one node."""
     args = {
         "scoringStrategy": {"type": "MostAllocated", "resources": [{"name": "nobody.has/this", "weight": 1}]}
     }
@@ -153,7 +153,7 @@ def test_each_answer_is_proved_and_none_is_below_the_bound(seed):
     found = from_scratch(cluster, release, shapes, fleet.mix, fleet.columns)
     assert all(task.placed for task in found.tasks)
     for place, count in enumerate(fleet.mix if fleet.all_tried else ()):
-        if count:  # with any node less pods are left
+        if count:  # with one node fewer, pods stay pending
             less = [n - (at == place) for at, n in enumerate(fleet.mix)]
             found = from_scratch(cluster, release, shapes, less, fleet.columns)
             assert not all(task.placed for task in found.tasks)

@@ -1,4 +1,4 @@
-"""Of which shape a node is."""
+"""Matching existing nodes to node types."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The least by patterns is never above a packing that works, and sharper than one that cuts pods."""
+"""The pattern-based lower bound never exceeds a feasible packing, and is tighter than one that splits pods."""
 
 import numpy as np
 import pytest
@@ -10,7 +10,7 @@ from .packings import random_packing
 
 
 def problem(**changes):
-    """One shape of 4 cores that takes one pod of 3 at a time, ten of these, nothing at home."""
+    """Build a problem with one 4-core node type, ten 3-core pods, and no existing capacity."""
     known = {
         "price": np.array([1.0]),
         "shape": np.array([0]),

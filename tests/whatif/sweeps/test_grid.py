@@ -1,4 +1,4 @@
-"""Sweep files: what varies along axes, and what is wrong with a file."""
+"""Sweep files: axis values and validation errors."""
 
 import pytest
 import yaml
@@ -19,7 +19,7 @@ FINE = {
 
 @pytest.fixture
 def axes_of(tmp_path):
-    """A function that reads axes of a sweep over three nodes."""
+    """Return a function that loads the axes of a sweep over three nodes."""
 
     def read(*axes, **parts):
         path = tmp_path / "sweep.yaml"
@@ -31,7 +31,7 @@ def axes_of(tmp_path):
 
 @pytest.fixture
 def problems(axes_of):
-    """A function that tells what is wrong with axes of a sweep."""
+    """Return a function that lists the errors in the axes of a sweep."""
 
     def tell(*axes, **parts):
         try:
