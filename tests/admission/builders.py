@@ -1,4 +1,4 @@
-"""Small pods and the admission they go through."""
+"""Builders for small pods, and helpers that run them through admission."""
 
 from typing import Any
 
@@ -23,13 +23,13 @@ def container(**fields: Any) -> dict[str, Any]:
 def pod(
     name: str = "p", *, labels: dict[str, str] | None = None, namespace: str = "default", **spec: Any
 ) -> Pod:
-    """A pod that the API server takes, unless a test says something else; spec fields in camelCase."""
+    """Build a pod that is valid by default. Spec fields are given in camelCase."""
     metadata = {"name": name, "namespace": namespace, "labels": labels or {}}
     return written({"metadata": metadata, "spec": {"containers": [CONTAINER], **spec}})
 
 
 def written(manifest: dict[str, Any]) -> Pod:
-    """A pod as a manifest has it."""
+    """Convert a manifest to a pod that retains the original manifest."""
     return with_written(msgspec.convert(manifest, Pod), manifest)
 
 
@@ -47,19 +47,19 @@ def limit_range(name: str, *limits: dict[str, Any], namespace: str = "default") 
 
 
 def admitted(candidate: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
-    """The candidate after admission, which must take it."""
+    """Admit a new pod and assert that it is accepted."""
     result = Admission(context or admission_context()).admit_candidate(candidate)
     assert isinstance(result, AdmittedPod), str(result)
     return result
 
 
 def refusal(candidate: Pod, context: AdmissionContext | None = None) -> list[str]:
-    """What admission has against the candidate, which it must refuse."""
+    """Assert that admission rejects a new pod, and return the errors."""
     result = Admission(context or admission_context()).admit_candidate(candidate)
     assert isinstance(result, Invalid)
     return [str(error) for error in result.errors]
 
 
 def existing(there: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
-    """A pod of the cluster after admission."""
+    """Admit a pod that already exists in the cluster."""
     return Admission(context or admission_context()).admit_existing(there)

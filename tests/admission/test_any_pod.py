@@ -1,4 +1,4 @@
-"""Whatever decodes is admitted or refused; no pod makes admission fail."""
+"""Admission accepts or rejects every pod that decodes, and never crashes."""
 
 import random
 from typing import Any
@@ -44,7 +44,7 @@ NUMBERS = [0, 1, -1, 80, 101, 65536]
 
 
 def anything(kind: types.Type, dice: random.Random) -> Any:
-    """Some value of a type, absurd as often as not."""
+    """Generate a random value of a type, often an absurd one."""
     match kind:
         case types.StructType(fields=fields):
             return {f.encode_name: anything(f.type, dice) for f in fields if dice.random() < 0.45}

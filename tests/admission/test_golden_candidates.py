@@ -1,4 +1,4 @@
-"""The real API server's verdict on every golden candidate at hand, and its words."""
+"""Compares admission with the real API server's verdict and messages for every available golden pod."""
 
 import gzip
 import json
@@ -40,7 +40,7 @@ def without_nulls(value: Any) -> Any:
 
 
 def admission_of(scenario: dict[str, Any]) -> Admission:
-    """The admission behind the golden decisions, which looks for no classes."""
+    """Build the admission used for golden decisions, which does not look up classes."""
     objects = without_nulls(scenario["objects"])
     classes = [msgspec.convert(o, PriorityClass) for o in objects if o["kind"] == "PriorityClass"]
     written = scenario.get("kubernetesVersion")
@@ -56,7 +56,7 @@ def admission_of(scenario: dict[str, Any]) -> Admission:
 
 
 def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
-    """The name of the scenario, what is expected, and what admission says, of each candidate."""
+    """Yield the scenario name, the expected result and the admission result for each pod."""
     with gzip.open(file, "rt") as lines:
         for line in lines:
             case = json.loads(line)
@@ -78,7 +78,7 @@ def test_exactly_the_invalid_candidates_are_refused_in_the_same_words(file: Path
         same.append((expected["outcome"] == "Invalid") == isinstance(found, Invalid))
         wrong += [] if same[-1] else [name]
         if "fieldErrors" in expected:
-            # The API server walks through maps in no order.
+            # The API server iterates over maps in random order.
             words = sorted(map(str, found.errors)) if isinstance(found, Invalid) else []
             told.append(words == sorted(expected["fieldErrors"]))
             wrong += [] if told[-1] else [name]

@@ -1,4 +1,4 @@
-"""Groups and workloads that the API server refuses, in its words, and what it makes of those that it takes."""
+"""The API server's errors for invalid pod groups and Workloads, and how it stores valid ones."""
 
 from typing import Any
 

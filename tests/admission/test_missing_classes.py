@@ -1,4 +1,4 @@
-"""A class that the input lacks may well be in the cluster: the refusal says what to do."""
+"""A class that is missing from the input may exist in the cluster, so the error suggests a fix."""
 
 import pytest
 from builders import admission_context, made, node

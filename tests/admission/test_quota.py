@@ -1,4 +1,4 @@
-"""ResourceQuotas: which pods they count, how much of what, and what they demand."""
+"""ResourceQuotas: which pods and resources they count, and which fields they require."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Gates that objects of a cluster show to be on."""
+"""Inferring enabled feature gates from a cluster's objects."""
 
 import pytest
 from builders import made, pod

@@ -1,4 +1,4 @@
-"""One row a rule: what is written, and what the API server says."""
+"""One row per validation rule, with the input and the API server's error."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Workloads that the API server would refuse since it could not tell which pods are theirs, or how many."""
+"""Workloads that the API server rejects because their selector or replica count is invalid."""
 
 import msgspec
 import pytest
@@ -14,7 +14,7 @@ UNMATCHED = 'Invalid value: {"app":"wbe"}: `selector` does not match template `l
 
 
 def told(kind, spec):
-    """The problems of a workload, each with its path."""
+    """Return a workload's problems, each with its field path."""
     found = msgspec.convert({"kind": kind, "metadata": {"name": "web"}, "spec": spec}, TYPES[kind])
     return [f"{problem.path}: {problem.message}" for problem in workload_problems(found)]
 

@@ -152,7 +152,7 @@ def test_a_pod_of_the_cluster_whose_claim_is_made_from_a_template(tmp_path):
 
 
 def test_a_pod_of_a_workload_of_the_cluster_is_changed_in_its_template(tmp_path):
-    """The API server has put tolerations and a volume into the pod, which are not in the template."""
+    """The API server added tolerations and a volume to the pod that are not in the template."""
     workload = _workload("ReplicaSet", pod={"tolerations": [{"key": "own", "operator": "Exists"}]})
     added = [{"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"}]
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
@@ -173,7 +173,7 @@ def test_a_pod_of_a_workload_of_the_cluster_is_changed_in_its_template(tmp_path)
 
 
 def test_what_admission_fills_in_is_written_into_the_template_or_left_out_of_it(tmp_path):
-    """The API server has put a request, a priority and the name of the scheduler into the pod."""
+    """The API server added a request, a priority and the scheduler name to the pod."""
     workload = _workload("ReplicaSet")
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
     waiting = pod("web-x", owner=owner, cpu="3", priority=0, schedulerName="default-scheduler")

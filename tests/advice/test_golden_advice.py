@@ -46,7 +46,7 @@ def _session(scenario):
 
 @pytest.fixture(scope="module")
 def suggested():
-    """`(scenario, pod, suggestions)` for every candidate that fits nowhere, by file."""
+    """Return `(scenario, pod, suggestions)` for every unschedulable pod, by file."""
     found = {}
     for name in _FILES:
         found[name] = []

@@ -145,7 +145,7 @@ def test_members_that_wait_in_the_cluster():
     loaded = session(objects, version=V1_37, gates=GATES["1.37"], every_failure=True)
     asked = loaded.find("default", "g-1")
     texts = [one.text for one in group_suggestions(loaded, asked, limits=FULL).found]
-    assert "Lower minCount to 1" not in texts  # g-0 would be the one that is placed
+    assert "Lower minCount to 1" not in texts  # g-0 would be scheduled instead
     assert "Lower the cpu request to 666m for each of its 3 pods" in texts
 
 

@@ -1,4 +1,4 @@
-"""No single change is cheaper than what is suggested: all of them are tried on small random clusters."""
+"""No single change is cheaper than the suggested fix. All changes are tried on small random clusters."""
 
 from __future__ import annotations
 

@@ -127,7 +127,7 @@ def test_a_pod_that_names_its_node_is_not_taken_to_another_one():
 
 
 def test_of_equal_nodes_that_one_is_told_that_is_taken_when_it_is_asked_anew():
-    """The search for the pod itself looked at a single node, so that the next one would begin at the second."""
+    """The pod's own search evaluated one node, so the next search would start at the second node."""
     fields = [{"key": "metadata.name", "operator": "In", "values": ["n3"]}]
     terms = [{"matchFields": fields, "matchExpressions": [{"key": "disk", "operator": "Exists"}]}]
     required = {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": terms}}}

@@ -1,4 +1,4 @@
-"""What is kept to save work stays within its bound, and what was used least recently goes first."""
+"""The cache stays within its size limit and evicts the least recently used entry first."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -13,7 +13,7 @@ KB = 1024
 
 
 def kept(cache: BoundedCache[str, int | None]) -> str:
-    """The keys that are there, without counting as use."""
+    """Return the cached keys without marking them as used."""
     return "".join(key for key in "abcd" if key in cache)
 
 

@@ -1,4 +1,4 @@
-"""The log of changes is followed from where one stopped, and forgets what is too old to be worth following."""
+"""Readers resume the change log where they stopped, and the log drops entries too old to be worth replaying."""
 
 from builders import admission_context
 

@@ -1,4 +1,4 @@
-"""Sums over pods that are advanced move by move are those over the pods as they are now."""
+"""Incrementally updated sums over pods equal sums computed from the current pods."""
 
 import random
 from collections.abc import Callable
@@ -16,7 +16,7 @@ APPS = ("a", "b", "c", "d")
 
 
 def of_apps(cluster: ClusterState, *apps: str) -> Callable[[], Ints]:
-    """2 for each pod of one of some apps."""
+    """Return a function that gives weight 2 to each pod of these apps."""
 
     def weights() -> Ints:
         classes = cluster.pods.classes.since(0)
@@ -38,7 +38,7 @@ def come(one: Session, rng: random.Random, name: str, size: int) -> None:
 @pytest.mark.parametrize(("few", "kept"), [(8, 128), (1, 128), (8, 0), (0, 128)])
 @pytest.mark.parametrize("seed", range(3))
 def test_sums_follow_pods(seed: int, few: int, kept: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Few classes or many, new ones among them, with undo, other nodes and sums that nobody asks for a while."""
+    """Covers few and many classes, new classes, undo, node changes, and sums that go unread for a while."""
     monkeypatch.setattr(counts, "_FEW", few)
     monkeypatch.setattr(counts, "_KEPT_OF_CLASS", kept)
     rng = random.Random(seed)

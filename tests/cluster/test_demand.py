@@ -1,4 +1,4 @@
-"""Pods that ask for the same share one demand, whatever else tells them apart."""
+"""Pods with the same requests share one demand, even if they differ otherwise."""
 
 import pytest
 from builders import node, pod, session
@@ -7,7 +7,7 @@ from kschedctl.framework.versions.v1_34 import VERSION as V1_34
 
 
 def resizing(data, cpu):
-    """The pod while its container still holds what it was given before."""
+    """Mark a pod as resizing, with its container still holding the previous CPU amount."""
     data["status"]["containerStatuses"] = [{"name": "main", "resources": {"requests": {"cpu": cpu}}}]
     return data
 

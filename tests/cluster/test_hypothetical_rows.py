@@ -1,4 +1,4 @@
-"""Worlds of single rows read as the real cluster would after the same changes."""
+"""Hypothetical rows have the same values as the real cluster after the same changes."""
 
 import hypothesis.strategies as st
 import numpy as np
@@ -13,7 +13,7 @@ NODES, PODS = 3, 9
 
 
 def world():
-    """Three nodes with three pods each: requests, host ports, one port held twice on n1."""
+    """Build three nodes with three pods each, with requests and host ports. One port is held twice on n1."""
     ports = {
         HTTP: {"containerPort": 80, "hostPort": 80},
         DNS: {"containerPort": 53, "hostPort": 53, "protocol": "UDP", "hostIP": "127.0.0.1"},
@@ -45,7 +45,7 @@ STEPS = st.lists(st.tuples(st.integers(0, NODES - 1), st.integers(0, PODS - 1)),
 
 @given(STEPS)
 def test_a_world_is_the_cluster_after_the_same_changes(steps):
-    """A pod is taken off the row where it is, and put on the row where it is not."""
+    """Each step removes the pod from the row if it is there, and adds it otherwise."""
     cluster = world()
     rows = HypotheticalRows(cluster, np.arange(NODES))
     there = {row: {p for p in range(PODS) if cluster.pods.node[p] == row} for row in range(NODES)}
@@ -62,7 +62,7 @@ def test_a_world_is_the_cluster_after_the_same_changes(steps):
 
 
 def after(cluster, row, changes):
-    """What a row reads once the changes were made to the cluster itself; they are taken back."""
+    """Apply the changes to the real cluster, read the row, and undo them."""
     mark = cluster.mark()
     for sign, moved in changes:
         if sign < 0:

@@ -1,4 +1,4 @@
-"""Selectors over groups of pods agree with selectors over labels, also for groups that come later."""
+"""Matching selectors against pod groups equals matching against labels, also for groups added later."""
 
 import random
 

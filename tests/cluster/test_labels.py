@@ -1,4 +1,4 @@
-"""Label columns answer as selectors do on each node or pod alone."""
+"""Matching on label columns equals matching a selector against each node or pod."""
 
 import hypothesis.strategies as st
 import numpy as np

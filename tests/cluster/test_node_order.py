@@ -36,7 +36,7 @@ def test_nodes_enter_by_name():
 
 
 def tree(*zones):
-    """Nodes a, b, c ... in these zones."""
+    """Build a tree of nodes a, b, c, ... in these zones."""
     return NodeTree((name, {ZONE: zone}) for name, zone in zip("abcdef", zones, strict=False))
 
 

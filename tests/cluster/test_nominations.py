@@ -1,4 +1,4 @@
-"""Nominations: who is nominated where, as a mapping and by rows, through changes and undo."""
+"""Nominations, as a mapping and by row, across changes and undo."""
 
 from builders import node, pod, session
 

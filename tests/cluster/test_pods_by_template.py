@@ -1,4 +1,4 @@
-"""Sums over the pods of some templates are those over all, whatever came, went or changed since these were sorted."""
+"""Sums over pods selected by template equal sums over all pods, despite changes since the pods were indexed."""
 
 import random
 
@@ -16,7 +16,7 @@ KINDS = [
     for app in ("a", "b", "c")
     for cpu in ("1", "2", "3")
 ]
-"""Of three templates, with three sets of labels each."""
+"""Pods of three templates, with three label sets each."""
 
 
 def naive(table, weights):

@@ -1,4 +1,4 @@
-"""Numbers of rows tell rows apart that differ in what nodes offer or pods use, and no others."""
+"""Two rows get the same number exactly if they have the same allocatable resources and usage."""
 
 import random
 
@@ -15,7 +15,7 @@ from kschedctl.simulation.session import Session
 
 
 def content(cluster: ClusterState, rows: Rows, at: int) -> tuple[object, ...]:
-    """What a number stands for."""
+    """Return the values that a row number represents."""
     return (
         rows.allocatable[at].tolist(),
         int(rows.allowed_pods[at]),
@@ -30,7 +30,7 @@ def loaded(nodes: int) -> Session:
 
 
 def change(rng: random.Random, one: Session, at: int) -> None:
-    """Let a pod come or go, or let a node grow."""
+    """Add a pod, remove a pod, or enlarge a node."""
     cluster = one.cluster
     there = [i for i, row in enumerate(cluster.pods.node.tolist()) if row >= 0]
     row = rng.randrange(cluster.nodes.count)
@@ -72,7 +72,7 @@ def test_equal_numbers_mean_equal_contents(
 
 
 def test_a_pod_may_ask_for_what_no_node_and_no_other_pod_has() -> None:
-    """Nobody has looked at what it asks for when the first rows are numbered."""
+    """The pod's requests have not been read yet when the first rows are numbered."""
     one = loaded(2)
     for at in range(3):
         enter(one, pod(f"p{at}", more={f"example.com/new-{at}": "1"}))
@@ -80,7 +80,7 @@ def test_a_pod_may_ask_for_what_no_node_and_no_other_pod_has() -> None:
 
 
 def test_what_comes_next_is_foreseen() -> None:
-    """Two demands have come, the second one to a larger node: what the first makes of such a node has a number."""
+    """After two demands, the second on a larger node, that node type plus the first demand already has a number."""
     one = loaded(4)
     cluster = one.cluster
     rows = np.arange(4)

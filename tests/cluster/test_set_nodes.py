@@ -1,4 +1,4 @@
-"""Changes of the node table: what they do to pods and sums, and that undo leaves no trace."""
+"""How changes to the node table affect pods and sums, and that undo fully restores them."""
 
 import random
 from typing import Any
@@ -38,7 +38,7 @@ def _cluster() -> ClusterState:
 
 
 def _print(cluster: ClusterState) -> dict[str, Any]:
-    """All that a decision reads of nodes and their pods, by name."""
+    """Return the node and pod state that a decision reads, by name."""
     names, records = cluster.nodes.names, cluster.pods.records
     return {
         "order": list(names),

@@ -1,4 +1,4 @@
-"""Undo restores everything that a decision reads (design: one undo journal)."""
+"""Undo restores everything that a decision reads, from a single undo journal."""
 
 import random
 from copy import deepcopy
@@ -17,7 +17,7 @@ PORTS = [{"containerPort": 80, "hostPort": 80}]
 
 
 def world():
-    """Three nodes; pods with requests, ports (one held twice) and nominations."""
+    """Build three nodes, and pods with requests, host ports (one held twice) and nominations."""
     nodes = [node(name, more={GPU: "4"}) for name in ("n1", "n2", "n3")]
     ported = [{"name": "main", "image": "app", "ports": PORTS}]
     pods = [
@@ -35,7 +35,7 @@ def world():
 
 
 def columns(cluster):
-    """Everything that changes, as values."""
+    """Return all mutable state as comparable values."""
     usage, pods = cluster.usage, cluster.pods
     return deepcopy(
         {
@@ -58,7 +58,7 @@ STEPS = st.lists(st.tuples(st.integers(0, 3), st.integers(0, 8), st.integers(0, 
 
 
 def apply(cluster, steps):
-    """Assume, remove, nominate or move the search on; what makes no sense is left out."""
+    """Assume, remove or nominate pods, or advance the search position. Skip steps that do not apply."""
     for action, pod_id, row in steps:
         on_node = cluster.pods.node[pod_id] >= 0
         if action == 0 and not on_node:
@@ -85,7 +85,7 @@ def test_undo_restores_every_column(before, after):
 @settings(max_examples=75)
 @given(steps=STEPS)
 def test_sums_stay_those_of_a_fresh_cluster(steps):
-    """The columns after any changes are those of a cluster that was built that way."""
+    """After any changes, the columns equal those of a cluster built directly in that state."""
     cluster = world().cluster
     apply(cluster, steps)
     table = cluster.pods
@@ -101,7 +101,7 @@ def test_sums_stay_those_of_a_fresh_cluster(steps):
 @settings(max_examples=75)
 @given(steps=STEPS)
 def test_changes_replay_to_the_present(steps):
-    """Caches that follow `changes` arrive where the columns are, undone steps included."""
+    """Caches that follow `changes` end up matching the columns, even after undone steps."""
     cluster = world().cluster
     counts = cluster.usage.pod_count.tolist()
     seen = cluster.changes.end
@@ -115,7 +115,7 @@ def test_changes_replay_to_the_present(steps):
 
 
 def test_a_state_that_comes_back_has_its_number_again():
-    """Numbers of states are never given twice: what was kept of one is not taken for another."""
+    """Revision numbers are never reused, so a cache entry for one state cannot be mistaken for another's."""
     cluster = world().cluster
     seen, start = {cluster.journal.revision}, cluster.journal.revision
     for row in (0, 1, 2):
@@ -128,7 +128,7 @@ def test_a_state_that_comes_back_has_its_number_again():
 
 
 def copies(cluster, pods, rounds):
-    """Pods like these, round after round."""
+    """Return `rounds` copies of these pods, interleaved."""
     return [msgspec.structs.replace(cluster.pods.records[pod].pod) for _ in range(rounds) for pod in pods]
 
 
@@ -160,7 +160,7 @@ def test_copies_at_once_are_what_they_are_one_by_one(pods, rounds):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_rows_of_pods_that_were_entered_go_with_the_fork(seed):
-    """Who keeps something of each row knows the pods that stand in rows that were others' before."""
+    """Per-row caches notice when a new pod reuses the row of a rolled-back pod."""
     choose = random.Random(seed)
     asked = world()
     cluster = asked.cluster
@@ -198,7 +198,7 @@ GROUP = ("default", "team")
 
 
 def arriving(asked, choose, name):
-    """A pod that comes, of a group or of none."""
+    """Build a new pod that may belong to a group."""
     data = pod(name)
     data["status"] = {"startTime": choose.choice(TIMES)}
     if choose.random() < 0.5:

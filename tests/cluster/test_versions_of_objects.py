@@ -1,4 +1,4 @@
-"""Other versions of pods and objects: where they stand, who hears of it, and that undo leaves no trace."""
+"""Updating pods and objects: their list position, cache invalidation, and complete undo."""
 
 import pytest
 from builders import enter, feasible, made, node, pod, session
@@ -13,7 +13,7 @@ def cluster_of(*objects):
 
 
 def listed(cluster, row=0):
-    """Names of the pods of a node in list order."""
+    """Return the names of a node's pods in list order."""
     return [cluster.pods.records[found].name for found in cluster.usage.pods[row]]
 
 
@@ -65,7 +65,7 @@ def test_a_restated_pod_stays_where_it_is_with_another_start():
 
 
 class Kept:
-    """Something that a package keeps of a cluster."""
+    """A per-cluster cache, as a package would keep one."""
 
     def __init__(self, cluster):
         self.classes = len(cluster.objects.all(StorageClass))
@@ -93,7 +93,7 @@ def test_what_knows_of_the_change_is_kept():
 
 
 def test_decisions_see_exchanged_objects():
-    """Equal pods are decided once, as long as nothing moves: a new service changes how its pods spread."""
+    """Results for equivalent pods are cached while nothing changes, but a new Service changes how its pods spread."""
     asked = cluster_of([node("a", "z1"), node("b", "z2")], pod("e", "a", labels={"app": "x"}))
     first = asked.scheduler.decide(enter(asked, pod("w1", labels={"app": "x"})), asked.cluster)
     service = {

@@ -1,11 +1,11 @@
-"""Lines of golden files for tests."""
+"""Builders for golden file lines."""
 
 import gzip
 import json
 
 
 def case(name="c1", *, results=None, pods=("p0",), **scenario):
-    """A case on one empty node; by default every candidate is expected to be scheduled there."""
+    """Build a case with one empty node. By default, every pod is expected to be scheduled there."""
     node = {
         "apiVersion": "v1",
         "kind": "Node",
@@ -22,7 +22,7 @@ def case(name="c1", *, results=None, pods=("p0",), **scenario):
 
 
 def write(path, *cases):
-    """Write cases to a file, zipped where its name says so."""
+    """Write cases to a file, gzipped if its name ends in `.gz`."""
     text = "".join(json.dumps(c) + "\n" for c in cases).encode()
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(gzip.compress(text) if path.suffix == ".gz" else text)

@@ -1,4 +1,4 @@
-"""The first field that differs, and the plugin behind it."""
+"""A comparison reports the first field that differs and the responsible plugin."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What is told to people beside the decision: it changes no decision, and explains what was decided."""
+"""Collecting failure details never changes a decision, and the details explain the decision."""
 
 import numpy as np
 import pytest
@@ -18,7 +18,7 @@ WITH_DEVICES = [file for file in FILES if "dra" in file.category]
 
 
 def decisions(scenario, *, every_failure):
-    """The decision for each candidate alone; errors are left out, which end the asking where they are met."""
+    """Decide each pod independently. Omit decisions with errors, because an error ends the evaluation early."""
     gates = feature_gates(scenario.version, scenario.gates)
     configuration = load_configuration(scenario.config, scenario.version, gates, IN_TREE)
     session = Session(scenario.objects, configuration, replace(GOLDEN, every_failure=every_failure))
@@ -28,7 +28,7 @@ def decisions(scenario, *, every_failure):
 
 
 def decided(file):
-    """The cases in which kube-scheduler decides: not those in which it does not start or ends in a panic."""
+    """Return the cases in which kube-scheduler makes a decision, rather than failing to start or panicking."""
     return [case for case in file.cases() if case.expected is not None]
 
 
@@ -44,7 +44,7 @@ def test_events_are_the_same_whoever_is_asked(file):
 
 
 STOPS_AT_ITS_FIRST_REASON = {"InterPodAffinity", "PodTopologySpread"}
-"""They give one reason and details of what else is against a node."""
+"""These plugins give one reason, and their details list the other problems with a node."""
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.category)

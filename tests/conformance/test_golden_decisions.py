@@ -1,4 +1,4 @@
-"""Our decisions against those of kube-scheduler: the shipped ones always, all others where they are at hand."""
+"""Compares decisions with kube-scheduler's: always the shipped cases, and the full corpus if it is available."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from kschedctl.conformance.table import table_pieces
 from kschedctl.writers.formats import Look
 
 CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
-"""The full corpus beside the repository."""
+"""The full corpus, next to the repository."""
 
 
 def agreement_on(file):

@@ -1,4 +1,4 @@
-"""Finding and reading golden files, and answers that fail."""
+"""Finding and reading golden files, and handling cases that fail."""
 
 import gzip
 import io

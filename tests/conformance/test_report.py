@@ -22,7 +22,7 @@ def scenario(tmp_path):
 
 
 def count(scenario, *pairs, **failure):
-    """Agreement over one case with pairs of golden and our results."""
+    """Compute the agreement for one case from pairs of golden and actual results."""
     expected = tuple(want for want, _ in pairs)
     results = tuple(got for _, got in pairs if got is not None)
     agreement = Agreement()

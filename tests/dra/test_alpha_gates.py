@@ -107,7 +107,7 @@ def test_derived_attributes_while_off(features: Features, expected: str | list[s
 
 
 def partitions(*groups: str) -> list[ResourceSlice]:
-    """Partitions d0, d1, ... of one device that belong to these groups, given as letters."""
+    """Build partitions d0, d1, ... of one device. Each argument lists a partition's groups as letters."""
     sets = [{"name": "set", "counters": {"mem": {"value": "100"}}}]
     parts = [
         device(
@@ -150,7 +150,7 @@ def test_compatibility_groups(
     [pytest.param(OFF, "none", id="off"), pytest.param(IN_1_36, ["r=p1/d0"], id="not known")],
 )
 def test_slices_with_groups_while_off(features: Features, expected: str | list[str]) -> None:
-    """They do not count: the pool is not whole, which keeps its other devices from being allocated, too."""
+    """Such slices are ignored, so the pool is incomplete and its other devices cannot be allocated either."""
     book = ledger(*partitions("", "a"), features=features)
     assert allocate(book, claim("C", exactly())) == expected
 

@@ -1,4 +1,4 @@
-"""Consumption of capacity: policies, rounding and refusals."""
+"""Consumable capacity: request policies, rounding and rejections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Selectors: what they see of a device, and the texts with which they fail."""
+"""CEL device selectors: the device fields they can read, and their error messages."""
 
 from __future__ import annotations
 
@@ -244,7 +244,7 @@ DEVICES = [
 def test_devices_that_look_alike_to_a_selector_have_one_answer(
     selectors: DeviceSelectors, expression: str
 ) -> None:
-    """Whatever a selector can look up, each device is answered as if it were the only one."""
+    """Whatever a selector reads, cached results equal the result for each device alone."""
     shared = [selectors.matches(expression, device) for device in DEVICES]
     alone = []
     for device in DEVICES:

@@ -1,4 +1,4 @@
-"""Selectors that would run without end or fill the memory, and interrupts while one runs."""
+"""Selectors that would never finish or would exhaust memory, and interrupts during evaluation."""
 
 from unittest.mock import Mock
 
@@ -16,7 +16,7 @@ GPU = DeviceFacts("gpu.example.com", {}, {}, allow_multiple_allocations=False)
 
 
 def binding(first, count, step="{0}+{0}"):
-    """Text or list that doubles `count` times."""
+    """Build an expression that doubles a string or list `count` times."""
     body = f"size(x{count}) > 0"
     for i in range(count, 0, -1):
         body = f"cel.bind(x{i}, {step.format(f'x{i - 1}')}, {body})"
@@ -141,7 +141,7 @@ def test_what_could_fill_the_memory_is_refused(expression):
     ],
 )
 def test_what_is_nested_too_deeply_is_no_mistake_of_the_selector(expression):
-    """kube-scheduler compiles them."""
+    """kube-scheduler can compile these expressions."""
     with pytest.raises(UnsupportedError, match="nested too deeply"):
         DeviceSelectors().matches(expression, GPU)
 

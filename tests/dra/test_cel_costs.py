@@ -1,4 +1,4 @@
-"""What calls cost by the table of the API server, and where an expression is given up."""
+"""Call costs from the API server's cost table, and the limit at which evaluation stops."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Comparisons with versions, which kube-scheduler does not compare with other kinds (decided by its code)."""
+"""Comparisons with versions. According to its source, kube-scheduler does not compare them with other types."""
 
 from __future__ import annotations
 

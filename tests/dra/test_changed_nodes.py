@@ -1,4 +1,4 @@
-"""What is kept of devices for all nodes, once some of them are another version."""
+"""Cached device data for all nodes, after some nodes are updated."""
 
 import dra_builders as dra
 import pytest

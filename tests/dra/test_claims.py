@@ -1,4 +1,4 @@
-"""From the entries of a pod to its claims: every text with which that fails."""
+"""Resolving a pod's resourceClaims entries to ResourceClaims, with every error message."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Extended resources that devices provide: classes behind names, and the special claim."""
+"""Extended resources backed by devices: mapping names to DeviceClasses, and the special ResourceClaim."""
 
 from __future__ import annotations
 
@@ -177,7 +177,7 @@ def test_in_1_34_a_class_has_one_name() -> None:
 
 
 def place(book: ClaimLedger, name: str) -> str:
-    """Reserve a pod with one GPU; its fate in one word."""
+    """Reserve a pod that requests one GPU, and return "placed" or the error message."""
     claims = pre_filter(pod(name, containers=[container("1")]), {GPU: 1, "cpu": 1}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)

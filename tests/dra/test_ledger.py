@@ -1,4 +1,4 @@
-"""The ledger: what is held, what undo restores, and what equal nodes share."""
+"""The claim ledger: allocated devices, undo, and results shared by equivalent nodes."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ PICK = 'device.attributes["drv"].model == "a"'
 
 @st.composite
 def slices(draw: st.DrawFn) -> list[ResourceSlice]:
-    """One pool per node, perhaps with counters, and perhaps one for all; serial numbers tell devices apart."""
+    """Draw a pool per node, optionally with counters, and maybe a cluster-wide pool. Devices have distinct serials."""
     found = []
     uses = [{"counterSet": "set", "counters": {"mem": {"value": "2"}}}]
     counted = draw(st.booleans())
@@ -62,7 +62,7 @@ def slices(draw: st.DrawFn) -> list[ResourceSlice]:
 
 @st.composite
 def holders(draw: st.DrawFn) -> list[ResourceClaim]:
-    """Claims that hold devices, existing ones or not."""
+    """Draw ResourceClaims that hold devices, which may or may not exist."""
     held = draw(st.lists(st.tuples(st.sampled_from(NODES), st.integers(0, 2)), max_size=4))
     return [allocated(f"used{i}", (n, f"{n}-d{k}")) for i, (n, k) in enumerate(held)]
 
@@ -182,7 +182,7 @@ def test_slices_count_in_the_order_of_their_names_whatever_file_they_come_from()
 
 
 def test_the_claims_of_a_pod_follow_every_change_and_its_undoing() -> None:
-    """Those that it uses and those made for it."""
+    """This covers claims that the pod uses and claims generated for it."""
     owner = {"kind": "Pod", "name": "p", "uid": "p", "controller": True}
     made, used = claim("made", exactly(), meta={"ownerReferences": [owner]}), allocated("used", ("p1", "a"))
     book = ledger(made, used, allocated("other", ("p1", "b"), reserved_for=("q",)))

@@ -1,4 +1,4 @@
-"""PreFilter and Filter of a pod: the texts, and which claims are unavailable."""
+"""PreFilter and Filter for a pod: the messages, and which ResourceClaims are unavailable."""
 
 from __future__ import annotations
 

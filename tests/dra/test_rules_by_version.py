@@ -58,7 +58,7 @@ def valued(*values: int) -> list[dict[str, Any]]:
 
 
 def slices_of(pool: str, offered: list[dict[str, Any]], driver: str = "drv") -> list[ResourceSlice]:
-    """A pool whose counters stand in a slice of their own."""
+    """Build a pool whose counters are in a separate slice."""
     where = {"pool": pool, "driver": driver, "count": 2}
     return [
         resource_slice(f"{driver}-{pool}-c", [], sharedCounters=counters("10"), **where),
@@ -87,7 +87,7 @@ def test_counters_of_a_refused_device(features: Features, expected: str | list[s
 
 
 def test_counters_stand_in_the_slice_of_the_devices_in_1_34() -> None:
-    """What h1 of slice a takes is no matter of slice b, which has a set of the same name."""
+    """Counters consumed in slice a do not affect slice b, which has a counter set of the same name."""
     offered = [
         resource_slice(
             name, [taking(f"{name}1", "6"), taking(f"{name}2", "6")], sharedCounters=counters("10")

@@ -1,4 +1,4 @@
-"""The search, quirk by quirk: what comes first, what is given back, what is not."""
+"""Quirks of the device search: its order, and what backtracking does and does not release."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ KINDS = (
     {"attributes": {"m": 1, "n": 1}, "capacity": {"c": {"value": "3", "requestPolicy": {"default": "1"}}}},
     {"attributes": {"m": 1}, "capacity": {"c": "3"}, "allowMultipleAllocations": True},
 )
-"""Kinds of devices: plain ones, and those with which a search leaves something behind or shares something."""
+"""Device kinds: plain ones, and ones for which the search leaks state or shares something."""
 
 
 def random_ask(rng: random.Random, name: str, *, alternative: bool = False) -> dict[str, Any]:
@@ -163,7 +163,7 @@ def random_claim(rng: random.Random, name: str) -> ResourceClaim:
 
 
 def random_offer(rng: random.Random) -> list[ResourceSlice | ResourceClaim]:
-    """Devices of few kinds. Some are in use, and of some that are not shared, or no longer so, a share is."""
+    """Generate devices of a few kinds. Some are allocated, and some non-shareable ones still have a share in use."""
     kinds = rng.sample(KINDS, rng.choice([1, 2, 2, 3]))
     names = [f"d{i}" for i in range(rng.randint(2, 5))]
     offered = [device(name, **rng.choice(kinds)) for name in names]
@@ -181,7 +181,7 @@ def random_offer(rng: random.Random) -> list[ResourceSlice | ResourceClaim]:
 def test_leaving_out_equal_devices_changes_no_answer(
     monkeypatch: pytest.MonkeyPatch, features: Features
 ) -> None:
-    selectors = DeviceSelectors()  # the only ones, for speed
+    selectors = DeviceSelectors()  # one shared instance, for speed
     monkeypatch.setattr(allocator, "DeviceSelectors", lambda **_: selectors)
     for seed in range(CASES):
         rng = random.Random(seed)
@@ -197,14 +197,14 @@ def test_leaving_out_equal_devices_changes_no_answer(
 
 
 def test_an_admin_takes_the_equal_device_that_nobody_else_could_have() -> None:
-    """Both are open to the admin, d1 to nobody else: the way back takes it, and leaves d0 to the next request."""
+    """Only the admin request can use d1, so backtracking gives it d1 and leaves d0 for the next request."""
     book = ledger(resource_slice("s", devices("d0", "d1")), allocated("held", ("p1", "d1")))
     both = claim("C", exactly("r0", adminAccess=True), exactly("r1"))
     assert allocate(book, both) == ["r0=p1/d1", "r1=p1/d0"]
 
 
 def test_which_equal_device_is_free_decides_between_failure_and_error() -> None:
-    """With d0 taken, its turn among all devices fails at once; with d1 taken, d0 is there to break the constraint."""
+    """With d0 taken, the All request fails at once. With d1 taken, d0 is free and violates the constraint."""
     book = ledger(resource_slice("s", devices("d0", "d1")))
     later = first_available("r1", exactly("s0", 1, "false"), every("s1"))
     asked = claim("C", exactly("r0"), later, constraints=[{"matchAttribute": "drv/n", "requests": ["r1"]}])
@@ -213,7 +213,10 @@ def test_which_equal_device_is_free_decides_between_failure_and_error() -> None:
 
 
 def test_each_equal_device_leaves_the_leaks_of_its_own_branch_behind() -> None:
-    """Below each of three equal devices x takes 10 four times and then meets its taint: no room is left for it."""
+    """In the branch of each of three equal devices, x leaks 10 four times before its taint rejects it.
+
+    With a total of 60, that exhausts the counter and x no longer fits.
+    """
     offered = [device(f"d{i}") for i in range(3)]
     asked = claim("c", exactly("r0", tolerations=[{"operator": "Exists"}]), exactly("r1", 3))
     found = {
@@ -226,7 +229,7 @@ def test_each_equal_device_leaves_the_leaks_of_its_own_branch_behind() -> None:
 
 
 def test_a_forgotten_value_depends_on_which_equal_device_is_gone() -> None:
-    """Of 1, 0, 1 all are taken, of 0, 1, 1 not: a request remembers one value only."""
+    """The values 1, 0, 1 are accepted but 0, 1, 1 are not, because a request remembers only one value."""
     offered = [device(f"d{i}", attributes={"n": n}) for i, n in enumerate((1, 0, 1, 1))]
     three = claim("B", exactly("r", 3), constraints=[{"distinctAttribute": "drv/n"}])
     found = allocate(ledger(resource_slice("s", offered)), claim("A", exactly()), three)
@@ -240,7 +243,7 @@ def test_1_34_goes_on_with_the_first_alternative_if_the_right_equal_device_is_fr
 
 
 def test_equal_devices_of_two_pools_take_from_counters_of_their_own() -> None:
-    """Taken from p1, a small one leaves too little for the large one there; p2 has an equal one."""
+    """The small device in p1 leaves too little for the large one, so the equal small device in p2 is used."""
     small, large = (
         taking(name, amount, attributes={"m": m}) for name, amount, m in (("s", "3", 0), ("l", "8", 1))
     )
@@ -250,7 +253,7 @@ def test_equal_devices_of_two_pools_take_from_counters_of_their_own() -> None:
 
 
 def test_an_equal_device_with_a_share_left_over_leaves_the_other_to_the_next() -> None:
-    """d1 has room for what the first request takes by default, d0 alone for what the second asks for."""
+    """d1 has enough capacity for the first request's default, but only d0 has enough for the second request."""
     policy = {"c": {"value": "3", "requestPolicy": {"default": "1"}}}
     left = {"request": "r", "driver": "drv", "pool": "p1", "device": "d1"}
     book = ledger(
@@ -262,7 +265,7 @@ def test_an_equal_device_with_a_share_left_over_leaves_the_other_to_the_next() -
 
 
 def test_a_note_of_consuming_nothing_is_taken_back_once() -> None:
-    """Two requests share a device of which they consume nothing; the way back undoes both."""
+    """Two requests share a device and consume none of its capacity. Backtracking undoes both."""
     nothing = {"c": {"value": "4", "requestPolicy": {"default": "0"}}}
     shared = device("d", capacity=nothing, allowMultipleAllocations=True)
     book = ledger(resource_slice("s", [shared]), device_class("none", "false"))
@@ -278,7 +281,7 @@ def test_a_note_of_consuming_nothing_is_taken_back_once() -> None:
     ],
 )
 def test_each_equal_device_leaves_its_leak_behind(total: str, expected: str | list[str]) -> None:
-    """Below d1 and again below d2, which is equal, x takes counters and then breaks the constraint."""
+    """In the branch of d1, and again in that of the equal d2, x consumes counters and then violates the constraint."""
     first = [device(f"d{i}", attributes={"a": a, "m": 0}) for i, a in ((1, 1), (2, 1), (3, 2))]
     offered = [
         resource_slice("s0", first, pool="p0"),
@@ -323,7 +326,7 @@ def test_devices_of_a_slice_for_several_nodes() -> None:
     ids=["1.36", "1.34"],
 )
 def test_all_in_a_later_alternative(features: Features, expected: str | list[str]) -> None:
-    """1.34 goes on with the first alternative after the first device of a later one that wants all."""
+    """After the first device of a later alternative in All mode, 1.34 continues with the first alternative."""
     book = ledger(resource_slice("s", [device("one", attributes={"m": 1})]), features=features)
     same = 'device.attributes["drv"].m == 1'
     wanted = first_available("r", exactly("s0", 2, same), every("s1", same))

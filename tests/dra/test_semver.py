@@ -1,4 +1,4 @@
-"""Semantic versions: the strict grammar, normalisation and precedence."""
+"""Semantic versions: the strict grammar, normalization and precedence."""
 
 from __future__ import annotations
 

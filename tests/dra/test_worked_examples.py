@@ -1,4 +1,4 @@
-"""The worked examples of the behaviour of dynamic resource allocation, as a table."""
+"""A table of worked examples of Dynamic Resource Allocation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Extenders on this machine, and what carries calls to them."""
+"""Fixtures for local extender servers and their transport."""
 
 import ssl
 from pathlib import Path

@@ -160,7 +160,7 @@ def test_nodes_are_scored_as_they_come_back():
 
 
 def sent_back(*items):
-    """A reply to `filter` by objects."""
+    """Build a `filter` response that contains Node objects."""
     return {"filter": {"Nodes": {"items": [{"metadata": {"name": name}} for name in items]}}}
 
 

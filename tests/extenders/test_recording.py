@@ -1,4 +1,4 @@
-"""Recordings of extenders: every exchange once, and the same answers without a server."""
+"""Extender recordings store each exchange once and replay the same responses without a server."""
 
 import json
 

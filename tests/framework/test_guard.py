@@ -1,4 +1,4 @@
-"""Plugins from outside that fail, or do not keep to the contract."""
+"""Out-of-tree plugins that fail or violate the plugin contract."""
 
 import numpy as np
 import pytest
@@ -15,7 +15,7 @@ POINTS = frozenset({P.PRE_FILTER, P.FILTER, P.PRE_SCORE, P.SCORE})
 
 
 def outside(**methods):
-    """A plugin with these methods."""
+    """Build a plugin class with these methods."""
     return type(
         "Outside", (Plugin,), {"spec": PluginSpec(name="Outside", points=POINTS), "score": zeros} | methods
     )

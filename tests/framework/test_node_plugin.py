@@ -1,4 +1,4 @@
-"""Plugins that look at one node at a time decide as those that think in columns."""
+"""Per-node plugins make the same decisions as their vectorized equivalents."""
 
 import numpy as np
 import pytest
@@ -25,7 +25,7 @@ MOST_PODS = 2
 
 
 class OneByOne(NodePlugin):
-    """Room for few pods, no small nodes; the more cpu is free, the better."""
+    """Rejects small nodes and nodes with too many pods, and prefers more free CPU."""
 
     spec = PluginSpec(name="Mine", points=POINTS, reads=Reads.ROW)
 
@@ -41,7 +41,7 @@ class OneByOne(NodePlugin):
 
 
 class InColumns(Plugin):
-    """The same in columns."""
+    """The vectorized equivalent of OneByOne."""
 
     spec = PluginSpec(name="Mine", points=ALL_POINTS, reads=Reads.ROW)
 

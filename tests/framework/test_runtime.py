@@ -13,7 +13,7 @@ from kschedctl.scheduling.decision import Outcome
 
 
 def plugin(name, result):
-    """A plugin whose PreFilter gives a fixed answer."""
+    """Build a plugin whose PreFilter returns a fixed result."""
 
     class Fixed(Plugin):
         def pre_filter(self, pod, cluster):
@@ -24,7 +24,7 @@ def plugin(name, result):
 
 
 def ran(*answers):
-    """PreFilter over plugins A, B, ... with these answers."""
+    """Run PreFilter for plugins A, B, ... that return these results."""
     names = "ABC"[: len(answers)]
 
     class Points:

@@ -1,4 +1,4 @@
-"""The clock around plugins."""
+"""Measuring the time spent in plugins."""
 
 import pytest
 from builders import node, pod, session
@@ -9,7 +9,7 @@ from kschedctl.plugins.registry import IN_TREE
 
 
 class Clock:
-    """A clock that moves when it is told to."""
+    """A clock that the test advances explicitly."""
 
     def __init__(self):
         self.at = 0.0
@@ -29,7 +29,7 @@ def timings(clock):
 
 
 def takes(clock, seconds, inner=lambda: None):
-    """A call that takes so long, another one in the middle of it."""
+    """Return a function that takes `seconds` and calls `inner` halfway through."""
 
     def call():
         clock.at += seconds / 2

@@ -1,4 +1,4 @@
-"""Verdicts of many rows at once."""
+"""Filter verdicts for many rows at once."""
 
 import numpy as np
 

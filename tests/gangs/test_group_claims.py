@@ -51,7 +51,7 @@ CLUSTER = [node("a"), node("b"), CLASS]
 
 
 def claiming(count: int, *own: str) -> list[Data]:
-    """Members that use the shared claim, and claims of their own after it."""
+    """Build members that use the shared ResourceClaim, followed by their own."""
     pods = members("g", count, cpu="1", resourceClaims=[SHARED])
     for member, name in zip(pods, own, strict=False):
         member["spec"]["resourceClaims"] = [SHARED, {"name": "own", "resourceClaimName": name}]
@@ -78,7 +78,7 @@ def test_members_go_anywhere_in_1_36():
 
 
 def test_what_stands_before_a_claim_in_flight_is_mixed_up():
-    """Three devices serve any number of members, since each new claim gets those of the shared one."""
+    """Three devices serve any number of members, because each new claim gets the shared claim's devices."""
     objects = [*CLUSTER, gpus("b", 3), claim("shared"), *(claim(f"own{i}") for i in range(4))]
     objects.append(group("g", 4, version="1.37", resourceClaims=[SHARED]))
     pods = claiming(4, "own0", "own1", "own2", "own3")
@@ -97,7 +97,7 @@ def test_a_group_that_cannot_reach_its_claim_gives_it_up():
     held = {"apiGroup": "scheduling.k8s.io", "resource": "podgroups", "name": "g", "uid": "default/g"}
     objects = [*CLUSTER, gpus("b", 1), claim("shared", allocation=on_c, reservedFor=[held])]
     objects.append(group("g", 1, version="1.37", resourceClaims=[SHARED]))
-    objects.append(pod("low", "a", priority=-1))  # else only preemption has a say
+    objects.append(pod("low", "a", priority=-1))  # otherwise only preemption affects the result
     [line] = play(objects, claiming(1), version=V1_37)
     assert "deallocation of PodGroup ResourceClaim completed" in line
 

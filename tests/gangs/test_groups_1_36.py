@@ -156,7 +156,7 @@ def test_members_of_two_schedulers_end_in_an_error(names):
 
 
 def test_affinity_of_members_placed_in_the_cycle_is_overlooked():
-    """kube-scheduler 1.36 does not add their nodes to the list by which it finds pods with terms."""
+    """kube-scheduler 1.36 does not add their nodes to its list of nodes that have pods with affinity."""
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "web"}}}
     affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     running = [pod(f"w{n}", n, cpu="100m", labels={"app": "web"}) for n in "ab"]

@@ -127,7 +127,7 @@ class TestComposite:
 
 
 def test_a_group_of_which_no_member_is_evaluated_ends_in_an_error():
-    """Its DynamicResources looks for what PreFilter left of some member."""
+    """DynamicResources looks for the PreFilter state of a member and finds none."""
     waiting = members("g", 2)[1:]
     leaving = members("g", 1)
     leaving[0]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"

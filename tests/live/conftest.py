@@ -1,4 +1,4 @@
-"""The server and a kubeconfig that leads to it."""
+"""Fixtures for the fake API server and a kubeconfig that points to it."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -14,14 +14,14 @@ from .server import CERTIFICATE, TOKENS, ApiServer, running
 
 @pytest.fixture
 def server(request: pytest.FixtureRequest, retry_clock: RetryClock) -> Iterator[ApiServer]:
-    """The recording of 1.36, or the one that a test names as parameter."""
+    """Serve the 1.36 recording, or the recording that the test passes as a parameter."""
     with running(getattr(request, "param", "responses")) as api:
         yield api
 
 
 @pytest.fixture
 def kubeconfig(server: ApiServer, tmp_path: Path) -> Path:
-    """A context for each of those whom the recording knows; admin is the current one."""
+    """Write a kubeconfig with a context for each recorded user. The current context is admin."""
     cluster = {"server": server.url, "certificate-authority": str(CERTIFICATE)}
     users = [{"name": who, "user": {"token": token}} for who, token in TOKENS.items()]
     contexts = [{"name": who, "context": {"cluster": "c", "user": who}} for who in TOKENS]
@@ -43,7 +43,7 @@ def kubeconfig(server: ApiServer, tmp_path: Path) -> Path:
 
 @pytest.fixture
 def as_(kubeconfig: Path) -> Callable[[str], Connection]:
-    """A connection in somebody's name."""
+    """Return a function that connects as the given user."""
     return lambda who: connect(str(kubeconfig), who)
 
 

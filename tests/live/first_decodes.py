@@ -17,7 +17,7 @@ PAGE = b'{"metadata": {}, "items": [{"metadata": {"name": "a", "ownerReferences"
 
 
 class Reader:
-    """Gives everybody the same page, at the same moment."""
+    """Returns the same page to all threads at the same moment."""
 
     connection = "the server"
 

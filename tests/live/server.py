@@ -1,7 +1,7 @@
-"""A local HTTPS server that plays the recorded answers of a real API server, and any trouble a test wants.
+"""A local HTTPS server that replays a real API server's recorded responses and can inject faults.
 
-The recording of 1.36 pages nodes by 20 and pods by 100, those of 1.37 nodes by 3 and pods by 5; here that happens
-whatever limit is asked for.
+Page sizes are fixed, whatever limit is requested: 20 nodes and 100 pods in the 1.36 recording, and 3 nodes
+and 5 pods in the 1.37 recordings.
 """
 
 import base64
@@ -30,7 +30,7 @@ _WHO = {token: who for who, token in TOKENS.items()}
 
 @dataclass
 class Reply:
-    """An answer, or a way not to answer."""
+    """A response, or a way of failing to respond."""
 
     status: int = 200
     body: Any = None
@@ -45,7 +45,7 @@ class Reply:
 
 @dataclass
 class Seen:
-    """A request that came in."""
+    """A received request."""
 
     method: str
     path: str
@@ -64,7 +64,7 @@ def items(kind: str, *objects: dict[str, Any], version: str = "v1") -> Reply:
 
 
 class Recording:
-    """The recorded answers, found by who asks, path and page."""
+    """Recorded responses, keyed by user, path and page."""
 
     def __init__(self, name: str) -> None:
         self._answers: dict[tuple[str, str, str], Reply] = {}
@@ -100,7 +100,7 @@ def _page_of(path: str) -> tuple[str, str]:
 
 
 def _is_live(token: str) -> bool:
-    """Tokens of the versions that the recordings are of, and of the inconsistent list, are told by their start."""
+    """Check whether a continue token's resource version belongs to a recording or to the inconsistent list."""
     return _decoded(token).get("rv") in _VERSIONS
 
 
@@ -117,7 +117,7 @@ def _decoded(token: str) -> dict[str, Any]:
 
 
 class ApiServer:
-    """The server: what it has seen, and what it is told to answer out of turn."""
+    """The server's state: received requests, and responses that override the recording."""
 
     tls: ssl.SSLContext
 
@@ -132,7 +132,7 @@ class ApiServer:
         self.hook: Callable[[Seen], None] | None = None
 
     def plan(self, path: str, *replies: Reply) -> None:
-        """Give these answers to the next requests for a path, then the recorded ones."""
+        """Send these responses to the next requests for a path, then return to the recorded ones."""
         self._planned[path] = deque(replies)
 
     def always(self, path: str, reply: Reply) -> None:
@@ -151,7 +151,7 @@ class ApiServer:
         return requested
 
     def paths(self, path: str) -> list[dict[str, str]]:
-        """The queries of all requests for a path."""
+        """Return the query of each request for a path."""
         return [seen.query for seen in self.seen if seen.path == path]
 
     def reply(self, seen: Seen) -> Reply:
@@ -187,14 +187,14 @@ def running(recording: str = "responses") -> Iterator[ApiServer]:
 
 
 def _wait_for_clients() -> None:
-    """Readers that were given up finish their last request; a reset would leak a socket of theirs."""
+    """Let abandoned readers finish their last request, because a reset would leak their socket."""
     for thread in threading.enumerate():
         if thread.name == READER:
             thread.join(60)  # bounded, because the watchdog does not cover the teardown of a failed test
 
 
 class _Server(ThreadingHTTPServer):
-    """Speaks TLS in the thread of each connection, so that no client holds up the others."""
+    """Performs the TLS handshake in each connection's thread, so that one client cannot block the others."""
 
     daemon_threads = True
     api: ApiServer
@@ -209,7 +209,7 @@ class _Server(ThreadingHTTPServer):
             super().finish_request(connection, client_address)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Clients that leave in the middle are what some tests are about."""
+        """Ignore errors, because some tests deliberately disconnect mid-request."""
 
 
 class _Handler(BaseHTTPRequestHandler):

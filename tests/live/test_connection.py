@@ -20,7 +20,7 @@ NOW = datetime(2026, 3, 1, tzinfo=UTC)
 
 @pytest.fixture
 def edit(kubeconfig):
-    """A function that changes the kubeconfig, given its cluster and the user of the current context."""
+    """Return a function that edits the cluster and user of the kubeconfig's current context."""
 
     def edit_with(change):
         data = json.loads(kubeconfig.read_text())
@@ -139,7 +139,7 @@ class TestRefusals:
             take_snapshot(connection, NOW)
 
     def test_an_auth_provider_that_fails(self, edit, closed):
-        """It is not gone on as nobody, which the server would only tell has no rights."""
+        """The client must not continue anonymously, because the server would then only report missing permissions."""
         expired = ".".join(
             base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b"{}", b'{"exp":1}', b"s")
         )
@@ -173,7 +173,7 @@ class TestImpersonation:
 
 
 def test_nothing_but_get_can_be_sent():
-    """There is one place that sends requests, and what it sends is GET."""
+    """Only one call site sends requests, and it sends GET."""
     sources = [path.read_text() for path in Path(kschedctl.live.__file__).parent.glob("*.py")]
     calls = [source.split(".request(", 1)[1].lstrip() for source in sources if ".request(" in source]
     assert len(calls) == 1

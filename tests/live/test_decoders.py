@@ -1,4 +1,4 @@
-"""First decodes in several threads, which crash an interpreter whose decoders are not made before."""
+"""Concurrent first decodes crash the interpreter unless the decoders are created beforehand."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ INTERPRETERS = 200
 
 
 def test_first_decodes_of_four_kinds_in_four_threads():
-    """One interpreter in ten used to die of SIGSEGV."""
+    """One interpreter in ten used to crash with SIGSEGV."""
     command = [sys.executable, str(Path(__file__).with_name("first_decodes.py")), str(INTERPRETERS)]
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=True)

@@ -1,4 +1,4 @@
-"""Credential plugins: what they are told, and what is said where they give no credentials."""
+"""Credential plugins: the input they receive, and the errors when they return no credentials."""
 
 import base64
 import json
@@ -24,7 +24,7 @@ def credential(version=API, **status):
 
 @pytest.fixture
 def with_plugin(kubeconfig, tmp_path, monkeypatch):
-    """A function that makes a plugin of the body of a shell script the only way to log in."""
+    """Return a function that installs a shell script body as the only credential source."""
     monkeypatch.chdir(tmp_path)
 
     def write(body, **settings):
@@ -49,7 +49,7 @@ class TestGood:
 
     def test_a_certificate_and_its_key(self, with_plugin):
         found = credential(clientCertificateData="CERTIFICATE", clientKeyData="KEY")
-        with pytest.raises(ClusterError, match="PEM"):  # given to the TLS library, as they are
+        with pytest.raises(ClusterError, match="PEM"):  # passed to the TLS library unchanged
             nodes_seen_by(connect(with_plugin(f"echo '{found}'")))
 
     def test_a_token_of_the_kubeconfig_goes_first(self, with_plugin, kubeconfig):

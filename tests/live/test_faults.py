@@ -1,4 +1,4 @@
-"""Whatever a server does, at whatever question: a snapshot that says what it lacks, or an error; never more."""
+"""Any server fault on any request yields an error, or a snapshot that lists what is missing. It never crashes."""
 
 from random import Random
 

@@ -1,4 +1,4 @@
-"""When it is asked again, how long it is waited, and when it is given up."""
+"""Retries: when to retry, how long to wait, and when to give up."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from kschedctl.live.trouble import LostAnswer, NoConnection, Unavailable
 
 
 class Clock:
-    """Time that passes only by waiting."""
+    """A clock that advances only when the client sleeps."""
 
     def __init__(self):
         self.now = 100.0
@@ -25,7 +25,7 @@ class Clock:
 
 
 class Replies:
-    """A connection that gives these answers, one after the other, the last for ever."""
+    """A connection that returns these responses in order, then repeats the last one."""
 
     acts_as = ""
 

@@ -1,4 +1,4 @@
-"""Snapshots of a recorded cluster: exactly the right objects, or an error that says what to do."""
+"""Snapshots of a recorded cluster contain exactly the right objects, or fail with an actionable error."""
 
 import gzip
 import json
@@ -34,7 +34,7 @@ def take(connection: Connection, **options: Any) -> Snapshot:
 
 
 def recorded() -> Counter[str]:
-    """How many objects of each kind the recorded lists hold."""
+    """Count the objects of each kind in the recorded lists."""
     seen: dict[tuple[str, str], str] = {}
     with gzip.open(DATA / "responses.jsonl.gz", "rt") as lines:
         for line in lines:
@@ -355,7 +355,7 @@ class TestTrouble:
         assert kinds(take(admin)) == recorded() - Counter(PodDisruptionBudget=1000)
 
     def test_an_interrupt_ends_it(self, admin, server):
-        """As Ctrl-C does; threads that still wait for answers are left to themselves."""
+        """As with Ctrl-C, threads that are still waiting for responses are abandoned."""
 
         class Interrupts:
             def progress(self, what, done, total):

@@ -1,4 +1,4 @@
-"""Snapshots of recorded clusters of 1.37: a default installation, and one with groups of pods."""
+"""Snapshots of recorded 1.37 clusters: a default installation, and one with pod groups."""
 
 import gzip
 import json
@@ -21,12 +21,12 @@ SERVED_WITH_GROUPS = {"podgroups.scheduling.k8s.io", "workloads.scheduling.k8s.i
 
 
 def recorded(name: str) -> Counter[str]:
-    """How many objects of each kind the recorded lists hold."""
+    """Count the objects of each kind in the recorded lists."""
     seen = set()
     with gzip.open(DATA / f"{name}.jsonl.gz", "rt") as lines:
         for body in (json.loads(line)["response"]["body"] for line in lines):
             for item in body.get("items") or ():
-                if uid := item["metadata"].get("uid"):  # what is discovered of the API has none
+                if uid := item["metadata"].get("uid"):  # API discovery items have no UID
                     seen.add((body["kind"].removesuffix("List"), uid))
     return Counter(kind for kind, _ in seen)
 

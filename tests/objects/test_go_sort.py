@@ -14,7 +14,7 @@ def order(count, less):
 
 
 def by_priority(modulus):
-    """Higher priority first; the priority of a position is its remainder."""
+    """Return a comparison that sorts higher priorities first. A position's priority is `position % modulus`."""
     return lambda x, y: x % modulus > y % modulus
 
 

@@ -1,4 +1,4 @@
-"""Kinds by the names that kubectl knows them by."""
+"""Resolving kinds from the names that kubectl accepts."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Which kinds that scheduling does not read may have controllers that make pods."""
+"""Which kinds that the scheduler ignores may have controllers that create pods."""
 
 import pytest
 

@@ -63,7 +63,7 @@ def test_value(text: str, nano: int) -> None:
         ("-0.1n", -1),
         ("1e-100", 1),
         ("0e-100", 0),
-        ("1e2147483648", 1),  # the exponent is cut to 32 bits and so becomes negative
+        ("1e2147483648", 1),  # the exponent is truncated to 32 bits and becomes negative
     ],
 )
 def test_what_is_finer_than_nano_rounds_away_from_zero(text: str, nano: int) -> None:

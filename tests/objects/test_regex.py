@@ -1,4 +1,4 @@
-"""Searching for regular expressions: what Python finds, in a time that grows with the text alone."""
+"""Regular expression search finds the same matches as Python, in time that depends only on the text length."""
 
 import re
 

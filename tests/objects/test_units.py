@@ -1,4 +1,4 @@
-"""Amounts as people write them."""
+"""Human-readable amounts."""
 
 import pytest
 from hypothesis import example, given
@@ -77,7 +77,7 @@ NEAR = st.builds(
     st.integers(-10300, 10300),
     st.integers(-3, 3),
 )
-"""Where rounding changes its mind."""
+"""Values near rounding boundaries."""
 
 
 @given(

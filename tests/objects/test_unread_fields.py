@@ -1,4 +1,4 @@
-"""The list of unread fields is whole: what the Kubernetes client knows, and we do not read, is in it."""
+"""The list of unread fields includes every field that the Kubernetes client has and kschedctl does not read."""
 
 import re
 from collections.abc import Iterator
@@ -14,13 +14,13 @@ LIST = re.compile(r"list\[(\w+)\]", re.IGNORECASE)
 
 
 def models_of(kind: Kind) -> list[str]:
-    """The names of the client's models of a kind, one for each of its versions that the client has."""
+    """Return the client's model names for a kind, one per API version that the client has."""
     names = [version.replace("v", "V", 1) + kind.kind for version in kind.versions]
     return [name for name in names if hasattr(kubernetes.client, name)]
 
 
 def struct_in(type_: inspect.Type) -> inspect.StructType | None:
-    """The struct in a field: itself, optional, or in a list."""
+    """Return the struct type of a field, unwrapping optionals and lists."""
     match type_:
         case inspect.StructType():
             return type_
@@ -33,7 +33,7 @@ def struct_in(type_: inspect.Type) -> inspect.StructType | None:
 
 
 def pairs(struct: inspect.StructType, model: str, seen: set) -> Iterator[tuple[inspect.StructType, str]]:
-    """Our type and the client's model, and those of all fields that both have; status is not looked at."""
+    """Yield (struct, client model) pairs, recursing into the fields that both have, except status."""
     if (struct.cls, model) in seen:
         return
     seen.add((struct.cls, model))
@@ -53,7 +53,7 @@ def pairs(struct: inspect.StructType, model: str, seen: set) -> Iterator[tuple[i
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.kind)
 def test_every_field_of_the_client_is_known(kind):
-    """Where this fails after an update of the client: add the new names to the list."""
+    """If this fails after a client update, add the new field names to the list."""
     missing = [
         (struct.cls.__name__, name)
         for model in models_of(kind)

@@ -1,4 +1,4 @@
-"""DynamicResources in a cluster: rows, statuses, undo and what people are told."""
+"""DynamicResources in a cluster: per-node results, statuses, undo, and explanations."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def session(
 
 
 def without(*points: str) -> dict[str, Any]:
-    """A configuration with the plugin disabled at some extension points."""
+    """Build a configuration that disables the plugin at these extension points."""
     return profile(plugins={point: {"disabled": [{"name": "DynamicResources"}]} for point in points})
 
 
@@ -168,7 +168,7 @@ def test_a_claim_that_is_elsewhere_can_be_freed(reserved_for: tuple[str, ...], f
 
 @pytest.mark.parametrize("every_failure", [False, True])
 def test_nodes_that_others_refuse_free_no_claim(every_failure: bool) -> None:
-    """n1 is refused for its taint before anyone asks for devices there; n2 has the claim but no room."""
+    """n1 is rejected for its taint before devices are checked. n2 has the claim but no free capacity."""
     tainted = node("n1", allocatable=ROOM, taints=[{"key": "k", "effect": "NoSchedule"}])
     full = node("n2", allocatable={**ROOM, "cpu": "0"})
     held = allocated("c", ("n2", "x"), on="n2")
@@ -181,7 +181,7 @@ def test_nodes_that_others_refuse_free_no_claim(every_failure: bool) -> None:
 
 
 def running(name: str, claim_name: str) -> Pod:
-    """A pod on n1 that has used a claim since before the cluster was loaded."""
+    """Build a pod on n1 that was already using a ResourceClaim when the cluster was loaded."""
     who = pod(name, claim_name)
     return replace(who, spec=replace(who.spec, node_name="n1"))
 
@@ -250,7 +250,7 @@ def test_a_claim_made_for_a_pod_is_seen_until_it_is_undone() -> None:
 
 
 def test_pods_that_differ_in_their_claims_alone_are_no_equals() -> None:
-    """By its status the first needs no claim after all; the second has one, and there are no devices."""
+    """The first pod's status says it needs no claim. The second has a claim, and there are no devices."""
     metadata = {"namespace": "d", "labels": {"app": "train"}}
     entries = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
     spec = {"containers": [{"name": "c", "image": "i"}], "resourceClaims": entries}
@@ -326,7 +326,7 @@ def test_a_pod_without_claims_has_no_devices_to_tell() -> None:
 
 
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The nodes that are searched from now on."""
+    """Return a list that records the nodes searched from now on."""
     seen: list[str] = []
     run = DeviceSearch.run
 
@@ -341,7 +341,7 @@ def searches(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 def test_equal_nodes_are_searched_once_for_people_and_told_their_own_devices(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """n1 and n2 are equal, but for names: of the pool that is not whole, of the serials that a selector reads."""
+    """n1 and n2 differ only in names: those of the incomplete pool and of the serials that a selector reads."""
     slices = [resource_slice(f"b-{on}", devices("x"), pool=f"b-{on}", on=on, count=2) for on in ("n1", "n2")]
     selector = 'device.attributes["drv"].serial == "none"'
     held = [allocated(f"x-{on}", (on, "b"), on=on) for on in ("n1", "n2")]
@@ -377,7 +377,7 @@ def test_equal_nodes_are_searched_once_for_the_devices_that_would_be_taken(
 
 
 def test_a_node_is_told_only_of_the_requests_that_are_for_devices_there() -> None:
-    """n1 has `b` by itself, n2 nothing: what is missing for `b` on n2 does not concern n1."""
+    """n1 provides `b` without DRA and n2 does not, so the shortage of `b` is reported only for n2."""
     a, b = (device_class(name, extendedResourceName=f"example.com/{name}") for name in "ab")
     has_b = node("n1", allocatable={**ROOM, "example.com/b": "1"})
     held = [allocated(f"x-{on}", (on, "d"), on=on) for on in ("n1", "n2")]
@@ -390,7 +390,7 @@ def test_a_node_is_told_only_of_the_requests_that_are_for_devices_there() -> Non
 
 
 def test_pods_with_claims_of_all_kinds_see_equal_nodes_as_equal() -> None:
-    """Nodes are equal where devices, what the node offers by itself, and what can be reached are."""
+    """Nodes are equivalent if they have the same devices, allocatable resources and reachable devices."""
     resource = "deviceclass.resource.kubernetes.io/any"
     offers = [{}, {resource: "1"}]
     nodes = [
@@ -414,7 +414,7 @@ def test_pods_with_claims_of_all_kinds_see_equal_nodes_as_equal() -> None:
 
 
 def test_what_preemption_finds_out_of_reach_frees_no_claim() -> None:
-    """Without the pod of lower priority n1 would have room, but not the claim: PostFilter had its say by then."""
+    """Without the low-priority pod, n1 has capacity but cannot reach the claim. PostFilter has run by then."""
     nodes = [node(name, allocatable={**ROOM, "cpu": cpu}) for name, cpu in (("n1", "1"), ("n2", "0"))]
     low, high = pod("low", cpu="1"), pod("high", "c", cpu="1")
     low = replace(low, spec=replace(low.spec, node_name="n1", priority=0))
@@ -429,7 +429,7 @@ def test_what_preemption_finds_out_of_reach_frees_no_claim() -> None:
 
 
 def test_nodes_that_differ_in_what_is_not_asked_for_share_a_search(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No two nodes have the same memory, and labels differ; only what devices could serve counts."""
+    """Every node has different memory and labels, but only resources that devices could provide matter."""
     names = [f"n{i}" for i in range(5)]
     nodes = [
         node(name, {"serial": name}, allocatable={**ROOM, "memory": f"{8000 + i}Mi"})
@@ -508,7 +508,7 @@ def test_without_filter_allocated_claims_are_taken_as_they_are_and_nothing_is_sc
 
 
 def test_a_claim_is_freed_only_where_post_filter_was_asked() -> None:
-    """DefaultPreemption comes first here and makes room, so that DynamicResources is not asked."""
+    """DefaultPreemption runs first here and succeeds, so the DynamicResources PostFilter does not run."""
     names = ("DefaultPreemption", "DynamicResources")
     order = {"disabled": [{"name": "*"}], "enabled": [{"name": name} for name in names]}
     nodes = [node("n1", allocatable={**ROOM, "cpu": "1"}), node("n2", allocatable=ROOM)]
@@ -529,7 +529,7 @@ def test_a_claim_is_freed_only_where_post_filter_was_asked() -> None:
 
 
 def test_a_pod_with_old_and_new_claims_fails_until_1_36_1() -> None:
-    """Scores pair its two claims with one result: the old claim has none."""
+    """Scoring pairs the pod's two claims with a single result, because the old claim has none."""
     found = {}
     for patch in (1, 2):
         questions = session(

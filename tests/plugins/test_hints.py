@@ -11,7 +11,7 @@ from kschedctl.run.wakes import PluginWakes
 
 
 def affinity(kind, *terms, key=HOST):
-    """Required terms that mean pods by one label each: `app=a`."""
+    """Build required affinity terms that each select pods by one label, such as `app=a`."""
     return {
         kind: {
             "requiredDuringSchedulingIgnoredDuringExecution": [
@@ -31,7 +31,7 @@ def spread(app, key=HOST, **more):
 
 
 class Bench:
-    """A waiting pod that one plugin rejected, in a cluster of one node."""
+    """A one-node cluster with a pending pod that one plugin rejected."""
 
     def __init__(self, plugin, waiting, version="1.36", objects=(), gates=None):
         found = version_of(version)

@@ -10,7 +10,7 @@ MIB = 1024 * 1024
 
 
 def holding(name, *images):
-    """A node with images as `(name, MiB)`."""
+    """Build a node with images given as `(name, MiB)`."""
     return node(name, images=[{"names": [image], "sizeBytes": int(size * MIB)} for image, size in images])
 
 

@@ -14,7 +14,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def term(key, app=None, **more):
-    """A term on pods with a label `app`; without one on no pod."""
+    """Build a term that selects pods by their `app` label. Without `app`, it matches no pod."""
     selector = {} if app is None else {"labelSelector": {"matchLabels": {"app": app}}}
     return {"topologyKey": key} | selector | more
 
@@ -32,7 +32,7 @@ def app(name, app, on="", **more):
 
 
 def nodes():
-    """n1 n2 in zone A, n3 n4 in zone B, n5 in none."""
+    """Build n1 and n2 in zone A, n3 and n4 in zone B, and n5 without a zone."""
     return [node(f"n{i}", zone) for i, zone in enumerate(["A", "A", "B", "B", ""], 1)]
 
 
@@ -90,7 +90,7 @@ def test_bootstrap_needs_every_term_to_match_itself():
 
 
 def test_a_match_with_one_of_two_keys_ends_the_bootstrap():
-    """The pod on n5 has the host but no zone: its host counts, so nothing is empty, and no zone is met."""
+    """The pod on n5 matches the host term, so the first-pod exception ends, but no node satisfies the zone term."""
     candidate = app("p", "api", affinity=near(term(HOST, "api"), term(ZONE, "api")))
     expected = {f"n{i}": AFFINITY for i in range(1, 6)}
     assert found([app("a", "api", "n5")], candidate) == expected
@@ -102,7 +102,7 @@ def racks():
 
 
 def test_pairs_are_tested_one_by_one():
-    """Two pods that each match both terms, at (A, 1) and (B, 2): a node at (A, 2) passes."""
+    """Two pods match both terms, at (A, 1) and (B, 2). A node at (A, 2) passes."""
     candidate = app("p", "x", affinity=near(term(ZONE, "api"), term("rack", "api")))
     asked = session(racks(), app("p1", "api", "n1"), app("p2", "api", "n2"))
     assert feasible(decide(asked, candidate)) == ["n1", "n2", "n3"]
@@ -316,7 +316,7 @@ def test_preemption_does_not_reach_other_nodes_of_the_zone():
 
 
 def test_a_pod_that_is_needed_is_no_victim():
-    """Removing the only pod the candidate wants to be near makes the node hopeless."""
+    """Preempting the only pod that satisfies the preemptor's affinity cannot make the node feasible."""
     low = app("low", "web", "n1", priority=1, cpu="4")
     decision = decide(
         session(everywhere_but("n1"), low),
@@ -328,7 +328,7 @@ def test_a_pod_that_is_needed_is_no_victim():
 
 
 def test_removing_the_last_match_makes_the_candidate_the_first_of_its_kind():
-    """Without the victim no pod matches the term any more, and the candidate matches it itself."""
+    """Without the victim, no pod matches the term, and the preemptor matches its own term."""
     low = app("low", "web", "n1", priority=1, cpu="4")
     decision = decide(
         session(everywhere_but("n1"), low),
@@ -344,6 +344,6 @@ def test_a_nominated_pod_keeps_others_away():
 
 
 def test_a_nominated_pod_is_not_noticed_where_the_filter_was_skipped():
-    """Without any term in the cluster that concerns the pod, the plugin skips, hooks and all."""
+    """If no term in the cluster applies to the pod, the plugin is skipped, including its PreFilter extensions."""
     rival = pod("rival", priority=10, nominated="n1", affinity=apart(term(HOST, "api")))
     assert found([rival], app("p", "api", priority=10)) == {}

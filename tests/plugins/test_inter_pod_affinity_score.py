@@ -20,7 +20,7 @@ def term(key, app, **more):
 
 
 def preferring(near=(), apart=()):
-    """Preferred terms as `(weight, term)`."""
+    """Build preferred terms from `(weight, term)` pairs."""
     made = {
         "podAffinity": [{"weight": weight, "podAffinityTerm": one} for weight, one in near],
         "podAntiAffinity": [{"weight": weight, "podAffinityTerm": one} for weight, one in apart],
@@ -51,7 +51,7 @@ INCOMING = preferring(near=[(80, term(ZONE, "cache"))], apart=[(100, term(HOST, 
 
 
 def scores(affinity, *, cordoned=(), args=None, others=()):
-    """Raw and normalised, by node name; None where the plugin skipped."""
+    """Return raw and normalized scores in node name order, or None if the plugin was skipped."""
     asked = session(
         nodes(cordoned),
         EXISTING,
@@ -95,12 +95,12 @@ def test_with_own_preferences(options, raw, normalized):
 
 
 def test_without_own_preferences():
-    """I4: only pods with affinity are looked at."""
+    """Only existing pods that have affinity terms contribute."""
     assert scores(None) == ([1, 1, 20, -30, 0], [62, 62, 100, 0, 60])
 
 
 def test_ignoring_the_preferences_of_others_without_own_ones():
-    """I4: no column, the weight of required terms included."""
+    """The plugin is skipped entirely, so even the weight of required terms does not apply."""
     assert scores(None, args={"ignorePreferredTermsOfExistingPods": True}) is None
 
 
@@ -110,7 +110,7 @@ def test_required_terms_are_no_preferences():
 
 
 def test_divides_first_then_multiplies_and_truncates():
-    """I5: 29 of 100 gives 28."""
+    """29 out of 100 normalizes to 28."""
     zoned = [node(name, zone) for name, zone in zip("abcd", "ABCC", strict=True)]
     pods = [app("c1", "cache", "a"), app("c2", "cache", "b"), app("w", "web", "b")]
     affinity = preferring(near=[(29, term(ZONE, "cache")), (71, term(ZONE, "web"))])
@@ -149,14 +149,13 @@ NOT_PROD = {"matchExpressions": [{"key": "env", "operator": "NotIn", "values": [
     ],
 )
 def test_namespace_selectors(selector, raw, normalized):
-    """I6."""
     affinity = preferring(near=[(10, term(ZONE, "cache", namespaceSelector=selector))])
     others = [namespace("default", env="dev"), namespace("other", env="prod")]
     assert scores(affinity, others=others) == (raw, normalized)
 
 
 def test_required_terms_without_weight_are_no_increments():
-    """The preference is met where no node has the key, the required term where it counts for nothing."""
+    """The preferred term matches on a node without the topology key, and the required term has weight 0."""
     wish = app("w", "cache", "n5", affinity=preferring(near=[(5, term(ZONE, "x"))]))
     need = app("r", "cache", "n1", affinity={"podAffinity": {REQUIRED: [term(ZONE, "x")]}})
     for weight, expected in ((0, None), (1, [100, 100, 0, 0, 0])):
@@ -166,7 +165,7 @@ def test_required_terms_without_weight_are_no_increments():
 
 
 def test_each_profile_has_its_own_weight_for_required_terms():
-    """Both see the same pods, one after the other: what is kept for the one must not serve the other."""
+    """Both profiles see the same pods in turn. Results cached for one must not be used for the other."""
     config = profile(NAME, {"hardPodAffinityWeight": 1})
     args = [{"name": NAME, "args": {"hardPodAffinityWeight": 50}}]
     config["profiles"].append({"schedulerName": "other", "pluginConfig": args})

@@ -1,4 +1,4 @@
-"""Tables outside the plugins that say something of each by its name: a name that is none would be silent."""
+"""Tables keyed by plugin name must use real names, because a wrong name would be silently ignored."""
 
 import pytest
 

@@ -11,7 +11,7 @@ CONFINED = f"{UU} : node(s) didn't satisfy plugin(s) [NodeAffinity]"
 
 
 def labelled(**cells):
-    """A node for each name, with its value of the label `disk`; None: without the label."""
+    """Build a node for each name with the given `disk` label. None omits the label."""
     return [node(name, labels={} if disk is None else {"disk": disk}) for name, disk in cells.items()]
 
 
@@ -156,7 +156,7 @@ def test_added_preferences_count_with_those_of_the_pod():
 
 
 def added_preferences(*weighted):
-    """A profile that adds preferred terms to every pod."""
+    """Build a profile that adds preferred terms to every pod."""
     return profile("NodeAffinity", {"addedAffinity": preferred(*weighted)["nodeAffinity"]})
 
 

@@ -1,4 +1,4 @@
-"""What nodes offer by themselves, once some of them are another version."""
+"""The resources that nodes provide without DRA, after some nodes are updated."""
 
 import dra_builders as dra
 import pytest

@@ -53,7 +53,7 @@ def test_init_containers_hold_ports_only_as_sidecars(restart, counts):
 
 
 def test_used_ports_are_a_set():
-    """Two pods hold the port; when one of them goes, the port is free for the scheduler."""
+    """Two pods hold the port. Once either is removed, the scheduler considers the port free."""
     asked = session(node("n1"), holding((80,)), holding((80,), name="twin"))
     wanting = enter(asked, pod("p", containers=[container((80,))]))
     twin = asked.find("default", "twin")

@@ -41,7 +41,7 @@ def test_room(used, asked, verdict):
 
 
 def without(version, gate):
-    """The changes that switch a gate off together with all that need it."""
+    """Return overrides that disable a feature gate and all gates that depend on it."""
     off, names = {gate: False}, version.gates
     while more := {n for n, g in names.items() if g.default and off.keys() & g.needs} - off.keys():
         off |= dict.fromkeys(more, False)
@@ -90,7 +90,7 @@ def test_reasons_come_in_order():
 
 
 def huge(wanted):
-    """Huge pages must be limited to what is asked for."""
+    """Build a spec whose huge page limit equals its request, as the API requires."""
     requests = {"cpu": "9", "memory": "9Gi"} | wanted
     limits = {name: wanted[name] for name in (GPU, "hugepages-2Mi")}
     return {
@@ -187,7 +187,7 @@ def test_strategies(config, used, asked, score):
 
 
 def test_more_than_there_is_scores_by_default_requests():
-    """Scores count 100m and 200Mi for pods that ask for nothing, so a node can be full without a request."""
+    """Scoring assumes 100m and 200Mi for pods without requests, so such pods can make a node look full."""
     old = [pod(f"old{i}", "n1") for i in range(3)]
     decision = decide(session(node("n1", cpu="350m"), old), pod("p", cpu="1m", memory="1Gi"))
     memory = (8 * 1024 - 3 * 200 - 1024) * 100 // (8 * 1024)

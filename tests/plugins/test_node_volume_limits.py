@@ -33,7 +33,7 @@ EBS = "ebs.csi.aws.com"
 
 
 def disks(*names, driver="ebs"):
-    """A bound claim and its CSI volume for each name."""
+    """Build a bound PVC and its CSI volume for each name."""
     return [
         made
         for name in names
@@ -122,7 +122,7 @@ def test_a_volume_recorded_twice_counts_once():
 
 
 def test_a_disk_inline_and_behind_a_zonal_volume_are_two():
-    """Their handles differ: the zone of an inline disk is not known."""
+    """Their handles differ because the zone of an inline disk is unknown."""
     disk = {"gcePersistentDisk": {"pdName": "d"}}
     zonal = [claim("c", volume="pv"), volume("pv", labels={ZONE: "us-c1-a"}, **disk)]
     state = cluster(node("n1"), csi_node("n1", **{"pd.csi.storage.gke.io": 1}), *zonal)
@@ -179,7 +179,7 @@ def test_preemption_frees_nothing_that_is_recorded_as_attached():
 
 
 def test_evicting_who_shares_the_volume_makes_it_worse():
-    """Its attachment is recorded and still counts, and the volume is new to the node once its user is gone."""
+    """Its VolumeAttachment still counts, and the volume counts as new to the node once its pod is gone."""
     state = cluster(
         node("n1"),
         csi_node("n1", ebs=1),
@@ -237,7 +237,7 @@ def test_an_untranslatable_inline_disk_of_a_pod_on_the_node(limit, claims, outco
 
 
 def test_the_first_pod_in_the_list_is_told_of_several_that_fail():
-    """When a pod goes, the last one of the node's list takes its place."""
+    """When a pod is removed, the last pod in the node's list takes its position."""
     untranslatable = [
         pod(name, {"name": name, "azureDisk": {"diskURI": name, "kind": kind}}, on="n1")
         for name, kind in (("b", "Shared"), ("c", "Dedicated"))

@@ -1,4 +1,4 @@
-"""Plugins from packages, modules and files."""
+"""Loading out-of-tree plugins from packages, modules and files."""
 
 import sys
 from importlib.metadata import EntryPoint
@@ -73,7 +73,7 @@ def test_what_is_no_plugin(folder, reference, message):
 
 @pytest.fixture
 def announced(folder, monkeypatch):
-    """Packages announce Mine and Broken; what was looked for is kept."""
+    """Register Mine and Broken as entry points, and record which groups are looked up."""
     looked: list[str] = []
 
     def entry_points(group):

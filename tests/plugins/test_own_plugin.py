@@ -1,4 +1,4 @@
-"""A plugin from outside: a class with its spec, a registry that holds it, a configuration that enables it."""
+"""An out-of-tree plugin end to end: its class and spec, its registry, and a configuration that enables it."""
 
 import json
 
@@ -32,7 +32,7 @@ class QuietHoursArgs(PluginArgs, frozen=True):
 
 
 class QuietHours(Plugin):
-    """Rejects the nodes that have quiet hours; the longer the name of a node, the better."""
+    """Rejects nodes that have quiet hours, and prefers nodes with longer names."""
 
     spec = PluginSpec(
         name="QuietHours",
@@ -66,7 +66,7 @@ WITH_IT = IN_TREE.with_plugins(QuietHours)
 
 @pytest.fixture
 def ask(tmp_path):
-    """Explain a pod on the nodes a, bb and ccc, under a configuration."""
+    """Return a function that explains a pod on the nodes a, bb and ccc with a given configuration."""
 
     def write(name, data):
         path = tmp_path / name
@@ -127,7 +127,7 @@ def test_its_arguments_are_decoded_strictly(ask):
 
 def test_two_plugins_cannot_have_one_name():
     class Another(NodePorts):
-        """Of the same name by its spec."""
+        """Inherits the spec of NodePorts, and therefore its name."""
 
     with pytest.raises(ValueError, match="two plugins have the name NodePorts"):
         Registry((NodePorts, Another))
@@ -135,7 +135,7 @@ def test_two_plugins_cannot_have_one_name():
 
 
 class Alone(Plugin):
-    """Rejects the nodes that have a pod already."""
+    """Rejects nodes that already have a pod."""
 
     spec = PluginSpec(name="Alone", points=frozenset({ExtensionPoint.FILTER}), reads=Reads.USAGE)
 
@@ -144,7 +144,7 @@ class Alone(Plugin):
 
 
 class OnlyOn(Plugin):
-    """Narrows to one node, which is not there."""
+    """Restricts the search to one node, which does not exist."""
 
     spec = PluginSpec(
         name="OnlyOn",

@@ -37,7 +37,7 @@ def web(name, on="", **more):
 
 
 def cluster_k(**options):
-    """n1 n2 zone A, n3 n4 zone B, n5 zone C, n6 none; so many web pods on each."""
+    """Build n1 and n2 in zone A, n3 and n4 in B, n5 in C, and n6 without a zone, each with web pods."""
     nodes = [node(f"n{i}", zone) for i, zone in enumerate(["A", "A", "B", "B", "C", ""], 1)]
     pods = [
         web(f"w{on}-{i}", on)
@@ -138,7 +138,7 @@ def test_a_cordon_counts_through_its_taint_alone():
 
 
 def test_a_skew_failure_hides_a_missing_label_behind_it():
-    """No node counts for the hosts, since none has both keys; minDomains then keeps the minimum at 0."""
+    """No node has both keys, so no host domain is eligible, and minDomains keeps the minimum at 0."""
     constraints = [hard(HOST, minDomains=2), hard("rack")]
     matching = session(node("n1"), node("n2", labels={"rack": "r"}), web("w", "n2"))
     decision = decide(matching, web("p", topologySpreadConstraints=constraints))
@@ -264,7 +264,7 @@ def replica_set(**selector):
     ],
 )
 def test_default_selector_of_an_owner(owner, fits):
-    """Service and ReplicaSet together: pods of another revision are not spread against."""
+    """The Service and ReplicaSet selectors are combined, so pods of another revision do not count."""
     old = pod("w", "a1", labels={"app": "web", "hash": "h0"})
     objects = [SERVICE, replica_set(app="web", hash="h1")]
     asked = session([node("a1", "A"), node("b1", "B")], old, objects, config=listed(hard(selector=None)))
@@ -295,7 +295,7 @@ def test_default_selector_of_a_replication_controller(spec):
 
 
 def test_a_replication_controller_wins_over_a_service():
-    """Its selector need not match the pod: with both on one key, its value counts."""
+    """The controller's selector need not match the pod. If both selectors use a key, the controller's value wins."""
     controller = {
         "apiVersion": "v1",
         "kind": "ReplicationController",
@@ -307,7 +307,7 @@ def test_a_replication_controller_wins_over_a_service():
     asked = session(
         [node("a1", "A"), node("b1", "B")], pods, SERVICE, controller, config=listed(hard(selector=None))
     )
-    # The pod does not match the selector itself, so that one more than the minimum is still fine.
+    # The pod does not match the selector itself, so a domain with one pod above the minimum still passes.
     assert feasible(decide(asked, web("p", owner=owner))) == ["a1", "b1"]
     more = pod("o2", "b1", labels={"app": "other"})
     asked = session(
@@ -336,14 +336,14 @@ def test_a_bad_selector_of_an_owner_adds_nothing():
 
 
 def test_removing_a_terminating_pod_lowers_a_count_it_was_never_in():
-    """The real scheduler does not look at the deletion in RemovePod, so T makes room by its removal."""
+    """kube-scheduler's RemovePod ignores the deletion timestamp, so removing t lowers the count."""
     nodes = [node("n1", "A"), node("n2", "B")]
     pods = [web("l1", "n1", priority=100), web("l2", "n1", priority=100), web("b", "n2", priority=100)]
     asked = session(nodes, pods, web("t", "n1", priority=1, terminating=True))
     decision = decide(
         asked, web("p", priority=10, topologySpreadConstraints=[hard()], nodeSelector={HOST: "n1"})
     )
-    # Zone B is out of reach by the selector and so counts nothing: only zone A is left, at its own minimum.
+    # The node selector excludes zone B, which leaves zone A as the only domain and thus at the minimum.
     assert decision.outcome is Outcome.SCHEDULED
     constraint = hard(nodeAffinityPolicy="Ignore")
     decision = decide(
@@ -377,7 +377,7 @@ def test_nominated_pods_count_on_their_node(selector, refused):
 
 
 def test_a_nominated_pod_may_raise_the_minimum():
-    """Zone A is the lowest; with the rival there it has as many as B, and one more is fine."""
+    """Zone A has the fewest pods. With the nominated pod it matches B, so it can take one more."""
     nodes = [node("a1", "A"), node("b1", "B")]
     rival = web("rival", priority=10, nominated="a1")
     asked = session(nodes, rival, web("w", "b1"))
@@ -390,7 +390,7 @@ def test_a_nominated_pod_may_raise_the_minimum():
     [pytest.param("Honor", {}, id="honoured"), pytest.param("Ignore", {"a1": SKEW}, id="ignored")],
 )
 def test_a_nominated_pod_counts_where_the_policies_accept_its_node(policy, refused):
-    """With TaintToleration off, the tainted node is tried, and the policy alone decides what counts there."""
+    """With TaintToleration disabled, the tainted node is evaluated, and only the policy decides whether it counts."""
     config = profile(plugins={"filter": {"disabled": [{"name": "TaintToleration"}]}})
     nodes = [node("a1", "A", taints=["k=v:NoSchedule"]), node("a2", "A"), node("b1", "B")]
     rival = web("rival", priority=10, nominated="a1")

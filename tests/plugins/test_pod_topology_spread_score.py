@@ -13,12 +13,12 @@ def soft(key=ZONE, skew=1, labels=WEB, **more):
 
 
 def zoned(zones, cordoned=()):
-    """Nodes n1, n2, ... in these zones; a blank is none."""
+    """Build nodes n1, n2, ... in these zones. A space means no zone."""
     return [node(f"n{i}", zone.strip(), cordoned=f"n{i}" in cordoned) for i, zone in enumerate(zones, 1)]
 
 
 def placed(*counts, labels=WEB):
-    """So many pods on n1, n2, ..."""
+    """Build the given number of pods on each of n1, n2, ..."""
     return [
         pod(f"w{i}-{j}", f"n{i}", labels=labels) for i, count in enumerate(counts, 1) for j in range(count)
     ]
@@ -70,14 +70,13 @@ def test_system_defaults(zones, counts, raw, normalized):
 
 
 def test_a_blank_label_and_none_are_one_domain_of_system_defaults():
-    """Pods on n3, which lacks the label, count for n2, whose label is blank: 4 ln 4 + 4, and ln 5 + 2 for the host."""
+    """Pods on unlabeled n3 count for n2, whose label is empty: 4 ln 4 + 4 for the zone, ln 5 + 2 for the host."""
     nodes = [node("n1", "A"), node("n2", labels={ZONE: ""}), node("n3")]
     asked = session(nodes, placed(1, 1, 3), SERVICE)
     assert scores(decide(asked, pod("p", labels=WEB))) == ([9, 13, 7], [84, 53, 100])
 
 
 def test_different_selectors():
-    """S6."""
     both = WEB | FE
     pods = [
         pod("a", "n1", labels=both),
@@ -105,7 +104,6 @@ def test_different_selectors():
     ],
 )
 def test_a_larger_skew_waters_down(skew, raw, normalized):
-    """S7."""
     assert of("AABBB", (4, 0, 1), [soft(skew=skew)]) == (raw, normalized)
 
 
@@ -114,7 +112,7 @@ def test_a_larger_skew_waters_down(skew, raw, normalized):
     [("Honor", [3, 3, 2, 3], [66, 66, 100, 66]), ("Ignore", [3, 3, 8, 3], [100, 100, 37, 100])],
 )
 def test_taints_policy(policy, raw, normalized):
-    """S8: n4 is tainted, so it cannot be taken, and its pods count only where the policy ignores taints."""
+    """n4 is tainted and so infeasible. Its pods count only if the policy ignores taints."""
     nodes = [*zoned("AAB"), node("n4", "B", taints=["k=v:NoSchedule"]), node("n5", "C")]
     asked = session(nodes, placed(1, 1, 1, 4, 2))
     constraint = soft(nodeTaintsPolicy=policy)
@@ -135,7 +133,7 @@ def test_listed_defaults_ignore_nodes_without_the_label():
 
 
 def test_the_count_of_a_host_ignores_the_inclusion_policies():
-    """With TaintToleration off, a tainted node is feasible, and its own pods count although taints are honoured."""
+    """With TaintToleration disabled, a tainted node is feasible, and its pods count even though taints are honored."""
     off = [{"name": "TaintToleration"}]
     config = profile(plugins={"filter": {"disabled": off}})
     nodes = [node("n1", taints=["k=v:NoSchedule"]), node("n2")]
@@ -172,7 +170,7 @@ def test_all_nodes_lack_the_key():
 
 
 def test_pods_on_nodes_that_lack_one_of_the_keys_do_not_count():
-    """n2 is in zone A but in no rack: it gets 0, and its pods do not burden n1."""
+    """n2 is in zone A but has no rack, so it scores 0 and its pods do not count against n1."""
     nodes = [node("n1", "A", labels={"rack": "r"}), node("n2", "A"), node("n3", "B", labels={"rack": "r"})]
     constraints = [soft(), soft("rack")]
     decision = decide(

@@ -1,4 +1,4 @@
-"""The example plugins in fixtures/plugins: known ones, written anew from what is documented of them."""
+"""The example plugins in fixtures/plugins, which reimplement well-known plugins from their documentation."""
 
 import json
 from pathlib import Path

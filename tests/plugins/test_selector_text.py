@@ -1,4 +1,4 @@
-"""Selectors in words."""
+"""Human-readable descriptions of selectors."""
 
 import pytest
 

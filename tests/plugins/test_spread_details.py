@@ -1,4 +1,4 @@
-"""What PodTopologySpread says to people: per node the skew, per decision the domains and which of them count."""
+"""PodTopologySpread details: the skew of each node, and the domains of each decision and their eligibility."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ def constraint(key: str = ZONE, skew: int = 1, how: str = "DoNotSchedule", **mor
 def decided(
     *constraints: Data, more: tuple[Data, ...] = (), labels: dict[str, str] = WEB, **spec: Any
 ) -> Decision:
-    """The cluster of the worked example: zones a (3 web pods), b (2), c (1), and n6 without a zone (2)."""
+    """Evaluate a pod on zones a (3 web pods), b (2) and c (1), and on n6 without a zone (2)."""
     nodes = [node(f"n{i}", zone) for i, zone in enumerate(("a", "a", "b", "b", "c", ""), 1)]
     places = ("n1", "n1", "n2", "n3", "n4", "n5", "n6", "n6")
     running = [pod(f"w{i}", on, labels=WEB) for i, on in enumerate(places)]

@@ -1,4 +1,4 @@
-"""What can be done about a claim that stops a pod on every node, whichever plugin refuses it first."""
+"""Advice for a PVC that blocks a pod on every node, whichever plugin rejects it first."""
 
 import pytest
 from builders import decide, node, pod, session

@@ -1,4 +1,4 @@
-"""The fixtures of spread and affinity give the answers that their comments promise."""
+"""The spread and affinity fixtures give the results that their comments describe."""
 
 from pathlib import Path
 

@@ -275,7 +275,7 @@ def test_volume_attributes_class(version, gate, claim_class, volume_class, expec
 
 
 def test_an_error_is_what_a_node_gives_when_its_pods_are_evicted():
-    """The claim is free once its user is gone, and only then the volume is looked at."""
+    """The PVC becomes free when its pod is evicted, and only then is the volume checked."""
     wanted, disk = migrated(volumeID="aws://x/y")
     state = cluster(
         node("n1", "a"),
@@ -358,7 +358,7 @@ def test_read_write_once_claims_are_shared_freely():
 
 
 def scores(config, *objects):
-    """Node -> score of this plugin, with its gate on."""
+    """Map each node to its VolumeBinding score, with StorageCapacityScoring enabled."""
     by = scheduler(config, gates={"StorageCapacityScoring": True})
     decision = decide(cluster(*NODES, *objects), pod("p", "c"), by)
     assert decision.scores is not None

@@ -1,4 +1,4 @@
-"""The storage fixture: what is refused where, and in which words."""
+"""The storage fixture: which nodes reject which pods, and with which messages."""
 
 from pathlib import Path
 

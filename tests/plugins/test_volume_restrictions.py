@@ -28,7 +28,7 @@ NODES = (node("n1"), node("n2"))
 
 
 def one_pod(name, namespace="default"):
-    """A bound claim with the access mode ReadWriteOncePod, and its volume."""
+    """Build a bound ReadWriteOncePod PVC and its volume."""
     modes = ["ReadWriteOncePod"]
     return (
         claim(name, volume=f"pv-{namespace}-{name}", namespace=namespace, accessModes=modes),
@@ -125,7 +125,7 @@ def test_a_nominated_user(members, expected):
     state.nominate(pod_named(state, "x").id, "n2")
     decision = decide(state, strong("c"))
     assert list(reasons(decision)) == expected
-    # The nominated pod holds the claim on its own node only, so the user can be evicted from the other.
+    # The nominated pod holds the PVC only on its own node, so the current user can be evicted from the other.
     assert decision.preemption is None or victims(decision) == {"n1": ["q"]}
 
 
@@ -136,7 +136,7 @@ def test_a_nominated_user_holds_the_claim_against_eviction():
 
 
 def test_a_user_that_mounts_the_claim_twice_counts_twice_when_it_goes():
-    """The claim counts once, its two volumes take two away: the other user need not go."""
+    """The PVC is counted once but subtracted once per volume, so the other pod need not be evicted."""
     twice = [{"name": name, "persistentVolumeClaim": {"claimName": "c"}} for name in ("one", "two")]
     state = cluster(node("n1"), *one_pod("c"), pod("v", *twice, on="n1"), pod("w", "c", on="n1", priority=5))
     assert victims(decide(state, strong("c"))) == {"n1": ["v"]}

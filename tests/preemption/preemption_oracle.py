@@ -24,12 +24,12 @@ from kschedctl.scheduling.decision import Decision
 
 @dataclass(frozen=True)
 class Expected:
-    """What preemption has to find.
+    """The expected result of preemption.
 
     Attributes:
-        candidates: node row -> victims in order, and those of them that break a budget.
-        failed: node row -> why it is no candidate.
-        chosen: rows on which the choice can fall, by name.
+        candidates: Maps a node row to its victims in order, and to the victims that violate a PDB.
+        failed: Maps a node row to the reason it is not a candidate.
+        chosen: Rows that may be selected, sorted by name.
     """
 
     candidates: dict[int, tuple[tuple[int, ...], frozenset[int]]]
@@ -38,7 +38,7 @@ class Expected:
 
 
 def expected(decision: Decision) -> Expected:
-    """Try every potential node of a decision that found no feasible one."""
+    """Evaluate preemption on every potential node of a decision that found no feasible node."""
     assert decision.framework is not None
     cluster = decision.cluster
     oracle = _Oracle(decision.framework, decision.pod, cluster)
@@ -94,7 +94,7 @@ class _Oracle:
         return start_of(self.cluster.pods.records[pod].pod.status.start_time)
 
     def refused(self, row: int) -> Status | None:
-        """Why the pod does not fit, without the pods nominated to the node or with them."""
+        """Return why the pod does not fit, with or without the pods nominated to the node."""
         name = self.cluster.nodes.names[row]
         nominated = [
             other
@@ -161,7 +161,7 @@ class _Oracle:
 
 
 def covers(budget: PodDisruptionBudget, record: PodRecord) -> bool:
-    """Whether a budget covers a pod; pods without labels, and selectors without requirements, never match."""
+    """Check whether a PDB selects a pod. Pods without labels and empty selectors never match."""
     try:
         selector = parse_label_selector(budget.spec.selector)
     except SelectorError:
@@ -176,7 +176,7 @@ def covers(budget: PodDisruptionBudget, record: PodRecord) -> bool:
 
 
 def found(decision: Decision) -> Expected:
-    """What was found, in the shape of the oracle."""
+    """Return the actual result in the oracle's format."""
     result = decision.preemption
     assert result is not None
     candidates = {row: (c.victims, c.breaking) for row, c in result.candidates.items()}

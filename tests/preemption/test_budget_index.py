@@ -1,4 +1,4 @@
-"""Which budgets cover which pods, against asking each budget about each pod."""
+"""Compares the PDB index with matching every PDB against every pod."""
 
 import random
 
@@ -50,7 +50,7 @@ def test_as_if_each_budget_were_asked_about_each_pod(seed):
         budget(f"b{i}", rng.choice(NAMESPACES), selector) for i, selector in enumerate([*SELECTORS] * 2)
     ]
     asked = session([node("n1"), *budgets])
-    for round_ in range(3):  # pods that come later, with labels that are new
+    for round_ in range(3):  # pods added later, with new labels
         entered = [
             enter(
                 asked,

@@ -1,4 +1,4 @@
-"""The order of victims in columns is the order that Go's sort leaves, row by row."""
+"""The vectorized victim order equals the order from Go's sort, row by row."""
 
 import numpy as np
 import pytest
@@ -20,9 +20,10 @@ pods_of_a_row = st.lists(
 
 
 def as_go_sorts(pods, *, clock):
-    """Positions of `(priority, start)` pairs, the most important first.
+    """Sort `(priority, start)` pairs as Go does and return their positions, most important first.
 
-    `clock`: the clock is read at each comparison of pods without start time; else once for each, in their order.
+    If `clock` is set, the clock is read at every comparison of pods without a start time. Otherwise it is
+    read once per pod, in order.
     """
 
     def less(x, y):

@@ -1,4 +1,4 @@
-"""What is known of dry runs on nodes stays true whatever happens to the cluster between two preemptors."""
+"""Cached preemption dry runs stay valid whatever happens to the cluster between two preemptors."""
 
 import pickle
 import random
@@ -37,7 +37,7 @@ PREEMPTORS = (
 
 
 def asking(ports=None, node_selector=None, **fields):
-    """A pod; some hold a host port, or want nodes with a label."""
+    """Build a pod, optionally with a host port or a node selector."""
     data = pod(**fields)
     data["metadata"]["uid"] = f"uid-of-{data['metadata']['name']}"
     if ports is not None:
@@ -79,11 +79,11 @@ FIT_FIRST = profile(
         }
     }
 )
-"""A node that refuses for good may be one on which room can be made, until that is tried."""
+"""With this order, an unresolvable node looks like a preemption candidate until the dry run."""
 
 
 class History:
-    """Random changes of a full cluster, between which some of the same preemptors come."""
+    """Random changes to a full cluster, interleaved with recurring preemptors."""
 
     def __init__(self, seed):
         self.rng = rng = random.Random(seed)
@@ -133,7 +133,7 @@ class History:
             preemptor = self.rng.choice(waiting)
         else:
             preemptor = enter(self.asked, asking(name=f"vip{step}", **self.rng.choice(PREEMPTORS))).id
-        # The oracle takes every pod off its node and puts it back, which nobody here is to hear of.
+        # Use a copy, because the oracle removes and re-adds every pod, which the caches must not see.
         copy = pickle.loads(pickle.dumps(self.asked))
         decision, other = (
             one.scheduler.decide(one.cluster.pods.records[preemptor], one.cluster)
@@ -160,7 +160,7 @@ def full(asked, name):
 
 
 def tries(asked, monkeypatch):
-    """The rows that dry runs have to try, as they come."""
+    """Return a list that records the rows that each dry run evaluates."""
     tried = []
 
     def noted(cluster, preemptor, potential, of=victims.lower_pods):

@@ -1,4 +1,4 @@
-"""All candidates of large clusters: in lockstep, and one node at a time."""
+"""Compares vectorized preemption with a node-by-node oracle, for all candidates of large clusters."""
 
 import random
 
@@ -10,7 +10,7 @@ PRIORITIES = (0, 10, 50, 100)
 
 
 def large_cluster(seed, **more):
-    """Nodes of which every one is full of small pods of low priority."""
+    """Yield nodes that are all full of small low-priority pods."""
     draw = random.Random(seed)
     for i in range(NODES):
         yield node(f"n{i:04d}", f"z{i % 3}", cpu="4", memory="64Gi")

@@ -1,4 +1,4 @@
-"""Small clusters of every kind: in lockstep, and one node at a time."""
+"""Compares vectorized preemption with a node-by-node oracle on small random clusters."""
 
 from builders import HOST, ZONE, decide, node, pod, session
 from hypothesis import HealthCheck, assume, given, settings
@@ -43,7 +43,7 @@ cpus = st.sampled_from(("500m", "1", "1500m", "2"))
 
 @st.composite
 def clusters(draw):
-    """Nodes, running pods, budgets, and pending pods that are nominated to a node."""
+    """Draw nodes, running pods, PDBs, and nominated pending pods."""
     nodes = [f"n{i}" for i in range(draw(st.integers(1, 5)))]
     yield_nodes = [node(n, draw(st.sampled_from(("za", "zb", ""))), cpu=draw(cpus), pods="20") for n in nodes]
     most = draw(st.sampled_from((3, 8, 20)))

@@ -9,7 +9,7 @@ EARLY, LATE, LATER = (f"2024-01-0{day}T00:00:00Z" for day in (1, 2, 3))
 
 
 def victims(decision):
-    """Candidate node -> its victims in order."""
+    """Map each candidate node to its victims in order."""
     names, records = decision.cluster.nodes.names, decision.cluster.pods.records
     return {
         names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()
@@ -31,7 +31,7 @@ def lost_by(decision):
 
 
 def full(name, *priorities, zone="", starts=(), cpu="4", prefix=None):
-    """A node and the pods that fill it, one for each priority."""
+    """Build a node and the pods that fill it, one for each priority."""
     share = f"{int(cpu) * 1000 // len(priorities)}m"
     pods = [
         pod(f"{prefix or name}-{i}", name, cpu=share, priority=p, start=starts[i] if starts else EARLY)
@@ -90,7 +90,7 @@ def test_a_nominated_node_that_is_lost_lets_it_preempt_again(nominated):
 
 
 def test_greedy_reprieve():
-    """3 cpu on a node of 4: the important pod of 2 cpu must go, the other one of 1 cpu may stay."""
+    """The preemptor needs 3 of 4 CPUs. The higher-priority 2-CPU pod is evicted, and the 1-CPU pod stays."""
     pods = [pod("p10", "n1", cpu="2", priority=10), pod("p5", "n1", cpu="1", priority=5)]
     decision = decide(session(node("n1"), pods), pod("p", cpu="3", priority=20))
     assert victims(decision) == {"n1": ["p10"]}
@@ -127,7 +127,7 @@ def test_pods_without_start_are_the_least_important_in_reverse_order():
 
 
 def test_many_equal_victims_follow_the_real_sort():
-    """Thirteen pods of two priorities: an order that only Go's procedure gives."""
+    """Thirteen pods of two priorities end up in an order that is specific to Go's sort algorithm."""
     names = [f"v{i:02}" for i in range(13)]
     pods = [pod(n, "n1", cpu="1", priority=i % 2, start=EARLY) for i, n in enumerate(names)]
     decision = decide(session(node("n1", cpu="13"), pods), pod("p", cpu="13", priority=10))
@@ -136,7 +136,7 @@ def test_many_equal_victims_follow_the_real_sort():
 
 
 def test_message_without_candidates():
-    """Five nodes: two hopeless, one without victims, two still short after all victims are gone."""
+    """Of five nodes, two are unresolvable, one has no victims, and two lack capacity even without their victims."""
     held = [pod(f"held{i}", f"s{i}", cpu="3", priority=100) for i in (1, 2)]
     low = [pod(f"low{i}", f"s{i}", cpu="1", priority=1) for i in (1, 2)]
     nodes = [node("u1", cordoned=True), node("u2", cordoned=True), *full("v1", 100), node("s1"), node("s2")]
@@ -159,7 +159,7 @@ def test_lower_nominated_pods_do_not_count():
     assert victims(decision) == {"n1": ["n1-0"]}
 
 
-# Budgets ---------------------------------------------------------------------------------------------------
+# PodDisruptionBudgets --------------------------------------------------------------------------------------
 
 
 def budget(name, allowed, *, selector=None, namespace="default", disrupted=()):
@@ -176,7 +176,7 @@ DB = {"matchLabels": {"app": "db"}}
 
 
 def three():
-    """A full node with three pods of one app, v1 the most important."""
+    """Build a full node with three pods of one app. v1 is the most important."""
     starts = {"v1": EARLY, "v2": LATE, "v3": LATER}
     pods = [pod(n, "n1", cpu="1", priority=1, start=s, labels={"app": "db"}) for n, s in starts.items()]
     return [node("n1", cpu="3"), *pods]
@@ -212,7 +212,7 @@ def test_budgets_do_not_cover_pods_without_labels():
 
 
 def test_those_that_break_a_budget_are_reprieved_first():
-    """One disruption is allowed: v2 and v3 break the budget, so they come back first and v1 is the victim."""
+    """One disruption is allowed. v2 and v3 would violate the PDB, so they are reprieved first and v1 is the victim."""
     decision = decide(session(three(), budget("b", 1, selector=DB)), pod("p", cpu="1", priority=10))
     assert victims(decision) == {"n1": ["v1"]}
     assert violations(decision) == {"n1": 0}
@@ -224,7 +224,7 @@ START = "start of the most important victim"
 
 
 def on(name, *victims, **more):
-    """A node whose victims are given as `(priority, start)` or a priority."""
+    """Build a node from its victims, each given as `(priority, start)` or a priority."""
     pairs = [v if isinstance(v, tuple) else (v, EARLY) for v in victims]
     return full(name, *(p for p, _ in pairs), starts=[s for _, s in pairs], **more)
 
@@ -284,11 +284,11 @@ def test_fewer_violations_come_before_everything():
     assert lost_by(decision) == {"n1": "PDB violations"}
 
 
-# Around it -------------------------------------------------------------------------------------------------
+# Other cases -----------------------------------------------------------------------------------------------
 
 
 def test_a_rejection_of_the_pod_as_a_whole_is_hopeless():
-    """PreFilter ended before DynamicResources prepared anything: its PostFilter then fails, and nothing is tried."""
+    """PreFilter ends before DynamicResources writes its state, so its PostFilter fails and preemption never runs."""
     conflict = [{"key": "metadata.name", "operator": "In", "values": [name]} for name in ("n1", "n2")]
     terms = {"nodeSelectorTerms": [{"matchFields": conflict}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
@@ -304,7 +304,7 @@ def test_without_default_preemption_nothing_is_said():
 
 
 def test_only_pods_of_the_node_are_removed():
-    """The zone is full of matching pods on both nodes: each node alone cannot help."""
+    """Both nodes of the zone have matching pods, so preempting on either node alone does not help."""
     spread = {
         "topologyKey": ZONE,
         "maxSkew": 1,

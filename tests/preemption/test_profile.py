@@ -1,4 +1,4 @@
-"""Preemption works on all nodes at once: more nodes mean longer columns, not more Python calls."""
+"""Preemption is vectorized: more nodes mean longer columns, not more Python calls."""
 
 import sys
 
@@ -7,7 +7,7 @@ from builders import enter, node, pod, session
 
 
 def full(names):
-    """Nodes of three kinds: candidates, without victims, and too full even when emptied."""
+    """Yield three kinds of nodes: candidates, nodes without victims, and nodes too full even without victims."""
     for i, name in enumerate(names):
         yield node(name)
         fixed = ("1", "4", "3")[i % 3]
@@ -28,7 +28,7 @@ BUDGET = {
 
 
 def calls_for(nodes):
-    """How many Python functions are called to decide, and how many candidates there are."""
+    """Return the number of Python calls for one decision, and the number of candidates."""
     names = [f"n{i:04d}" for i in range(nodes)]
     asked = session(full(names), BUDGET)
     record = enter(asked, pod("vip", cpu="2500m", priority=50))

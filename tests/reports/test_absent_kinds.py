@@ -1,4 +1,4 @@
-"""Which kinds that a plain input lacks are told, and whether they could turn the answer round."""
+"""Which kinds missing from a plain input are reported, and whether they could change the result."""
 
 import json
 
@@ -86,7 +86,7 @@ TEAM = {"matchLabels": {"team": "red"}}
 
 @pytest.fixture
 def load(tmp_path, monkeypatch):
-    """A function that writes objects into a plain file and loads it."""
+    """Return a function that writes objects to a plain file and loads it."""
     monkeypatch.chdir(tmp_path)
 
     def load_objects(*objects, **options):
@@ -99,7 +99,7 @@ def load(tmp_path, monkeypatch):
 
 
 def told(summary):
-    """Of each caveat about an absent kind: the kind, and whether it may change the answer."""
+    """Map the kind of each `kind-absent` caveat to whether it may change the result."""
     found = [c for c in summary.caveats if c.code == "kind-absent"]
     assert all(c.message.startswith("no ") for c in found)
     return {c.message.split()[1]: c.may_change_answer for c in found}

@@ -1,4 +1,4 @@
-"""Commands that a report proposes name the cluster that it is about."""
+"""Commands suggested in a report name the report's cluster."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Pods that are placed and yet may not be made, or not be started: told by every verb that places pods."""
+"""Every command that schedules pods reports those that fit but may not be created or started."""
 
 import json
 

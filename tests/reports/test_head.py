@@ -1,4 +1,4 @@
-"""The line below every verdict: the scheduler, the cluster, and how old it is."""
+"""The line below every verdict: the scheduler, the cluster, and the snapshot's age."""
 
 from datetime import UTC, datetime
 from pathlib import Path

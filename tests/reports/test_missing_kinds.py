@@ -1,4 +1,4 @@
-"""What a snapshot could not read is told where an answer hangs on it, and what cannot be judged is no "no"."""
+"""Kinds that a snapshot could not read are reported if they matter. An unknown result is not a failure."""
 
 import json
 
@@ -35,7 +35,7 @@ UNREAD = "persistentvolumeclaims could not be read (Forbidden)"
 
 @pytest.fixture
 def load(tmp_path, monkeypatch):
-    """A function that loads a snapshot of objects in which some kinds were forbidden."""
+    """Return a function that loads a snapshot in which some kinds were forbidden."""
     monkeypatch.chdir(tmp_path)
 
     def load_snapshot(missing, *objects):
@@ -47,7 +47,7 @@ def load(tmp_path, monkeypatch):
 
 
 def told(report):
-    """The caveats about kinds that could not be read."""
+    """Return the caveats about kinds that could not be read."""
     return [(c.message, c.may_change_answer) for c in report.cluster.caveats if c.code == "kind-missing"]
 
 

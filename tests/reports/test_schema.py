@@ -1,4 +1,4 @@
-"""The schemas in the package are those of the types."""
+"""The schemas shipped in the package match the report types."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What happened, in sentences."""
+"""Wording of timeline events."""
 
 from typing import Any
 

@@ -19,7 +19,7 @@ def answer():
 
 
 def moved(report, change):
-    """The same with other nodes."""
+    """Return the report with some pods on other nodes."""
     return replace(report, pods=[replace(one, node=change.get(one.name, one.node)) for one in report.pods])
 
 

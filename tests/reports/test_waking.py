@@ -1,4 +1,4 @@
-"""What would get a pod tried again, in words."""
+"""Wording of the events that would requeue a pod."""
 
 import pytest
 from builders import session

@@ -11,7 +11,7 @@ PACKED = profile(
     {"scoringStrategy": {"type": "MostAllocated", "resources": [{"name": "cpu", "weight": 1}]}},
     plugins={"multiPoint": {"disabled": [{"name": "PodTopologySpread"}]}},
 )
-"""The smallest node is the best one; pods without constraints of their own are spread by none."""
+"""The smallest node scores highest, and default topology spreading is disabled."""
 
 
 def one(name, cpu="1", **parts):
@@ -19,7 +19,7 @@ def one(name, cpu="1", **parts):
 
 
 def story(*more, size="1", version="1.36", gates=None):
-    """The first pod goes to `a`, before `b` and `c`; then comes `new`, which is better than those."""
+    """Schedule the first pod on `a`, ahead of `b` and `c`, then add the node `new`, which outscores those two."""
     nodes = [node(name, cpu=cpu) for name, cpu in {"a": size, "b": "4", "c": "8"}.items()]
     found = Story(nodes, *more, config=PACKED, version=version_of(version), gates=gates)
     return found.create(0, one("first")).create(5, node("new", cpu="1"))
@@ -65,7 +65,7 @@ def test_alike_is_what_plugins_read(parts, alike):
     ("version", "where"), [pytest.param("1.36", "new", id="1.36"), pytest.param("1.37", "a", id="1.37")]
 )
 def test_a_node_that_is_not_full(version, where):
-    """Up to 1.36 all is done anew; later the node is scored again, and set among those that are known."""
+    """Through 1.36, the cycle starts over. Later versions rescore the node and rank it among the cached nodes."""
     found = story(size="3", version=version).create(10, one("second")).play()
     assert (found.nodes["first"], found.nodes["second"]) == ("a", where)
 
@@ -86,7 +86,7 @@ def test_a_hint_that_does_not_fit_is_not_taken():
 
 
 def test_a_hint_is_no_nomination():
-    """With a victim that ends on the node nominated for it a preemptor would have to wait."""
+    """If the hint were a nomination, the preemptor would have to wait for the victim terminating on that node."""
     nodes = [node(name, cpu=cpu) for name, cpu in {"a": "1", "b": "4", "c": "8"}.items()]
     low = [pod(f"low-{on}", on=on, cpu=cpu, priority=0) for on, cpu in {"b": "2", "c": "4"}.items()]
     found = Story(nodes, low, config=PACKED).create(0, one("first", priority=9))

@@ -92,7 +92,7 @@ def test_members_wait_for_their_group_to_be_there():
 
 
 def test_the_group_of_higher_priority_comes_first():
-    """By the priority of the group, whatever came before it."""
+    """Groups are ordered by their priority, regardless of arrival order."""
     room = node("a", cpu="2")
     found = story(room, gang("g", 2), *members("g", 2, cpu="1"), gang("h", 2, priority=5))
     found.create(0, *members("h", 2, cpu="1", priority=5)).play()
@@ -112,7 +112,7 @@ def test_a_composite_group_waits_as_one():
     assert [found.of(name)[-1] for name in ("g-0", "h-0")] == ["3 Scheduled a"] * 2
 
 
-# 1.35: no cycle of groups, but members that have a node wait for each other
+# 1.35 has no group scheduling cycle. Members that were assigned a node wait for each other.
 
 
 def workload(count):

@@ -11,7 +11,7 @@ def with_image(name, mib):
 
 
 def busy(name):
-    """A pod that makes other nodes better by less than 60 points."""
+    """Build a pod that lowers its node's score by less than 60."""
     return pod(f"low-{name}", on=name, cpu="2400m", memory="4915Mi")
 
 
@@ -20,7 +20,7 @@ def empty(*names):
 
 
 def seen(story):
-    """Image -> size and how many nodes have it, as the node that has it says."""
+    """Return the image's size in MiB and, for each node that has it, the node count that this node reports."""
     spread = story.run.view.cluster.nodes.images["app:latest"]
     counts = [len(spread.rows)] * len(spread.rows) if spread.known_counts is None else spread.known_counts
     names = story.run.view.cluster.nodes.names

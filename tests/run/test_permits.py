@@ -15,7 +15,7 @@ from kschedctl.run.story import Happening
 
 
 class Pairs(Plugin):
-    """Pods with the label `pair` go two at a time; one labelled `alone` sends waiting ones away."""
+    """Permits pods labeled `pair` two at a time. A pod labeled `alone` rejects all waiting pods."""
 
     spec = PluginSpec(name="Pairs", points=frozenset({P.PERMIT}))
 
@@ -30,7 +30,7 @@ class Pairs(Plugin):
 
 
 class Slow(Pairs):
-    """The same with more patience."""
+    """Like Pairs, with a longer timeout."""
 
     spec = PluginSpec(name="Slow", points=frozenset({P.PERMIT}))
 
@@ -40,7 +40,7 @@ class Slow(Pairs):
 
 
 class Refuses(Plugin):
-    """Permits nothing."""
+    """Rejects every pod."""
 
     spec = PluginSpec(name="Refuses", points=frozenset({P.PERMIT}))
     answer = Status(Code.UNSCHEDULABLE, ("not today",))
@@ -50,7 +50,7 @@ class Refuses(Plugin):
 
 
 class Fails(Refuses):
-    """Cannot tell."""
+    """Returns an error for every pod."""
 
     spec = PluginSpec(name="Fails", points=frozenset({P.PERMIT}))
     answer = Status(Code.ERROR, ("cannot tell",))

@@ -20,7 +20,7 @@ HEARS = {Resource.ASSIGNED_POD: "Fit", Resource.NODE: "Taint", Resource.TARGET_P
 
 
 class Rules:
-    """`Fit` hears of room, `Taint` of nodes, `Gate` of changes of the pod."""
+    """`Fit` reacts to freed capacity, `Taint` to node events, and `Gate` to pod updates."""
 
     def helps(self, pod, event):
         return (
@@ -38,7 +38,7 @@ class Rules:
 
 
 class Bench:
-    """A queue, a clock, and what the queue told."""
+    """A queue with its clock and the events that it reported."""
 
     def __init__(self, *, pops_when_idle=True):
         self.clock = Clock()
@@ -75,7 +75,7 @@ class Bench:
         return None if found is None else found.record.name
 
     def fail(self, name, rejectors=FIT):
-        """Pop a pod, which must be this one, and let it fail."""
+        """Pop the next pod, assert that it is `name`, and mark it as failed."""
         self.clock.tick()
         found = self.queue.pop()
         assert found is not None

@@ -1,4 +1,4 @@
-"""Rounds of a real control plane, replayed: where its pods are at the end, who was preempted, and what it said."""
+"""Replays rounds recorded on a real control plane and compares final placements, victims and messages."""
 
 import gzip
 import json
@@ -27,7 +27,7 @@ SLOW: Final = {
     "1.37 gang-crowd-3",
     "1.37 tight-5",
 }
-"""Rounds in which victims were gone only once nothing else was left to be decided, and not at once."""
+"""Rounds in which victims terminated only after all other decisions, rather than immediately."""
 END_OTHERWISE: Final = {
     "1.35 crowd-1": "some victims were gone at once, others later",
     "1.36 crowd-6": "the same",
@@ -39,7 +39,7 @@ END_OTHERWISE: Final = {
     "1.36 deploys-13-nospreadpack": "decided as without OpportunisticBatching, nobody knows why",
 }
 SAY_OTHERWISE: Final = {"1.37 crowd-5", "1.37 tight-51"}
-"""The same, and all pods end alike."""
+"""Rounds whose messages differ from the recording, although every pod ends up in the same place."""
 GRACE: Final = '"terminationGracePeriodSeconds": '
 
 

@@ -14,7 +14,7 @@ from kschedctl.run.story import Happening
 
 
 def full_nodes(*names, grace=30, cpu="2"):
-    """Nodes of 2 cpu with a pod of low priority that takes all of it."""
+    """Build 2-CPU nodes, each filled by one low-priority pod."""
     nodes = [node(name, cpu="2") for name in names]
     pods = [
         pod(f"low-{name}", on=name, cpu=cpu, priority=0, terminationGracePeriodSeconds=grace)
@@ -41,7 +41,7 @@ def test_a_preemptor_waits_until_its_victim_is_gone():
 
 
 def test_the_scheduler_goes_on_while_victims_terminate():
-    """One victim on each node, although the first node has room for all once its pods are gone."""
+    """Each node loses one victim, although the first node could fit all preemptors once its pods are gone."""
     nodes = [node(name, cpu="2") for name in "abc"]
     low = [
         pod(f"low-{name}{i}", on=name, cpu="1", priority=0, start=f"2025-01-0{i}T00:00:00Z")
@@ -88,7 +88,7 @@ def test_without_grace_the_victim_is_gone_at_once():
 
 
 def test_ends_may_take_a_time_at_least():
-    """So nobody takes the room of a victim without a grace period before the cycles of its instant are over."""
+    """This keeps pods from using a zero-grace victim's capacity before the cycles of the same instant finish."""
     story = Story(full_nodes("a", grace=0), shortest_end=1).create(0, high("x")).play()
     assert story.told[-3:] == ["1 Gone low-a", "1 Queued x Backoff AssignedPodDelete", "1 Scheduled x a"]
 
@@ -136,7 +136,7 @@ def test_a_second_deletion(grace, gone):
 
 
 class Again:
-    """A controller that makes a pod of the same name once the old one is gone."""
+    """A controller that recreates a pod with the same name once the old one is gone."""
 
     def replacements(self, pod, *, gone):
         if gone and pod.name.startswith("low"):
@@ -175,7 +175,7 @@ def test_a_binding_that_fails_frees_its_room_for_others():
 
 
 def test_the_node_told_before_a_binding_that_fails_stays_told():
-    """The scheduler clears what it has seen, and it has not seen yet what it wrote itself."""
+    """The scheduler clears only a nomination that it has observed, and it has not yet observed its own write."""
     claim = {
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceClaim",
@@ -300,7 +300,7 @@ def test_pods_that_never_come_to_rest_are_named(monkeypatch):
 
 
 class Stubborn:
-    """A controller whose template names the node: what it makes anew is there at once."""
+    """A controller whose template sets nodeName, so its replacement pods are bound immediately."""
 
     def __init__(self):
         self.made = 0
@@ -326,7 +326,7 @@ def test_pods_that_are_evicted_for_ever_are_named(monkeypatch):
 
 
 def test_a_zone_that_changes_before_the_first_cycle_changes_the_order_of_nodes():
-    """Later it does not, until a node comes or goes: the order is that of the snapshot."""
+    """A later change has no effect until a node is added or removed, because the snapshot fixes the order."""
     for at, order in ((0, ["b", "c", "a"]), (2, ["a", "b", "c"])):
         story = Story(node("a", zone="z1"), node("b", zone="z2"), node("c", zone="z2"))
         story.create(1, pod("x")).change(at, "Node", "a", {"metadata.labels": {ZONE: "z2"}}).play()

@@ -1,4 +1,4 @@
-"""The unschedulable pool: equal pods are asked once for an event, and move as if each had been asked."""
+"""The unschedulable pool evaluates an event once for equivalent pods, with the same result as once per pod."""
 
 import pytest
 from builders import enter, node, pod, session
@@ -14,7 +14,7 @@ GONE = Action.DELETE
 
 
 class Rules:
-    """Every plugin hears of everything; an event helps the pods that it names, each of which is asked by its name."""
+    """Every plugin receives every event. An event helps the pods in `helped`, and each lookup is recorded by name."""
 
     def __init__(self):
         self.helped, self.asked, self.known = set(), [], None
@@ -34,7 +34,7 @@ class Rules:
 
 
 class Bench:
-    """A queue in which `waiting` pods of two kinds failed."""
+    """A queue in which `waiting` pods of two classes have failed."""
 
     def __init__(self):
         self.rules, self.told, self.cluster = Rules(), [], session(node("n"))

@@ -1,4 +1,4 @@
-"""What is known of events that are alike: runs come out as if every kind of pods had been asked about each."""
+"""Caching queueing hints for similar events gives the same runs as evaluating every pod class for each event."""
 
 import random
 from itertools import count
@@ -76,7 +76,7 @@ def _random_pod(draw, name):
 
 
 def random_story(seed):
-    """Pods come and go on four nodes of three zones; labels change, and services come that have pods spread."""
+    """Generate pod churn on four nodes in three zones, with label changes and new Services that enable spreading."""
     draw, names = random.Random(seed), count()
     nodes = [node(f"n{i}", cpu="4", labels={ZONE: f"z{i % 3}"}) for i in range(4)]
     story = Story(*nodes, config=HARD_DEFAULTS if seed % 2 else None)
@@ -108,7 +108,7 @@ def test_a_run_is_as_if_each_kind_were_asked_about_each_event(seed, monkeypatch)
 
 
 class Bench:
-    """The wakes of a cluster with a node and a service."""
+    """The queueing hints of a cluster with a node and a Service."""
 
     def __init__(self, *plugins):
         self.session = session(node("n"), plugins=plugins)

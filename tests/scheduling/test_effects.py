@@ -140,7 +140,7 @@ def test_a_nomination_that_is_kept_counts_as_the_latest():
 
 @pytest.mark.parametrize("plugin", ["VolumeBinding", "DynamicResources"])
 def test_reserve_reads_what_pre_filter_left(plugin):
-    """Points do not pull each other in: every pod fails, whatever it asks for."""
+    """Extension points do not enable each other, so every pod fails, whatever it requests."""
     points = {key: {"disabled": [{"name": plugin}]} for key in ("preFilter", "filter", "score")}
     asked = session(node("n1"), config=profile(plugins=points))
     decision = decide(asked, pod("p"))

@@ -1,7 +1,7 @@
-"""Pods that are equal take the same nodes in one go as one by one: with classes in turn, nodes that fill up, and more.
+"""Equivalent pods get the same nodes in a batch as one by one, also with interleaved classes and full nodes.
 
-Each world is played twice: once with what is known of equal pods and of the nodes that lead, once with every pod
-decided in full.
+Each cluster runs twice: once with cached results for equivalent pods and top-scoring nodes, and once with a
+full scheduling cycle for every pod.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from kschedctl.simulation.session import Session
 
 STRATEGIES = ("LeastAllocated", "LeastAllocated", "MostAllocated")
 SIZES = (("2", "110"), ("4", "110"), ("4", "5"), ("64", "110"))
-"""CPU and allowed pods of nodes."""
+"""Node sizes as (CPU, maximum pods)."""
 
 
 def worlds(rng: random.Random, options: SchedulingOptions) -> tuple[Session, Session]:
-    """A cluster twice: with what is known of equal pods, and without."""
+    """Build the same cluster twice, with and without caching for equivalent pods."""
     size = rng.choice((*SIZES, None))
     nodes = [
         node(
@@ -53,13 +53,13 @@ def worlds(rng: random.Random, options: SchedulingOptions) -> tuple[Session, Ses
 
 
 def named(*names: str) -> Data:
-    """Nodes by name: a search that looks at no others moves the start of the next one."""
+    """Select nodes by name. A search limited to those nodes shifts the start of the next search."""
     fields = [{"key": "metadata.name", "operator": "In", "values": [name]} for name in names]
     return {"nodeSelectorTerms": [{"matchFields": [field]} for field in fields]}
 
 
 def kind(rng: random.Random, app: str) -> Data:
-    """A pod without a name."""
+    """Build a random pod without a name."""
     selector = {"labelSelector": {"matchLabels": {"app": app}}}
     term = {"topologyKey": rng.choice((HOST, ZONE)), **selector}
     spread = {"topologyKey": rng.choice((HOST, ZONE)), "maxSkew": rng.choice((1, 2)), **selector}
@@ -91,7 +91,7 @@ def kind(rng: random.Random, app: str) -> Data:
 
 
 def told(decision: Decision) -> dict[str, Any]:
-    """What a run takes from a decision."""
+    """Return the parts of a decision that a run uses."""
     return {
         "outcome": decision.outcome,
         "selected": decision.selected_node,
@@ -104,7 +104,7 @@ def told(decision: Decision) -> dict[str, Any]:
 
 
 def play(seed: int, options: SchedulingOptions, runs: int = 12) -> Counter[str]:
-    """Runs of equal pods, in turn or one after another, and changes between them; how often what was seen."""
+    """Schedule interleaved or consecutive runs of equivalent pods, with changes in between, and count outcomes."""
     rng = random.Random(seed)
     both = worlds(rng, options)
     kinds = [kind(rng, f"app{rng.randrange(3)}") for _ in range(rng.choice((1, 2, 5)))]
@@ -161,7 +161,7 @@ def test_in_one_go_as_one_by_one(seed: int) -> None:
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40, 60))
 def test_in_short_lines(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What is kept of nodes that lead, and of rows, is looked for anew all the time."""
+    """Tiny cache limits force the top-scoring nodes and per-row results to be recomputed constantly."""
     monkeypatch.setattr(leaders, "_LINE", 2)
     for module in (leaders, row_answers):
         monkeypatch.setattr(module, "MAX_CHANGED_ROWS", 5)
@@ -177,7 +177,7 @@ def test_with_sampling(seed: int) -> None:
 
 
 def test_worlds_hold_what_they_are_for() -> None:
-    """Leaders are taken, and nodes fill up."""
+    """The random clusters do use cached top-scoring nodes, and their nodes do fill up."""
     seen = sum((play(seed, ALL_NODES) for seed in range(10, 20)), Counter[str]())
     assert seen["led"] > 200
     assert seen[Outcome.UNSCHEDULABLE] > 50

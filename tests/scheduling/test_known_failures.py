@@ -1,4 +1,4 @@
-"""Pods that filters see alike fail alike: what is known of one is told of the other, and of nobody else."""
+"""Pods that filters cannot tell apart share cached failures, and other pods never do."""
 
 import pytest
 from builders import ZONE, decide, node, pod, session

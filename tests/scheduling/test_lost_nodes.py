@@ -1,4 +1,4 @@
-"""A cluster that has lost nodes decides as one that was built without them, preemption and texts included."""
+"""A cluster that lost nodes decides like one built without them, including preemption and messages."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ IMAGES = ("registry.example/web:1", "registry.example/api:1", "registry.example/
 
 
 def with_images(rng: random.Random, data: Data) -> Data:
-    """A node that holds some images, of sizes that nodes do not agree on."""
+    """Add random images to a node. Their sizes differ between nodes."""
     held = [
         {"names": [name], "sizeBytes": rng.choice((90, 400, 2000)) * MIB}
         for name in IMAGES
@@ -36,7 +36,7 @@ def with_images(rng: random.Random, data: Data) -> Data:
 
 
 def candidate(rng: random.Random, name: str) -> Data:
-    """A pod that may find its image on nodes, and may have to evict others."""
+    """Build a pod whose image may be on some nodes, and which may have to preempt others."""
     data = random_pod(rng, name)
     data["spec"]["priority"] = rng.choice((0, 10, 50))
     for container in data["spec"]["containers"]:
@@ -46,7 +46,7 @@ def candidate(rng: random.Random, name: str) -> Data:
 
 
 def told(decision: Decision) -> Told:
-    """All that a decision says, rows as names."""
+    """Return the full content of a decision, with node names instead of rows."""
     names, records = decision.cluster.nodes.names, decision.cluster.pods.records
     preemption = decision.preemption
     return {
@@ -74,7 +74,7 @@ def told(decision: Decision) -> Told:
 
 
 def follow(session: Session, decision: Decision) -> object:
-    """Place, or evict the victims and place; returns what is decided then."""
+    """Place the pod, evicting victims first if needed, and return the result."""
     if decision.outcome is Outcome.SCHEDULED:
         return place(decision)
     if decision.preemption is None or decision.preemption.nominated is None:
@@ -87,14 +87,14 @@ def follow(session: Session, decision: Decision) -> object:
 
 
 def cleared(session: Session, lost: list[str]) -> None:
-    """The pods of these nodes go."""
+    """Remove all pods from these nodes."""
     for row in sorted(session.cluster.nodes.row_of[name] for name in lost):
         for pod in list(session.cluster.usage.pods[row]):
             session.cluster.remove(pod)
 
 
 def columns(session: Session) -> Told:
-    """What a decision reads of nodes and pods."""
+    """Return the node and pod state that a decision reads."""
     cluster = session.cluster
     return {
         "requested": cluster.usage.requested.tolist(),
@@ -107,7 +107,7 @@ def columns(session: Session) -> Told:
 
 
 def play(seed: int, options: SchedulingOptions, config: Data | None = None, nodes: int = 12) -> None:
-    """Several losses of one cluster, one after the other; each is undone, and what is known of equal pods stays."""
+    """Lose nodes of one cluster several times, undoing each loss but keeping the caches for equivalent pods."""
     rng = random.Random(seed)
     objects = [with_images(rng, one) if one["kind"] == "Node" else one for one in random_objects(rng, nodes)]
     configuration = load_configuration(config, V1_36, feature_gates(V1_36, {}), IN_TREE)

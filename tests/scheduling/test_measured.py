@@ -1,4 +1,4 @@
-"""Decisions with a clock beside them."""
+"""Timing of scheduling decisions."""
 
 from builders import decide, node, pod, session
 from extender_builders import URL, Answers, extender, with_extenders

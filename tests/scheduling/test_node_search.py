@@ -59,7 +59,7 @@ def test_walk_over_nothing():
 
 
 def nodes(count, bad=0):
-    """Nodes of which the first are cordoned."""
+    """Build `count` nodes, of which the first `bad` are cordoned."""
     return [node(f"n{i:03}", cordoned=i < bad) for i in range(count)]
 
 
@@ -112,7 +112,7 @@ def test_a_nominated_node_that_fits_is_taken_without_a_search():
 
 
 NO_PORTS_STATE = profile(plugins={"preFilter": {"disabled": [{"name": "NodePorts"}]}})
-"""Every node that reaches the filter of NodePorts fails the cycle."""
+"""With this profile, any node that reaches the NodePorts filter fails the cycle."""
 
 
 @pytest.mark.parametrize("nominated", ["", "n000"], ids=["alone", "after a nominated node that is refused"])
@@ -124,7 +124,7 @@ def test_an_error_moves_the_start_by_what_was_looked_at_before(nominated):
 
 
 def test_an_error_on_the_nominated_node_alone_is_not_heard_of():
-    """The search is confined to a cordoned node, which never gets as far as the filter that fails."""
+    """The search is limited to a cordoned node, which never reaches the failing filter."""
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n000"]}]}
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
     plugins = {

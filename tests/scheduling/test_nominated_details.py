@@ -1,4 +1,4 @@
-"""A node that is refused because of pods nominated to it: the figures count them in, and say so."""
+"""If nominated pods cause a node's rejection, the details include their requests and say so."""
 
 from builders import decide, node, pod, rejections, session
 

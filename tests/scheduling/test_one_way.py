@@ -1,4 +1,4 @@
-"""A decision is the same whether the plugins were asked for this pod, or for an equal one before."""
+"""A decision is the same whether the plugins ran for this pod or for an earlier equivalent one."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ FOUR = [node(f"n{i}") for i in range(1, 5)]
 
 
 def on(*names: str) -> Data:
-    """An affinity that leaves only these nodes."""
+    """Build a node affinity that allows only these nodes."""
     terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [n]}]} for n in names]
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
     return {"nodeAffinity": required}
@@ -70,7 +70,7 @@ def test_a_pod_with_a_nomination_of_its_own_is_no_equal():
 
 
 class FailsOnFirst(NodePorts):
-    """A filter that ends in an error on the first node."""
+    """A filter that returns an error on the first node."""
 
     def pre_filter(self, pod, cluster):
         return PreFilterResult(state=())

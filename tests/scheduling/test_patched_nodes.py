@@ -1,4 +1,4 @@
-"""A fork in which nodes are patched decides as a cluster built from the changed objects; undo restores all of it."""
+"""A fork with patched nodes decides like a cluster built from the patched objects, and undo restores it."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ RESTARTING = {
 
 
 def objects(seed: int) -> list[TopLevel]:
-    """Nodes and pods at random; volumes, claims and devices that are reached by labels and names of nodes."""
+    """Generate nodes and pods, plus volumes, claims and devices that select nodes by label or name."""
     rng = random.Random(seed)
     in_zone = {
         "nodeSelectorTerms": [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["a", "b"]}]}]
@@ -99,7 +99,7 @@ KINDS: dict[str, Callable[[str], Data]] = {
         for seed in range(12)
     },
 }
-"""Pods whose answers read one or another column of nodes."""
+"""Pods that each depend on a different column of the node table."""
 
 
 def wanted(key: str, *values: str) -> Data:
@@ -186,7 +186,7 @@ STEPS = st.lists(
 
 
 class Twin:
-    """A cluster whose nodes are patched in forks, beside the objects of which it could be built anew."""
+    """A cluster whose nodes are patched in forks, and the objects needed to rebuild it from scratch."""
 
     def __init__(self, seed: int, how: str) -> None:
         self.how = how
@@ -239,7 +239,7 @@ class Twin:
 
 
 def choice(decision: Decision) -> dict[str, Any]:
-    """What follows from a decision, rows as names."""
+    """Return the outcome of a decision, with node names instead of rows."""
     cluster, preemption = decision.cluster, decision.preemption
     names, records = cluster.nodes.names, cluster.pods.records
     return {
@@ -260,7 +260,7 @@ def choice(decision: Decision) -> dict[str, Any]:
 
 
 def told(decision: Decision) -> dict[str, Any]:
-    """What else a decision says of nodes."""
+    """Return the per-node details of a decision."""
     names = decision.cluster.nodes.names
     rows = sorted(decision.cluster.present.order.tolist(), key=names.__getitem__)
     return {
@@ -273,7 +273,7 @@ def told(decision: Decision) -> dict[str, Any]:
 
 
 def columns(asked: Session) -> dict[str, Any]:
-    """Everything that is kept of nodes and what is on them, as values."""
+    """Return all stored node and pod state as comparable values."""
     cluster, nodes = asked.cluster, asked.cluster.nodes
     return {
         "objects": nodes.objects,
@@ -296,7 +296,7 @@ def columns(asked: Session) -> dict[str, Any]:
 
 
 def by_resource(cluster: ClusterState, table: Ints) -> dict[str, list[int]]:
-    """Amounts by resource: names that came up since have a column, which stays and is empty."""
+    """Return amounts by resource, omitting the empty columns left by resources that appeared later."""
     columns = zip(cluster.resources.names, table.T.tolist(), strict=True)
     return {name: column for name, column in columns if any(column)}
 
@@ -335,9 +335,9 @@ def test_a_patched_row_is_a_cluster_built_anew(
 @pytest.mark.parametrize("patch", sorted(PATCHES))
 @pytest.mark.parametrize("how", ["reused", "in full"])
 def test_each_kind_of_patch(how: str, patch: str) -> None:
-    """What is known of every kind of pod under a patch is not taken for true without it, nor the other way round.
+    """Results cached with a patch are not used without it, and vice versa, for every kind of pod.
 
-    No pod is placed: only the patch tells which row is another one.
+    No pod is placed, so only the patch marks a row as changed.
     """
     twin = Twin(22, how)
     for patched in (True, False, True):
@@ -350,7 +350,7 @@ def test_each_kind_of_patch(how: str, patch: str) -> None:
 
 
 def test_what_a_patch_leaves_as_it_was_is_shared() -> None:
-    """Columns that a patch does not change are the same objects, so that what is kept of them holds."""
+    """Columns that a patch does not change remain the same objects, so their caches stay valid."""
     asked = session([node("n1", "a"), node("n2", "b")])
     table, log = asked.cluster.nodes, asked.cluster.changes
     zone = table.column(ZONE)
@@ -370,7 +370,7 @@ def test_what_a_patch_leaves_as_it_was_is_shared() -> None:
 
 
 def test_sums_over_pods_are_not_made_anew(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Patching a label makes its column anew, and no sum over the pods of the cluster."""
+    """Patching a label rebuilds its column but none of the sums over the cluster's pods."""
     anti = {
         "podAntiAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": [

@@ -1,7 +1,7 @@
-"""Decisions from what is known of a class equal those taken in full, whatever happened to the cluster before.
+"""Decisions from the pod class cache equal full decisions, whatever happened to the cluster before.
 
-The same random history is played on two clusters, one of which decides equal pods from their class. Each decision
-is also held against one in a cluster built from scratch as it stands: that is what no cache and no undo may change.
+The same random history runs on two clusters, one of which reuses results for equivalent pods. Each decision
+is also compared with one from a freshly built cluster, which no cache or undo can affect.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ LIST_DEFAULTS = {
 
 
 class Twins:
-    """A cluster twice: the first reuses what it knows of a class, the second decides each pod in full."""
+    """Two copies of a cluster. The first reuses results per pod class, and the second runs a full cycle per pod."""
 
     def __init__(
         self,
@@ -62,17 +62,17 @@ class Twins:
 
     @property
     def running(self) -> list[int]:
-        """Pods that are on a node."""
+        """Return the IDs of the bound pods."""
         placed = self.both[0].cluster.pods.node >= 0
         return [pod for pod, on_node in enumerate(placed.tolist()) if on_node]
 
     def each(self, change: Callable[[Session], object]) -> None:
-        """The same change in both."""
+        """Apply the same change to both clusters."""
         for session in self.both:
             change(session)
 
     def schedule(self, data: Data) -> None:
-        """Decide, compare, and do what follows from the decision."""
+        """Decide in both clusters, compare the decisions, and apply them."""
         anew = [] if self.scratch is None else [self._from_scratch(self.scratch, data)]
         decisions = [s.scheduler.decide(enter(s, data), s.cluster) for s in self.both]
         expected = told(decisions[1])
@@ -88,7 +88,7 @@ class Twins:
 
 
 def from_scratch(cluster: ClusterState) -> ClusterState:
-    """The same cluster without anything that was kept; order within a node's pods is not the same."""
+    """Rebuild the cluster without caches. The order of each node's pods may differ."""
     records, names = cluster.pods.records, cluster.nodes.names
     rows = cluster.pods.node.tolist()
     placed = [replace(r.pod, node_name=names[row]) for r, row in zip(records, rows, strict=True) if row >= 0]
@@ -101,12 +101,12 @@ def from_scratch(cluster: ClusterState) -> ClusterState:
 
 
 def enter_alone(rebuilt: ClusterState, session: Session, data: Data) -> Any:
-    """A candidate in a cluster that has no session of its own."""
+    """Add a pending pod to a cluster that has no session of its own."""
     return rebuilt.add_pod(session.admission.admit_candidate(made(data)))  # type: ignore[arg-type]
 
 
 def told(decision: Decision) -> Told:
-    """What a decision says to a simulation. Preemption is left out: it reads the order of a node's pods."""
+    """Return the parts of a decision that a simulation uses, except preemption, which depends on pod order."""
     names = decision.cluster.nodes.names
     return {
         "outcome": decision.outcome,
@@ -119,7 +119,7 @@ def told(decision: Decision) -> Told:
 
 
 def follow(session: Session, decision: Decision) -> object:
-    """Place, or evict the victims and place; returns what happened."""
+    """Place the pod, evicting victims first if needed, and return the result."""
     if decision.outcome is Outcome.SCHEDULED:
         return place(decision)
     preemption = decision.preemption
@@ -133,7 +133,7 @@ def follow(session: Session, decision: Decision) -> object:
 
 
 def other_nodes(session: Session, dropped: int, cordoned: int, new_name: str) -> None:
-    """A node table with one node fewer, one cordoned or no longer so, and one that is new."""
+    """Remove one node, toggle the cordon of one, and add one."""
     listed = session.cluster.nodes_by_addition()
     changed = listed[cordoned % len(listed)]
     spec = msgspec.structs.replace(changed.spec, unschedulable=not changed.spec.unschedulable)
@@ -144,7 +144,7 @@ def other_nodes(session: Session, dropped: int, cordoned: int, new_name: str) ->
 
 
 def lose(session: Session, chosen: int) -> None:
-    """A node that fails, with its pods."""
+    """Remove a node and its pods, as in a node failure."""
     cluster = session.cluster
     row = int(cluster.present.order[chosen % cluster.present.count])
     for pod in list(cluster.usage.pods[row]):
@@ -161,18 +161,18 @@ def play(
     steps: int = 60,
     scratch: bool = True,
 ) -> Counter[str]:
-    """A random history of placements, removals, nominations, other nodes and excursions that are undone.
+    """Run a random history of placements, removals, nominations, node changes and rollbacks.
 
     Args:
-        seed: of what is random.
-        options: of both clusters.
-        config: of the scheduler.
-        nodes: how many there are at first.
-        steps: how much happens.
-        scratch: whether each decision is held against one in a cluster built from scratch as well.
+        seed: Random seed.
+        options: Scheduling options for both clusters.
+        config: Scheduler configuration.
+        nodes: Initial number of nodes.
+        steps: Number of steps.
+        scratch: Also compare each decision with one from a freshly built cluster.
 
     Returns:
-        How often each outcome was seen, and how often a class was reused.
+        How often each outcome occurred, and how often a class was reused.
     """
     rng = random.Random(seed)
     twins = Twins(list(random_objects(rng, nodes)), options, config, scratch=scratch)
@@ -180,7 +180,7 @@ def play(
     marks: list[list[Any]] = []
     for step in range(steps):
         kind = rng.choice(kinds) if rng.random() < 0.85 else random_pod(rng, "")
-        # Pods that are equal up to labels share what is known of the nodes, and selectors tell them apart.
+        # Pods that differ only in labels share cached node results, although selectors distinguish them.
         labels = rng.choice([kind, *kinds])["metadata"].get("labels", {})
         data = kind | {"metadata": kind["metadata"] | {"name": f"p{step}", "labels": labels}}
         a, b = rng.randrange(nodes), rng.randrange(nodes)
@@ -229,7 +229,7 @@ def test_listed_default_constraints(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_room_for_little(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What had to make room for others is found out anew."""
+    """Entries evicted from the caches are recomputed."""
     for module in (class_cache, known_failures, counts):
         monkeypatch.setattr(module, "_MOST", 5000)
     monkeypatch.setattr(shared_results, "_MAX_BYTES", 5000)
@@ -242,7 +242,7 @@ def test_full_nodes_and_preemption(seed: int) -> None:
 
 
 def test_histories_hold_what_they_are_for() -> None:
-    """Scheduled pods are decided from their class, and some fit nowhere."""
+    """Most scheduled pods are decided from the class cache, and some pods are unschedulable."""
     seen = play(1, ALL_NODES, nodes=4)
     assert seen["reused"] > 0.8 * seen[Outcome.SCHEDULED]
     assert seen[Outcome.UNSCHEDULABLE] > 0
@@ -257,11 +257,11 @@ WORLDS: tuple[Callable[[int, bool], Counter[str]], ...] = (
     lambda seed, scratch: play(seed, ALL_NODES, config=LISTED, nodes=10, steps=40, scratch=scratch),
     lambda seed, scratch: play(seed, ALL_NODES, nodes=4, steps=40, scratch=scratch),
 )
-"""Many nodes, more of them, those that are sampled, listed default constraints, and full nodes with preemption."""
+"""In order: 10 nodes, 25 nodes, node sampling, listed default constraints, and full nodes with preemption."""
 
 
 def test_many_worlds(request: pytest.FixtureRequest, sample_size: Callable[[int], int]) -> None:
-    """As many as `--worlds` says; one in eleven is held against clusters built from scratch."""
+    """`--worlds` sets the number of histories. One in eleven is also compared with freshly built clusters."""
     seen: Counter[str] = Counter()
     for seed in range(1000, 1000 + (request.config.getoption("--worlds") or sample_size(40))):
         seen += WORLDS[seed % len(WORLDS)](seed, seed % 11 == 0)

@@ -1,4 +1,4 @@
-"""A session that takes over what another one knows answers as one that is made from nothing."""
+"""A session that inherits another session's caches gives the same results as a fresh one."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ CONFIGURATION = load_configuration(None, V1_36, feature_gates(V1_36, {}), IN_TRE
 
 
 def told(decision: Decision) -> dict[str, Any]:
-    """All that a decision says of nodes, scores and victims."""
+    """Return the nodes, scores and victims of a decision."""
     preemption = decision.preemption
     scores = decision.scores
     return {
@@ -47,7 +47,7 @@ def told(decision: Decision) -> dict[str, Any]:
 
 
 def varied(rng: random.Random, objects: Sequence[TopLevel], round_: int) -> list[TopLevel]:
-    """Some pods and nodes less, some changed in place, some more, with resources that nobody knew before."""
+    """Remove some pods and nodes and add others, including ones with previously unseen resources."""
     kept = [obj for obj in objects if not isinstance(obj, (Pod, Node)) or rng.random() < 0.8]
     new = f"new{round_}"
     more = [node(new, "d", more={f"example.com/{rng.choice('ab')}": "2"})]

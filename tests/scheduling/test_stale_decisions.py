@@ -1,4 +1,4 @@
-"""What a decision tells is of the cluster that it was taken in: afterwards it is an error to ask for it."""
+"""A decision's details depend on the cluster state at that time. Reading them after a change is an error."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ def test_first_maximum_in_pre_order(totals, winner):
 
 
 def popped(totals):
-    """The winner of a heap: sift down by a strict comparison, then take the root."""
+    """Return the winner of a heap: sift down with a strict comparison, then take the root."""
     items = list(range(len(totals)))
 
     def sift(root):
@@ -56,7 +56,7 @@ def test_the_rule_is_that_of_a_heap(totals):
 
 
 def selected(rule, version=V1_36, seed=0):
-    """Five equal nodes; in snapshot order b and d come first, since zones take turns."""
+    """Schedule onto five identical nodes. b and d come first in snapshot order, which alternates between zones."""
     nodes = [node(name, zone) for name, zone in zip("abcde", "12212", strict=True)]
     return decide(session(nodes, tie_break=rule, version=version, seed=seed), pod("p"))
 
@@ -93,7 +93,7 @@ def test_what_is_random_hangs_on_the_pod_and_on_nothing_that_was_decided_before(
 
 
 def test_what_else_is_asked_for_changes_no_draw():
-    """Where one node alone will do, nothing is drawn, whether it is scored or not."""
+    """If only one node is feasible, no random number is drawn, whether or not the node is scored."""
     nodes = [node(name) for name in "abcde"] + [node("x", labels={"disk": "ssd"})]
     pods = [pod(f"p{i}", nodeSelector={"disk": "ssd"} if i % 3 else {}) for i in range(12)]
     found = [

@@ -17,19 +17,19 @@ V1_34, V1_35, V1_36, V1_37 = map(version_of, ("1.34", "1.35", "1.36", "1.37"))
 
 
 def near(selected: dict[str, str], side: str = "podAffinity") -> dict[str, Any]:
-    """Affinity to nodes with pods that have these labels."""
+    """Build an affinity to nodes that run pods with these labels."""
     term = {"labelSelector": {"matchLabels": selected}, "topologyKey": "kubernetes.io/hostname"}
     return {side: {REQUIRED: [term]}}
 
 
 def cluster(version: Version = V1_36, **gates: bool) -> Session:
-    """Two zones; one node has no zone."""
+    """Build nodes in two zones, and one node without a zone."""
     nodes = [node("n1", "a", labels={REGION: "r"}), node("n2", "b"), node("n3")]
     return session(nodes, version=version, gates=gates)
 
 
 def bind(asked: Session, name: str, node_name: str, **labels: str) -> dict[str, str]:
-    """Place a pod on a node; its labels after that."""
+    """Bind a pod to a node and return its labels afterward."""
     decision = decide(asked, pod(name, labels=labels, nodeSelector={"kubernetes.io/hostname": node_name}))
     assert place(decision) is None
     return dict(asked.cluster.pods.records[decision.pod.id].pod.labels)

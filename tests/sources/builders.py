@@ -1,10 +1,10 @@
-"""Small manifests for the tests of the reader."""
+"""Small manifests for the loader tests."""
 
 import json
 from typing import Any
 
 POD = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: a\n"
-"""Four lines of a pod, to which a test adds the rest."""
+"""The first four lines of a pod manifest, for tests to extend."""
 
 NODE = "apiVersion: v1\nkind: Node\nmetadata:\n  name: n1\n"
 
@@ -18,7 +18,7 @@ def node(name: str) -> dict[str, Any]:
 
 
 def list_of(*items: Any, kind: str = "List", version: str = "v1") -> dict[str, Any]:
-    """A List in the order of keys that kubectl prints."""
+    """Build a List with its keys in the order that kubectl prints them."""
     return {"apiVersion": version, "items": list(items), "kind": kind, "metadata": {"resourceVersion": ""}}
 
 

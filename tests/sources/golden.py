@@ -11,6 +11,6 @@ CATEGORIES = sorted(path.name.removesuffix(".jsonl.gz") for path in CORPUS.glob(
 
 
 def some_cases(category: str, count: int, seed: int = 1) -> Iterator[GoldenCase]:
-    """A few cases of a category, the same ones every time."""
+    """Yield a reproducible sample of a category's cases."""
     cases = list(read_cases(CORPUS / f"{category}.jsonl.gz"))
     yield from random.Random(seed).sample(cases, min(count, len(cases)))

@@ -1,4 +1,4 @@
-"""Files appear as a whole or not at all."""
+"""Files are written atomically."""
 
 import gzip
 import os

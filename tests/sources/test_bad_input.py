@@ -1,4 +1,4 @@
-"""What each bad input prints: the exact text, one row an input."""
+"""The exact error message for each bad input, one row per input."""
 
 import gzip
 
@@ -197,7 +197,7 @@ CASES = [
 
 
 def printed(paths: list[str]) -> list[str]:
-    """The errors of a load, each with its hint."""
+    """Return the errors from loading the paths, each with its hint."""
     with pytest.raises(KschedError) as caught:
         load(paths)
     error = caught.value

@@ -1,4 +1,4 @@
-"""JSON of somebody else: whatever it holds can be written again."""
+"""Any third-party JSON that can be read can also be written back."""
 
 import msgspec
 import pytest

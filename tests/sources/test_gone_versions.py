@@ -1,4 +1,4 @@
-"""API versions that are gone."""
+"""Removed API versions."""
 
 from kschedctl.objects.kinds import BY_GVK, KINDS, is_upstream_group
 from kschedctl.sources.gone_versions import GONE

@@ -1,4 +1,4 @@
-"""What an input may cost: memory and time in proportion to what is kept of it, and an end to what is packed."""
+"""Input limits: memory and time are proportional to the retained data, and decompression is bounded."""
 
 import gzip
 import io

@@ -1,4 +1,4 @@
-"""Lines of fields in YAML and JSON, and how paths are written."""
+"""Line numbers of fields in YAML and JSON, and the format of field paths."""
 
 import json
 
@@ -102,7 +102,7 @@ def paths_of(data: object, path: tuple[str | int, ...] = ()) -> list[tuple[str |
 
 @given(DATA)
 def test_indented_json_has_a_line_for_every_field(data):
-    """With an indent every field starts a line of its own, in order."""
+    """In indented JSON, every field starts its own line, in order."""
     lines = json_lines(json.dumps(data, indent=1).encode())
     found = [lines.at(path) for path in paths_of(data)]
     assert found == sorted(set(found))

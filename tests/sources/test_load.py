@@ -1,4 +1,4 @@
-"""Loading good input: order, places, what is skipped, which forms are understood."""
+"""Loading valid input: order, source locations, skipped objects, and supported formats."""
 
 import contextlib
 import gc
@@ -21,7 +21,7 @@ from .builders import NODE, POD, json_bytes, list_of, node, pod
 
 
 class Notes:
-    """An observer that remembers."""
+    """An observer that records its messages."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []

@@ -1,4 +1,4 @@
-"""Pods of one namespace alone, as kubectl prints them without -A."""
+"""Input with pods from only one namespace, as kubectl prints without -A."""
 
 import json
 
@@ -12,14 +12,14 @@ from .builders import json_bytes, list_of, node, pod
 
 
 def printed(namespace, name):
-    """A pod as the API server returns it."""
+    """Build a pod as the API server returns it."""
     made = pod(name, nodeName="n1", containers=[{"name": "c"}])
     made["metadata"] |= {"namespace": namespace, "resourceVersion": "7"}
     return made
 
 
 def told(path):
-    """What the cluster's caveats and the snapshot of it say."""
+    """Return the `namespace-only` messages, asserting that the caveats and the snapshot notes agree."""
     caveats = [c for c in Cluster.load(path).summary.caveats if c.code == "namespace-only"]
     notes = [note.text for note in snapshot_of(load([path]), [path]).header.notes]
     assert [caveat.message for caveat in caveats] == notes

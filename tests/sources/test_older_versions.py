@@ -1,4 +1,4 @@
-"""Objects in versions that came before are read as what they mean today."""
+"""Objects in older API versions are converted to their current meaning."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Bad quantities are found wherever a type holds one."""
+"""Invalid quantities are detected in every field that holds a quantity."""
 
 import pytest
 

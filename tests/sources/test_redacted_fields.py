@@ -1,4 +1,4 @@
-"""No text that is not known to be harmless is left: every field of every type, and texts in device selectors."""
+"""Redaction removes every string not known to be harmless, in all fields of all types and in device selectors."""
 
 import json
 from typing import Any
@@ -22,7 +22,7 @@ PRIVATE = "private"
 
 
 def struct_types():
-    """Every type in an object of some kind."""
+    """Return every struct type reachable from any kind."""
     found: dict[type, None] = {}
 
     def walk(type_: inspect.Type) -> None:
@@ -46,7 +46,7 @@ def struct_types():
 
 
 def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> Any:
-    """A value with something private in every text that is not kept, as deep as its type goes."""
+    """Build a value, recursively, with a private marker in every string that redaction should not keep."""
     match type_:
         case inspect.StructType() if type_.cls in (resource.CelSelector, resource.DerivedAttribute):
             return type_.cls(expression=f'device.attributes["d"].x == "{PRIVATE}-expression"')
@@ -106,7 +106,7 @@ NAMES_THAT_STAY = {kind: [".metadata.name"] for kind in KEPT_KINDS}
 
 @pytest.mark.parametrize("type_", struct_types(), ids=lambda type_: type_.__name__)
 def test_somebody_has_decided_about_each_field(type_):
-    """What is opaque is opaque on purpose: a field that is new has to be added here or to one of the tables."""
+    """Opaque fields must be deliberate. Add any new field here or to one of the tables."""
     assert opaque_fields(type_) == OPAQUE.get(type_.__name__, frozenset())
 
 

@@ -1,4 +1,4 @@
-"""Replacements of names: their order, and names that are made of names."""
+"""Replacement names: their order, and names composed of other names."""
 
 import msgspec
 import pytest
@@ -195,7 +195,7 @@ def test_it_can_be_done_again():
 
 
 def test_values_of_a_label_keep_their_order_where_some_are_zones():
-    """Groups are tried on domains in the order of their names; here some racks are called like the regions."""
+    """Groups try domains in name order. Here, some racks have the same names as regions."""
     racks = ["a-1", "b", "r1", "r1-b", "r2", "z9"]
     found = redacted(
         *(node(f"n{rack}", rack=rack) for rack in racks),

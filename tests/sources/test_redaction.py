@@ -1,4 +1,4 @@
-"""The same decisions under other names."""
+"""Redaction changes names but not scheduling decisions."""
 
 import json
 import re
@@ -19,11 +19,11 @@ from kschedctl.sources.snapshot import Header, Snapshot
 from .golden import CATEGORIES, some_cases
 
 NO_NAMES = re.compile(r'"(?:apiVersion|uid)":"[^"]*"')
-"""Fields that hold no names, but may hold what is also a name: `v1`."""
+"""Fields that hold no names, but whose values can coincide with a name, such as `v1`."""
 
 
 def redacted_scenario(scenario: GoldenScenario) -> tuple[GoldenScenario, Mapping[str, str]]:
-    """The scenario with cluster and candidates under other names, cut down to what a snapshot holds."""
+    """Reduce a scenario's cluster and pods to what a snapshot holds, and redact their names."""
     kept = map(reduced, (*scenario.objects, *scenario.pods))
     redacted = redact_names(Snapshot(Header(), list(kept)))
     objects = redacted.snapshot.objects
@@ -35,7 +35,7 @@ def redacted_scenario(scenario: GoldenScenario) -> tuple[GoldenScenario, Mapping
 
 
 def with_schedulers(config: Mapping[str, Any], replaced: Mapping[str, str]) -> Mapping[str, Any]:
-    """The configuration, which is no part of a snapshot, with the schedulers that pods name under their new names."""
+    """Apply the redacted scheduler names to the configuration, which is not part of a snapshot."""
     profiles = [
         profile | {"schedulerName": replaced.get(name, name)}
         for profile in config.get("profiles") or ()
@@ -53,14 +53,14 @@ def with_originals(results: Any, originals: Mapping[str, str]) -> Any:
 
 
 def is_about_names(case: GoldenCase) -> bool:
-    """Whether a case depends on something outside the cluster."""
+    """Check whether a case depends on something outside the cluster."""
     return bool(case.scenario.extender_replies or case.scenario.time) or any(
         word in str(case.scenario.config) for word in ("addedAffinity", "labelSelector")
     )
 
 
 def names_come_from_outside(category: str) -> bool:
-    """Whether a timeline or the replies of extenders name objects of the cluster."""
+    """Check whether a timeline or extender responses refer to cluster objects by name."""
     scenario = next(some_cases(category, 1)).scenario
     return scenario is None or scenario.time is not None or bool(scenario.extender_replies)
 
@@ -79,7 +79,7 @@ def test_decisions_are_the_same(category):
             case.scenario.name
         )
         compared += 1
-    assert compared >= (1 if category == "bigseq" else 5)  # of which a few large ones are at hand
+    assert compared >= (1 if category == "bigseq" else 5)  # bigseq has only a few large cases
 
 
 @pytest.mark.parametrize("category", CATEGORIES)

@@ -1,4 +1,4 @@
-"""What a snapshot never holds."""
+"""The data that a snapshot never contains."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The template of a chart that a document was rendered from."""
+"""Finding the chart template that a document was rendered from."""
 
 import pytest
 

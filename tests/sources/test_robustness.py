@@ -1,4 +1,4 @@
-"""Whatever the bytes, a load answers with objects or with an error that has a place."""
+"""Loading arbitrary bytes returns objects or raises an error with a source location."""
 
 import gzip
 import io
@@ -24,7 +24,7 @@ SEEDS = [
 
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
-    """A good input with a few bytes replaced, removed or put in."""
+    """Draw a valid input with a few bytes replaced, removed or inserted."""
     text = bytearray(draw(st.sampled_from(SEEDS)))
     for _ in range(draw(st.integers(1, 4))):
         start = draw(st.integers(0, len(text)))

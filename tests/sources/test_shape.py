@@ -1,4 +1,4 @@
-"""Mismatches in words, and nulls as Go reads them."""
+"""Messages for type mismatches, and Go-compatible handling of nulls."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""Replicas that are read from a List share what they have in common, and say the same as ever."""
+"""Replicas loaded from a List share their common parts without changing their content."""
 
 import json
 import mmap

@@ -1,4 +1,4 @@
-"""Snapshots: what is written comes back, and what is broken is told by its field."""
+"""Snapshots round-trip, and errors name the invalid field."""
 
 import gzip
 import json
@@ -55,7 +55,7 @@ def saved(*items: dict[str, Any], name: str = "s.json") -> str:
 
 
 def edited(change: Any, *items: dict[str, Any]) -> str:
-    """A snapshot that somebody changed by hand."""
+    """Write a snapshot and modify its JSON, as a manual edit would."""
     with open(saved(*items)) as file:
         data = json.load(file)
     change(data)

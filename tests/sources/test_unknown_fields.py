@@ -1,4 +1,4 @@
-"""Fields that the API does not have are told with place and guess; no real field ever is."""
+"""Unknown fields are reported with their location and a suggestion. Valid fields are never reported."""
 
 import gzip
 import json
@@ -23,7 +23,7 @@ DEPLOYMENT = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\nspec
 
 
 def found_in(manifest: str) -> list[str]:
-    """Path and guess of each unknown field of one object, as `path -> guess`."""
+    """Return each unknown field of one object as `path -> suggestion`."""
     (document,) = read_yaml(manifest.encode())
     kind = BY_GVK[document.data["apiVersion"], document.data["kind"]]
     return [

@@ -1,4 +1,4 @@
-"""Plain scalars, named after what Go's reader really printed for them."""
+"""Plain YAML scalars, checked against the recorded output of Go's parser."""
 
 import pytest
 

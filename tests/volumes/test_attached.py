@@ -1,4 +1,4 @@
-"""Counts kept up to date must equal counts made anew, in the real cluster and in hypothetical rows."""
+"""Incrementally updated counts equal recomputed counts, in the real cluster and in hypothetical rows."""
 
 import numpy as np
 import pytest
@@ -29,7 +29,7 @@ def built(*members):
 
 
 def seen(attached, rows=range(2)):
-    """All that can be asked, per row."""
+    """Return the result of every query, per row."""
     return [
         (int(attached.used("ebs")[row]), [bool(attached.holds(name)[row]) for name in NAMES]) for row in rows
     ]
@@ -97,7 +97,7 @@ def test_a_hypothetical_row_counts_what_a_real_node_would(pods, recorded, moves)
     made = [pod(f"p{i}", *set(names), on=HOSTS[0] if i % 2 else "") for i, names in enumerate(pods)]
     state, attached = built(*made, *records)
     before = seen(attached)
-    # Two worlds of the first node; only the second one changes.
+    # Two hypothetical copies of the first node. Only the second one changes.
     worlds = AttachmentWorlds(attached, np.array([0, 0]))
     start = state.mark()
     for which, target in moves:

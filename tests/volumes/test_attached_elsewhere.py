@@ -1,4 +1,4 @@
-"""Claims for one node that are in use on another: placed, and never started."""
+"""Pods whose single-node PVC is in use on another node are scheduled but never start."""
 
 from __future__ import annotations
 

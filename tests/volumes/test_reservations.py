@@ -1,4 +1,4 @@
-"""What follows the promises step by step must equal what is made anew."""
+"""Reservations that incrementally follow the assumed bindings equal those rebuilt from scratch."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -54,7 +54,7 @@ PROMISES = st.lists(st.tuples(st.sampled_from(NAMES), st.sampled_from("abc")), m
 
 @given(st.lists(st.one_of(st.none(), PROMISES), max_size=8), st.sets(st.integers(0, 8)))
 def test_promises_that_come_and_go(steps, looks):
-    """A step of None takes back the latest promises; looks in between must not change what comes after."""
+    """A step of None undoes the latest bindings. Reads between steps must not affect later results."""
     assumed = AssumedBindings()
     reservations = Reservations(VOLUMES, assumed)
     undo = []

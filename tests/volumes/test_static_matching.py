@@ -1,4 +1,4 @@
-"""The columnar search against the rules as they are written down, one volume and node at a time."""
+"""Compares the vectorized volume search with a direct implementation that checks one volume and node at a time."""
 
 import msgspec
 import pytest
@@ -23,7 +23,7 @@ def nodes():
 
 
 def find(claims, volumes, assumed=None):
-    """Claim by claim the name of the volume on each host."""
+    """Return, for each PVC, the name of the matching volume on each node."""
     pool = VolumePool(volumes, NodeTopology(nodes()), assumed or AssumedBindings())
     taken = []
     for wanted in claims:
@@ -33,7 +33,7 @@ def find(claims, volumes, assumed=None):
 
 
 def found_for(wanted, *volumes, assumed=None):
-    """The volume on n1."""
+    """Return the name of the matching volume on n1."""
     return find([wanted], volumes, assumed)[0][0]
 
 
@@ -212,7 +212,7 @@ def volumes_(draw):
     made = []
     for i in range(draw(st.integers(0, 7))):
         extra = draw(BLOCK) | {"accessModes": draw(MODES)}
-        # Two volumes reserved for one claim: the real scheduler takes a random one, so at most one here.
+        # kube-scheduler picks at random if two volumes are reserved for one PVC, so reserve at most one.
         if (owner := draw(st.sampled_from(["", "", "", "c0", "c1", "x"]))) and all(
             v.spec.claim_ref is None or v.spec.claim_ref.name != owner for v in made
         ):

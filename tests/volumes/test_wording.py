@@ -41,7 +41,7 @@ def test_place(terms, expected):
 
 
 def told(*objects, assume=None):
-    """Subject and sentence of the one finding on n1."""
+    """Return the subject and message of the only finding on n1."""
     state = cluster(node("n1", "a"), node("n2", "b"), storage_class("fast"), local_class(), *objects)
     storage = ClusterStorage.of(state)
     storage.assumed.node_of_claim.update(assume or {})

@@ -1,4 +1,4 @@
-"""Workloads from short texts of their wire form."""
+"""Builders that parse workloads from short YAML snippets."""
 
 from typing import Any, TypeVar
 
@@ -12,13 +12,13 @@ T = TypeVar("T", bound=TopLevel)
 
 
 def from_yaml(text: str) -> Any:
-    """The one object that a YAML text describes."""
+    """Parse a single YAML document into a typed object."""
     data = yaml.safe_load(text)
     return msgspec.convert(data, BY_GVK[data["apiVersion"], data["kind"]].type)
 
 
 def all_from_yaml(text: str) -> list[Any]:
-    """The objects of a text with several documents."""
+    """Parse multi-document YAML into typed objects."""
     return [
         msgspec.convert(data, BY_GVK[data["apiVersion"], data["kind"]].type)
         for data in yaml.safe_load_all(text)

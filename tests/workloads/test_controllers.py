@@ -1,4 +1,7 @@
-"""Who makes a pod anew, told by its owner or by the mark of a mirror pod; a node as owner counts like the mark."""
+"""Finding the controller that recreates a pod, from its owner or mirror pod annotation.
+
+A Node owner counts the same as the annotation.
+"""
 
 import pytest
 from builders import made, pod

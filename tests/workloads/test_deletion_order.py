@@ -1,4 +1,4 @@
-"""Which pods go first when a workload has too many."""
+"""The order in which pods are deleted when a workload has too many."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""A template that keeps its document beside it is the template of a cluster that has none."""
+"""A template that retains its source document equals the same template from a cluster, which has none."""
 
 import msgspec
 

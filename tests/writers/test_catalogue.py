@@ -1,4 +1,4 @@
-"""Every kind of report that there is can be found by its name, and written."""
+"""Every kind of report can be looked up by name and written."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Markdown shows text as it is, whatever marks are in it."""
+"""Markdown output shows text literally, even if it contains markup."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""JSON and YAML of many reports are written one by one, and are what one document would be."""
+"""Streaming many reports as JSON or YAML gives the same output as writing one document."""
 
 import json
 
@@ -16,8 +16,6 @@ TEXTS = ["", "two\nlines", '"quoted": {', "- not: a list", "é ✓", " led by a 
 
 
 class Small(ReportObject, frozen=True):
-    """A report."""
-
     text: str
     parts: list[str]
 

@@ -1,4 +1,4 @@
-"""Configurations in few words: only what a case is about, the rest is filled in."""
+"""Builders for scheduler configurations. A test sets only the fields it needs, and the rest have defaults."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ Data = dict[str, Any]
 
 
 def configuration(*profiles: Data, **top: Any) -> Data:
-    """A whole configuration file."""
+    """Build a complete KubeSchedulerConfiguration."""
     head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     return head | ({"profiles": list(profiles)} if profiles else {}) | top
 
 
 def plugin_set(*enabled: str, off: str = "") -> Data:
-    """A plugin set from words: `Name` or `Name=weight` each; `off` names the disabled ones."""
+    """Build a plugin set from `Name` or `Name=weight` strings. `off` lists the disabled plugins."""
     return {
         "enabled": [_plugin(word) for word in enabled],
         "disabled": [{"name": name} for name in off.split()],
@@ -28,25 +28,24 @@ def plugin_set(*enabled: str, off: str = "") -> Data:
 
 
 def plugins(**points: Data) -> Data:
-    """A profile with these plugin sets."""
+    """Build a profile with these plugin sets."""
     return {"plugins": points}
 
 
 def with_args(name: str, **args: Any) -> Data:
-    """A profile with these arguments of one plugin."""
+    """Build a profile with arguments for one plugin."""
     return {"pluginConfig": [{"name": name, "args": args}]}
 
 
 def load(
     data: Data | None, version: str = "1.36", gates: Mapping[str, bool] | None = None
 ) -> SchedulerConfiguration:
-    """The loaded configuration."""
     parsed = version_of(version)
     return load_configuration(data, parsed, feature_gates(parsed, gates or {}), IN_TREE)
 
 
 def refusal(data: Data, version: str = "1.36", gates: Mapping[str, bool] | None = None) -> str:
-    """The message with which a configuration is refused; "" where it is accepted."""
+    """Return the error message for a configuration, or "" if it is valid."""
     try:
         load(data, version, gates)
     except ConfigurationError as error:

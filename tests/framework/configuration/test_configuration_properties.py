@@ -1,4 +1,4 @@
-"""Whatever plugin sets a profile has: it is refused, or what comes out is sound."""
+"""A profile with arbitrary plugin sets is either rejected or resolved to a consistent result."""
 
 from configuration_builders import Data, configuration, load, plugins
 from hypothesis import assume, given
@@ -13,7 +13,7 @@ NAMES = sorted(IN_TREE.points)
 
 
 def at(point: ExtensionPoint) -> st.SearchStrategy[Data]:
-    """A set of one point from plugins that implement it."""
+    """Return a strategy for plugin sets whose plugins all implement `point`."""
     return sets(sorted(name for name in NAMES if point in IN_TREE.points[name]))
 
 

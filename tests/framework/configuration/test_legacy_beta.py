@@ -1,4 +1,4 @@
-"""KubeSchedulerConfiguration v1beta1 to v1beta3 as v1."""
+"""Converting KubeSchedulerConfiguration v1beta1 through v1beta3 to v1."""
 
 import pytest
 from configuration_builders import plugin_set
@@ -13,7 +13,7 @@ NEW = {"InterPodAffinity": 2, "NodeAffinity": 2, "TaintToleration": 3}
 
 
 def with_scores(*enabled, off="", **config):
-    """A profile with these at Score, and these arguments."""
+    """Build a profile with these Score plugins and plugin arguments."""
     entries = [{"name": name, "args": args} for name, args in config.items()]
     return {"plugins": {"score": plugin_set(*enabled, off=off)}, "pluginConfig": entries}
 

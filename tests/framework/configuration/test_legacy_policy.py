@@ -1,4 +1,4 @@
-"""The Policy API, in the terms of today."""
+"""Converting the legacy Policy API to a current configuration."""
 
 import pytest
 from translation_builders import filters, loaded, named, policy, profile_of, scores, translated, weighing
@@ -13,7 +13,7 @@ from kschedctl.framework.configuration import (
 )
 
 NEWER = {"DynamicResources", "NodeDeclaredFeatures"}
-"""Filters that no Policy knew: they are left as they are."""
+"""Filters that are newer than the Policy API, which the conversion leaves unchanged."""
 ALWAYS = {"NodeUnschedulable", "TaintToleration"} | NEWER
 NEWER_SCORES = {"DynamicResources": 2, "VolumeBinding": 1}
 

@@ -215,7 +215,7 @@ TWO_SORTS: PointsByPlugin = {
 
 
 def custom_profile(name: str, names: str) -> MergedProfile:
-    """A profile over a registry of its own: all by multiPoint."""
+    """Build a profile for a custom registry, with all plugins enabled through multiPoint."""
     return MergedProfile(name, None, custom_plugins(names), ())
 
 

@@ -39,7 +39,7 @@ def profile(name: str, version: str = "1.36", gates: dict[str, bool] | None = No
 
 
 def plugin_of(args: PluginArgs) -> str:
-    """The plugin that takes them."""
+    """Return the name of the plugin that takes these arguments."""
     return next(name for name, kind in IN_TREE.args_types.items() if kind is type(args))
 
 

@@ -1,4 +1,4 @@
-"""Plugins of a configuration that nobody knows."""
+"""Configurations that name unknown plugins."""
 
 import pytest
 from configuration_builders import configuration, load, plugin_set, plugins, refusal

@@ -1,4 +1,4 @@
-"""Old configurations in few words, and what they become."""
+"""Builders for legacy configurations, and helpers that convert them."""
 
 from __future__ import annotations
 
@@ -17,50 +17,49 @@ GATES = feature_gates(VERSION, {})
 
 
 def policy(**fields: Any) -> Data:
-    """A Policy; without predicates and priorities it has the defaults of old."""
+    """Build a Policy. Without predicates and priorities, it has the legacy defaults."""
     return {"kind": "Policy", "apiVersion": "v1", **fields}
 
 
 def beta(version: str, *profiles: Data, **top: Any) -> Data:
-    """A configuration of a beta version."""
+    """Build a configuration with a beta API version."""
     head = {"apiVersion": f"kubescheduler.config.k8s.io/{version}", "kind": "KubeSchedulerConfiguration"}
     return head | ({"profiles": list(profiles)} if profiles else {}) | top
 
 
 def named(*names: str, **arguments: Data) -> list[Data]:
-    """Predicates by name, and some of one's own with their argument."""
+    """Build predicates from names, and custom predicates from keyword arguments."""
     return [{"name": name} for name in names] + [
         {"name": name, "argument": argument} for name, argument in arguments.items()
     ]
 
 
 def weighing(**weights: int) -> list[Data]:
-    """Priorities with their weights."""
+    """Build priorities with their weights."""
     return [{"name": name, "weight": weight} for name, weight in weights.items()]
 
 
 def translated(data: Mapping[str, Any]) -> Translation:
-    """What a configuration becomes."""
     return translate(data, VERSION, GATES, IN_TREE)
 
 
 def loaded(data: Mapping[str, Any]) -> SchedulerConfiguration:
-    """The scheduler of today that a configuration becomes."""
+    """Convert a legacy configuration and load the result."""
     return load_configuration(translated(data).configuration, VERSION, GATES, IN_TREE)
 
 
 def profile_of(data: Mapping[str, Any]) -> Profile:
-    """Its only profile."""
+    """Return the only profile of the converted configuration."""
     (profile,) = loaded(data).profiles
     return profile
 
 
 def filters(data: Mapping[str, Any]) -> set[str]:
-    """The plugins that filter."""
+    """Return the Filter plugins of the converted configuration."""
     return set(profile_of(data).plugins(ExtensionPoint.FILTER))
 
 
 def scores(data: Mapping[str, Any]) -> dict[str, int]:
-    """The plugins that score, with their weights."""
+    """Return the Score plugins of the converted configuration, with their weights."""
     profile = profile_of(data)
     return {name: profile.weight(name) for name in profile.plugins(ExtensionPoint.SCORE)}

@@ -77,7 +77,7 @@ def test_a_pod_that_names_its_node(version, refused):
 
 @pytest.mark.parametrize(("version", "violations"), [(V1_36, 2), (V1_37, 1)], ids=str)
 def test_a_budget_after_one_that_is_exceeded(version, violations):
-    """Budget a covers all and allows none; b covers v1 and v2 and allows one disruption of the two."""
+    """PDB a selects all pods and allows no disruption. PDB b selects v1 and v2 and allows one."""
 
     def budget(name, allowed, **labels):
         return {
@@ -112,7 +112,7 @@ def test_a_budget_after_one_that_is_exceeded(version, violations):
     ids=str,
 )
 def test_a_namespace_selector_without_a_positive_requirement(version, fits):
-    """The only pod to be near runs in a namespace that the selector leaves out."""
+    """The only pod that matches the affinity is in a namespace that the selector excludes."""
     namespace = {
         "apiVersion": "v1",
         "kind": "Namespace",
@@ -134,7 +134,7 @@ def test_a_namespace_selector_without_a_positive_requirement(version, fits):
 
 
 def resized(one, two):
-    """A pod of two containers; each is told what its spec asks, and what its status says it has."""
+    """Build a two-container pod. Each argument is a container's (spec request, status request)."""
     data = pod("old", "n1")
     data["spec"]["containers"] = [
         {"name": name, "image": "app", "resources": {"requests": {"cpu": wanted}}}
@@ -151,7 +151,7 @@ def resized(one, two):
 
 @pytest.mark.parametrize(("version", "fits"), [(V1_36, False), (V1_37, True)], ids=str)
 def test_containers_that_are_resized_in_opposite_directions(version, fits):
-    """3 + 3 where the larger figure of each counts, 4 where the larger sum does."""
+    """Summing each container's larger value gives 3 + 3. Taking the larger of the two sums gives 4."""
     asked = session(node("n1", cpu="6"), resized(("1", "3"), ("3", "1")), version=version)
     assert bool(feasible(decide(asked, pod("p", cpu="2")))) is fits
 

@@ -1,4 +1,4 @@
-"""What differs between versions is said in `framework/versions` alone: no other code asks which version it is."""
+"""Version differences are defined only in `framework/versions`. No other code checks the version."""
 
 import ast
 import re
@@ -21,7 +21,7 @@ TEXT = re.compile(r"v?1\.\d\d(\.\d+)?$")
 
 
 def asked_versions(tree: ast.AST) -> Iterator[str]:
-    """The places where code imports the file of one version, or compares versions."""
+    """Yield the places where code imports a version's module or compares versions."""
     for part in ast.walk(tree):
         match part:
             case ast.ImportFrom(module=str(module)) if MODULE.search(module):

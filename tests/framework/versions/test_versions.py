@@ -1,4 +1,4 @@
-"""Versions as data: which one a text means, what patches change, and one that this test makes up."""
+"""Versions as data: parsing, differences between patch releases, and defining a new version."""
 
 import os
 import pickle
@@ -139,7 +139,7 @@ def test_every_default_plugin_exists_and_does_something(version: Version) -> Non
 
 
 def test_a_new_version_is_one_value() -> None:
-    """Added without touching another file: one fact, one gate and one default plugin differ."""
+    """The new version changes one fact, one gate and one default plugin, without touching another file."""
     made_up = V1_37.successor(
         "1.99",
         gates={"Imagined": ON_BETA, "StorageCapacityScoring": OFF_ALPHA},
@@ -177,7 +177,7 @@ print(DEFAULT, len(SUPPORTED), parse_version("v1.39.1").facts.taint_reason_names
 
 
 def test_the_next_version_is_one_file(tmp_path: Path) -> None:
-    """Copied into a tree of its own, where nothing else is touched."""
+    """Add the file to a copy of the package and change nothing else."""
     package = Path(kschedctl.__file__).parent
     copied = tmp_path / package.name
     shutil.copytree(package, copied, ignore=shutil.ignore_patterns("__pycache__", "golden"))

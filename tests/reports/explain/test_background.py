@@ -1,4 +1,4 @@
-"""The facts behind spread and affinity answers in every format."""
+"""Background details for spread and affinity results, in every format."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Why the selected node and not the next best, in the words of each plugin."""
+"""Each plugin's explanation of why the selected node beat the next best."""
 
 import pytest
 from builders import decide, node, pod, profile, session
@@ -127,7 +127,7 @@ def scoring(strategy, *resources):
     ],
 )
 def test_only_resources_that_the_profile_scores_are_cited(config, why):
-    """By the account that is scored: cpu and memory with stand-ins for absent requests, others without."""
+    """Cited amounts match scoring: cpu and memory use defaults for missing requests, and other resources do not."""
     more = {"example.com/gpu": "4", "example.com/fpga": "4", "ephemeral-storage": "10Gi"}
     used = {"example.com/gpu": "1", "example.com/fpga": "3", "ephemeral-storage": "4Gi"}
     here = {"ephemeral-storage": "1Gi"}

@@ -1,4 +1,4 @@
-"""What is made once for nodes that are refused alike is what each of them would be told by itself."""
+"""A report shared by nodes with the same rejection equals the report computed for each node alone."""
 
 import pytest
 from builders import decide, node, pod, session
@@ -17,7 +17,7 @@ FILES = golden_files([])
 
 
 def alone(decision, row):
-    """The status and the failures of one node, asked for by themselves."""
+    """Compute the status and failures of one node independently."""
     status = decision.status_of(row)
     details = decision.details_of(row)
     failures = [
@@ -44,7 +44,7 @@ def told(report):
 def test_every_node_is_told_what_it_would_be_told_alone(file):
     for case in file.cases():
         if case.expected is None:
-            continue  # kube-scheduler does not start, or ends in a panic: it decides nothing
+            continue  # kube-scheduler fails to start or panics, so there is no decision
         scenario = case.scenario
         gates = feature_gates(scenario.version, scenario.gates)
         configuration = load_configuration(scenario.config, scenario.version, gates, IN_TREE)

@@ -1,4 +1,4 @@
-"""What many answers come to."""
+"""The overview of many explanations."""
 
 import pytest
 from builders import decide, node, pod, session
@@ -122,7 +122,7 @@ CLUSTER = ClusterSummary(source=["a.yaml"], taken_at=None, nodes=1, pods=0, pend
 
 
 def above_nothing(overview, form, **look):
-    """What stands above all answers, of which there is none."""
+    """Render the overview with no explanations below it."""
     write = writers("kschedctl.reports.explain.document")[form]()
     return "".join(write([], Look(**look), [overview_document(overview, "so many", CLUSTER)]))
 

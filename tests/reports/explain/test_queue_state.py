@@ -1,4 +1,4 @@
-"""Where a pending pod waits, by its conditions."""
+"""Inferring a pending pod's queue state from its conditions."""
 
 import pytest
 from builders import node, pod, session

@@ -1,4 +1,4 @@
-"""Reasons grouped over nodes, and the node that lacks least."""
+"""Rejection reasons grouped across nodes, and the node that is closest to fitting."""
 
 import re
 

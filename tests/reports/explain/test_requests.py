@@ -1,4 +1,4 @@
-"""Where a request comes from is told when no container states it as it is."""
+"""The source of a request is reported if no container states that exact value."""
 
 from typing import Any
 

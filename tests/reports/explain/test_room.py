@@ -1,4 +1,4 @@
-"""Whether there is room at all, and who holds it."""
+"""Whether the cluster has enough free capacity, and which pods use it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What may surprise in an answer that is right."""
+"""Notes on results that are correct but may be surprising."""
 
 from __future__ import annotations
 

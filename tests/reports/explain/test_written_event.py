@@ -1,4 +1,4 @@
-"""Our answer beside what kube-scheduler wrote."""
+"""Comparing the result with the event that kube-scheduler recorded."""
 
 import msgspec
 import pytest

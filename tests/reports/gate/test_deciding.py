@@ -1,4 +1,4 @@
-"""At which line of a manifest a finding is told, and what it says beyond the event."""
+"""The manifest line that a finding points to, and what the finding adds to the event."""
 
 from io import BytesIO
 
@@ -24,7 +24,7 @@ TOLERANT = "tolerations: [{operator: Exists}]"
 
 
 def deployment(*spec: str, kind: str = "Deployment") -> str:
-    """A workload with these lines in the spec of its pods."""
+    """Build a workload with these lines in its pod spec."""
     head = f"apiVersion: apps/v1\nkind: {kind}\nmetadata: {{name: web}}\nspec:\n"
     head += "  selector: {matchLabels: {app: web}}\n"
     template = "  template:\n    metadata: {labels: {app: web}}\n    spec:\n"
@@ -62,7 +62,7 @@ spec:
 
 @pytest.fixture
 def findings(tmp_path, monkeypatch):
-    """The findings about a release: message and line."""
+    """Return a function that lists the message and line of each finding for a release."""
 
     def of(
         release: str, expectation: str = "schedulable: all", more: str = ""

@@ -1,4 +1,4 @@
-"""What weakens the scenarios of a gate."""
+"""Caveats that weaken the results of gate scenarios."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Of what use free room is: figures by hand."""
+"""Fragmentation of free capacity, checked against precomputed numbers."""
 
 import json
 
@@ -68,7 +68,7 @@ def test_how_many_of_each_size_fit(tmp_path):
 
     waits, runs = report.fragmentation.sizes
     assert (waits.requests, waits.pending, waits.running) == ({"cpu": 5000}, 1, 0)
-    # 2 and 2.5 cores are left: one each of 1.5 cores, three in one piece of 4.5 cores
+    # 2 and 2.5 cores are free. Each fits one 1.5-core pod, but 4.5 cores on one node would fit three.
     assert (runs.requests, runs.running, runs.pending) == ({"cpu": 1500}, 2, 0)
     assert (runs.before, runs.after, runs.nodes, runs.in_one_piece) == (2, 2, 2, 3)
 

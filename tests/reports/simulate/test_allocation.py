@@ -1,4 +1,4 @@
-"""How the room fills as pods arrive."""
+"""How allocation grows as pods arrive."""
 
 import pytest
 from builders import node, pod, session
@@ -15,7 +15,7 @@ from kschedctl.workloads import WorkloadKey
 
 
 def arrived(count, placed):
-    """Tasks of 1 cpu each onto a node of 40 on which 2 are in use, of which the first find room."""
+    """Build `count` 1-CPU tasks for a 40-CPU node with 2 CPUs in use. The first `placed` are scheduled."""
     objects = [
         node("a", cpu="40"),
         pod("old", "a", cpu="2"),

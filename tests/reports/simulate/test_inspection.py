@@ -1,4 +1,4 @@
-"""What reports on many pods keep of a decision is what its explanation says of it."""
+"""The decision summary in multi-pod reports agrees with the full explanation."""
 
 import pytest
 from builders import decide, node, pod, session

@@ -1,4 +1,4 @@
-"""How full a cluster becomes, as blocks: what is drawn, and what is left to wide screens."""
+"""Cluster load blocks: what is drawn, and what is shown only on wide screens."""
 
 from pathlib import Path
 

@@ -15,7 +15,7 @@ def written(path, *data):
 
 
 def asking(kind, replicas=None, **requests):
-    """A workload whose pods ask for some resources."""
+    """Build a workload whose pods have these requests."""
     container = {"name": "c", "image": "app", "resources": {"requests": requests}}
     template = {"metadata": {"labels": {"app": "w"}}, "spec": {"containers": [container]}}
     spec = {"selector": {"matchLabels": {"app": "w"}}, "template": template}

@@ -57,7 +57,7 @@ class Browser:
         self._home.cleanup()
 
     def ask(self, method, **params):
-        """Send a command and wait for its answer."""
+        """Send a command and wait for its response."""
         self._id += 1
         message = {"id": self._id, "method": method, "params": params}
         if self._session:

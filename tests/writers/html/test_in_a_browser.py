@@ -27,7 +27,7 @@ def browser():
 
 @pytest.fixture
 def page(tmp_path, capsys, monkeypatch):
-    """A function that writes the page of a command and returns its address."""
+    """Return a function that writes a command's HTML page and returns its URL."""
     monkeypatch.chdir(ROOT)
 
     def written(*command):

@@ -1,4 +1,4 @@
-"""Text beside text: what is padded, broken and coloured."""
+"""Side-by-side text: padding, wrapping and color."""
 
 import pytest
 

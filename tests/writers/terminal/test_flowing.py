@@ -1,4 +1,4 @@
-"""Whatever the width, names are broken at their separators alone."""
+"""At any width, names wrap only at their separators."""
 
 from __future__ import annotations
 

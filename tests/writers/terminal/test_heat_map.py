@@ -1,4 +1,4 @@
-"""Heat maps on a terminal: values and shades, shades alone where there is no room, the hottest rows."""
+"""Terminal heat maps: values with shades, shades alone if space is short, and the hottest rows."""
 
 import pytest
 

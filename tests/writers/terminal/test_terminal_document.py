@@ -1,4 +1,4 @@
-"""Documents on a terminal: the order of things, what is said once, how it looks."""
+"""Terminal documents: section order, deduplication and appearance."""
 
 import pytest
 

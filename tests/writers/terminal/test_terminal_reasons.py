@@ -1,4 +1,4 @@
-"""Reasons and their nodes: how the width is shared, and what is left out."""
+"""Reasons and their nodes: column widths, and what is omitted."""
 
 import pytest
 from msgspec import Struct

@@ -1,4 +1,4 @@
-"""Tables on a terminal: how the width is shared, and that no name is broken."""
+"""Terminal tables: column widths, and keeping names unbroken."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Lines are broken where words end, and long words where their parts end."""
+"""Lines wrap at word boundaries, and long words at the boundaries of their parts."""
 
 import pytest
 from hypothesis import given
