@@ -16,9 +16,9 @@ from .table import comparison_table, figure_table, number
 
 SIZES = {"small": 100, "medium": 1_000, "large": 5_000}
 _PLOTS = {
-    "s": "Seconds of whole processes",
-    "ms": "Milliseconds once loaded",
-    "pods/s": "Pods a second",
+    "s": "Process run time",
+    "ms": "Latency after loading",
+    "pods/s": "Pods per second",
     "MB": "Memory",
 }
 
@@ -28,15 +28,17 @@ def parsed(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--sizes", nargs="+", choices=SIZES, default=list(SIZES), help="100, 1,000 or 5,000 nodes"
     )
-    parser.add_argument("--nodes", nargs="+", type=int, help="sizes as numbers of nodes, in place of --sizes")
+    parser.add_argument("--nodes", nargs="+", type=int, help="node counts to use instead of --sizes")
     parser.add_argument("--pods-per-node", type=int, default=30, help="running pods on each node")
-    parser.add_argument("--share", type=float, default=1.0, help="share of the candidates, for a quick look")
-    parser.add_argument("--only", nargs="+", choices=["start_up", *GROUPS], help="these groups alone")
-    parser.add_argument("--repeat", type=int, default=3, help="runs of which the median is taken")
-    parser.add_argument("-o", "--output", type=Path, help="write the figures as JSON")
-    parser.add_argument("--against", type=Path, help="compare with the figures of an earlier run")
-    parser.add_argument("--plots", type=Path, help="folder for plots of the growth (SVG)")
-    parser.add_argument("--show", type=Path, help="measure nothing, show the figures of this run")
+    parser.add_argument(
+        "--share", type=float, default=1.0, help="scale factor for the number of pending pods"
+    )
+    parser.add_argument("--only", nargs="+", choices=["start_up", *GROUPS], help="run only these groups")
+    parser.add_argument("--repeat", type=int, default=3, help="number of runs; the median is reported")
+    parser.add_argument("-o", "--output", type=Path, help="write the results as JSON")
+    parser.add_argument("--against", type=Path, help="compare with the results of an earlier run")
+    parser.add_argument("--plots", type=Path, help="directory for growth plots (SVG)")
+    parser.add_argument("--show", type=Path, help="print saved results instead of measuring")
     return parser.parse_args(arguments)
 
 

@@ -78,7 +78,7 @@ def drains(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     count = str(max(int(500 * inputs.share), 5))
     found = [engine("drains", str(inputs.nodes), "20", count) for _ in range(repeat)]
     if not all(one["clean"] for one in found):
-        raise RuntimeError("drains leave traces in the cluster")
+        raise RuntimeError("undoing the drains did not restore the cluster")
     yield Figure("drain and undo", inputs.nodes, median(f["milliseconds"] for f in found), "ms", repeat)
 
 
@@ -87,7 +87,7 @@ def trials(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     count = str(max(int(200 * inputs.share), 5))
     found = [engine("trials", str(inputs.nodes), "20", count) for _ in range(repeat)]
     if not all(one["clean"] for one in found):
-        raise RuntimeError("trials leave traces in the cluster")
+        raise RuntimeError("undoing the trials did not restore the cluster")
     for name, attempt in (("place", "place_one"), ("cordon", "cordon"), ("label", "label"), ("lose", "lose")):
         yield Figure(f"trial {name}", inputs.nodes, median(f[attempt] for f in found), "ms", repeat)
 

@@ -228,7 +228,7 @@ def main() -> None:
     """Run one loop and print its measurements as JSON."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.engine")
     parser.add_argument("loop", choices=LOOPS)
-    parser.add_argument("arguments", nargs="*", help="those of the loop, in order")
+    parser.add_argument("arguments", nargs="*", help="positional arguments of the loop")
     asked = parser.parse_args()
     values = [int(value) if value.isdecimal() else value for value in asked.arguments]
     print(json.dumps(LOOPS[asked.loop](*values)))

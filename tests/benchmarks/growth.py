@@ -82,15 +82,15 @@ def table(figures: Sequence[Figure]) -> str:
         slope = exponent([(figure.nodes, figure.value) for figure in line])
         sizes = [f"{figure.nodes:,}: {number(figure.value)}" for figure in (first, last)]
         rows.append([question, what, unit, *sizes, f"{slope:.2f}"])
-    return markdown(["question", "grows", "unit", "smallest", "largest", "exponent"], rows)
+    return markdown(["command", "dimension", "unit", "smallest", "largest", "exponent"], rows)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.growth", description=__doc__)
-    parser.add_argument("--share", type=float, default=1.0, help="of all sizes, for a quick look")
-    parser.add_argument("-o", "--output", type=Path, help="write the figures as JSON")
-    parser.add_argument("--show", type=Path, help="measure nothing, show the figures of this run")
-    parser.add_argument("--plots", type=Path, help="folder for pictures (SVG)")
+    parser.add_argument("--share", type=float, default=1.0, help="scale factor for all sizes")
+    parser.add_argument("-o", "--output", type=Path, help="write the results as JSON")
+    parser.add_argument("--show", type=Path, help="print saved results instead of measuring")
+    parser.add_argument("--plots", type=Path, help="directory for plots (SVG)")
     asked = parser.parse_args(arguments)
     figures: list[Figure] = [] if asked.show is None else load(asked.show)
     if asked.show is None:
@@ -105,8 +105,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
         save(asked.output, figures)
     if asked.plots:
         asked.plots.mkdir(parents=True, exist_ok=True)
-        for unit, title in (("s", "Seconds of the processor"), ("MB", "Peak memory")):
-            text = growth_plot(figures, unit, f"{title}, by what grows", of="")
+        for unit, title in (("s", "CPU seconds"), ("MB", "Peak memory")):
+            text = growth_plot(figures, unit, f"{title} by dimension", of="")
             (asked.plots / f"scale-{unit}.svg").write_text(text)
 
 

@@ -100,17 +100,19 @@ def _list(path: Path, items: Iterable[Data]) -> str:
 
 def table(found: Sequence[Figures]) -> str:
     """Format one row per case."""
-    titles = ["work", "nodes", "pods", "loop", "process", "kube-scheduler", "times, loop", "times, process"]
+    titles = ["case", "nodes", "pods", "loop", "process", "kube-scheduler", "loop speedup", "process speedup"]
     return markdown(titles, [figures.row() for figures in found])
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.loops", description=__doc__)
-    parser.add_argument("--only", nargs="+", metavar="TEXT", help="works whose name has one of these in it")
-    parser.add_argument("--openb", type=Path, metavar="FOLDER", help="where nodes.csv.gz and pods.csv.gz are")
-    parser.add_argument("--upstream", metavar="PROGRAM", help="runs kube-scheduler's loop, see above")
-    parser.add_argument("--share", type=float, default=1.0, help="of nodes and pods, for a quick look")
-    parser.add_argument("--repeat", type=int, default=3, help="runs of which the median is taken")
+    parser.add_argument("--only", nargs="+", metavar="TEXT", help="run only cases whose name contains TEXT")
+    parser.add_argument(
+        "--openb", type=Path, metavar="FOLDER", help="directory with nodes.csv.gz and pods.csv.gz"
+    )
+    parser.add_argument("--upstream", metavar="PROGRAM", help="program that runs kube-scheduler's loop")
+    parser.add_argument("--share", type=float, default=1.0, help="scale factor for node and pod counts")
+    parser.add_argument("--repeat", type=int, default=3, help="number of runs; the median is reported")
     asked = parser.parse_args(arguments)
     found = []
     with tempfile.TemporaryDirectory(prefix="kschedctl-loops-") as folder:

@@ -59,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run every case, and print a table of the curves."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("folder", type=Path)
-    parser.add_argument("--pods", type=int, default=None, help="only the first so many pods")
+    parser.add_argument("--pods", type=int, default=None, help="use only the first PODS pods")
     asked = parser.parse_args(arguments)
     nodes, pods = trace(asked.folder, asked.pods)
     lines = []
@@ -75,7 +75,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 report, seconds = _simulated([str(cluster), *more])
                 found = curve(report, pods, nodes, model)
                 lines.append([f"{model}, {profile}", *found, f"{report['placed']:,}", f"{seconds:.1f}"])
-    titles = ["% allocated of % asked for", *map(str, POINTS), "in the end", "placed", "seconds"]
+    titles = ["% allocated at % requested", *map(str, POINTS), "final", "scheduled", "seconds"]
     print(markdown(titles, lines))
     return 0
 

@@ -180,9 +180,9 @@ def _objects(data: list[dict[str, Any]]) -> list[TopLevel]:
 
 def _lines(found: list[Solved]) -> Iterator[str]:
     above = sorted(one.above for one in found)
-    yield f"{len(found)} problems, {sum(one.proved for one in found)} answers proved by a simulation from scratch"
-    yield f"above the bound: median {median(above):.1%}, nine of ten at most {above[len(above) * 9 // 10]:.1%}, "
-    yield f"  worst {above[-1]:.1%}; {sum(one.seconds for one in found):.0f} s of the processor"
+    yield f"{len(found)} problems, {sum(one.proved for one in found)} plans verified by a fresh simulation"
+    yield f"above the lower bound: median {median(above):.1%}, 90th percentile {above[len(above) * 9 // 10]:.1%}, "
+    yield f"  worst {above[-1]:.1%}; {sum(one.seconds for one in found):.0f} CPU seconds"
 
 
 def main() -> None:
@@ -192,17 +192,17 @@ def main() -> None:
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--trials", type=int, default=200)
     parser.add_argument(
-        "--large-pods", action="store_true", help="also pods that ask for most of the smaller nodes"
+        "--large-pods", action="store_true", help="include pods that nearly fill the smaller node types"
     )
     chosen = parser.parse_args()
     found = []
-    print("seed  shapes  pods     cost    bound  above  mixes  seconds")
+    print("seed   types  pods     cost    bound  above  mixes  seconds")
     for seed in range(chosen.first, chosen.first + chosen.count):
         one = solved(seed, chosen.trials, large_pods=chosen.large_pods)
         found.append(one)
         print(
             f"{seed:4}  {one.shapes:6}  {one.pods:4}  {one.cost:7.3f}  {one.bound:7.3f}  {one.above:5.1%}  "
-            f"{one.trials:5}  {one.seconds:7.1f}{'' if one.proved else '  NOT PROVED'}",
+            f"{one.trials:5}  {one.seconds:7.1f}{'' if one.proved else '  NOT VERIFIED'}",
             flush=True,
         )
     print("\n".join(_lines(found)))

@@ -159,16 +159,14 @@ def table(found: Sequence[tuple[Case, Run, Run | None]]) -> str:
         rows.append(
             [case.name, number(run.processor), number(case.seconds), number(run.megabytes), aim, ratio]
         )
-    return markdown(["question", "s", "aim", "MB", "aim", "of baseline"], rows)
+    return markdown(["case", "s", "target", "MB", "target", "vs baseline"], rows)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.scale", description=__doc__)
-    parser.add_argument("--only", nargs="+", metavar="TEXT", help="cases whose name has one of these in it")
-    parser.add_argument(
-        "--share", type=float, default=1.0, help="of nodes, pods and budgets, for a quick look"
-    )
-    parser.add_argument("--repeat", type=int, default=1, help="runs of which the median is taken")
+    parser.add_argument("--only", nargs="+", metavar="TEXT", help="run only cases whose name contains TEXT")
+    parser.add_argument("--share", type=float, default=1.0, help="scale factor for node, pod and PDB counts")
+    parser.add_argument("--repeat", type=int, default=1, help="number of runs; the median is reported")
     parser.add_argument("--baseline", type=Path, help="another kschedctl to compare CPU time with")
     asked = parser.parse_args(arguments)
     chosen = [case for case in CASES if not asked.only or any(text in case.name for text in asked.only)]

@@ -33,7 +33,7 @@ def comparison_table(now: Sequence[Figure], earlier: Sequence[Figure]) -> str:
         ]
         for figure, up in speed_ups(now, earlier)
     ]
-    return markdown(["benchmark", "nodes", "now", "unit", "better"], rows)
+    return markdown(["benchmark", "nodes", "now", "unit", "improvement"], rows)
 
 
 def number(value: float) -> str:

@@ -194,6 +194,6 @@ def test_growth_is_a_table_and_a_picture(tmp_path: Path, capsys: pytest.CaptureF
     growth.main(["--show", str(now), "--plots", str(tmp_path)])
 
     told = capsys.readouterr().out
-    assert "| drain    | pods  | s    | 10: 1.00 | 100: 10.0 | 1.00     |" in told
+    assert "| drain   | pods      | s    | 10: 1.00 | 100: 10.0 | 1.00     |" in told
     root = ElementTree.parse(tmp_path / "scale-s.svg").getroot()
     assert len(root.findall(".//{http://www.w3.org/2000/svg}polyline")) == 1

@@ -63,10 +63,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _parsed(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description=__doc__)
-    parser.add_argument("--hours", type=float, default=0.05, help="how long")
+    parser.add_argument("--hours", type=float, default=0.05, help="how long to run")
     parser.add_argument("--first", type=int, default=1_000_000, help="number of the first input")
-    parser.add_argument("--number", type=int, help="this input alone")
-    parser.add_argument("--only", nargs="+", choices=list(generators()), help="these generators alone")
+    parser.add_argument("--number", type=int, help="run only this input")
+    parser.add_argument("--only", nargs="+", choices=list(generators()), help="run only these generators")
     return parser.parse_args(arguments)
 
 

@@ -191,6 +191,6 @@ def _load(content: bytes, *, check_fields: bool) -> Iterator[tuple[str, Sequence
     except KschedError:
         return
     except OutOfTimeError:
-        yield f"does not end within {SECONDS:g} s", ()
+        yield f"does not finish within {SECONDS:g} s", ()
     except Exception as error:
         yield f"{type(error).__name__}: {str(error)[:200]}", ()

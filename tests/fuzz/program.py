@@ -100,7 +100,7 @@ def violations(done: Done, output: str) -> list[str]:
     """
     found = []
     if done.code == 124:
-        found.append(f"does not end within {SECONDS:g} s")
+        found.append(f"does not finish within {SECONDS:g} s")
     elif done.code not in (0, 1, 2):
         found.append(f"exit code {done.code}")
     if "internal error" in done.err or "Traceback" in done.err:
@@ -108,12 +108,12 @@ def violations(done: Done, output: str) -> list[str]:
             next(line for line in done.err.splitlines() if "internal error" in line or "Traceback" in line)
         )
     if done.code == 2 and not done.err and not done.out:
-        found.append("exit code 2 without a word")
+        found.append("exit code 2 without a message")
     if len(done.out) + len(done.err) > BYTES:
         found.append(f"prints {len(done.out) + len(done.err)} bytes")
     # File content is data, not terminal output, so it need not be escaped.
     if output != "-" and (raw := safe_text(done.out + done.err, lines=True)) != done.out + done.err:
-        found.append(f"prints {_UNSAFE_SHOWN.findall(raw)[0]} as it is")
+        found.append(f"prints {_UNSAFE_SHOWN.findall(raw)[0]} unescaped")
     if done.out and (problem := _unparsed(done.out, output)):
         found.append(problem)
     return found
@@ -126,5 +126,5 @@ def _unparsed(text: str, output: str) -> str:
         elif output == "yaml":
             list(yaml.load_all(text, _YAML_LOADER))
     except (ValueError, yaml.YAMLError) as error:
-        return f"stdout is no {output}: {str(error)[:100]}"
+        return f"stdout is not valid {output}: {str(error)[:100]}"
     return ""

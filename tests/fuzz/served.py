@@ -70,7 +70,7 @@ def unreadable(done: Done, arguments: Sequence[str]) -> Iterator[str]:
         try:
             load(["taken.json"])
         except KschedError as error:
-            yield f"a snapshot that cannot be read: {str(error)[:200]}"
+            yield f"wrote an unreadable snapshot: {str(error)[:200]}"
 
 
 def _upset(rng: Random, api: ApiServer) -> None:

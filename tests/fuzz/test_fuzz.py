@@ -70,13 +70,13 @@ def test_fields_of_a_type_without_any_are_left_as_they_are():
     [
         pytest.param(Done(0, "{}", "", 0.1), "json", [], id="an answer"),
         pytest.param(Done(2, "", "error: x", 0.1), "table", [], id="an error"),
-        pytest.param(Done(2, "", "", 0.1), "table", ["exit code 2 without a word"], id="silence"),
+        pytest.param(Done(2, "", "", 0.1), "table", ["exit code 2 without a message"], id="silence"),
         pytest.param(Done(3, "", "x", 0.1), "table", ["exit code 3"], id="another exit code"),
         pytest.param(
             Done(2, "", "error: internal error: X", 0.1), "table", ["error: internal error: X"], id="internal"
         ),
-        pytest.param(Done(0, "a\x1b", "", 0.1), "table", ["prints \\u{1b} as it is"], id="an escape"),
-        pytest.param(Done(124, "", "x", 20.0), "table", ["does not end within 20 s"], id="no end"),
+        pytest.param(Done(0, "a\x1b", "", 0.1), "table", ["prints \\u{1b} unescaped"], id="an escape"),
+        pytest.param(Done(124, "", "x", 20.0), "table", ["does not finish within 20 s"], id="no end"),
     ],
 )
 def test_what_counts_as_broken(done, output, what):

@@ -32,7 +32,7 @@ def replayed(
         if name in world.waiting:
             return world.waiting.pop(name)
         known = base(name, workload)
-        assert known in workload, f"nobody knows the pod {name}"
+        assert known in workload, f"unknown pod {name}"
         return world.made(name, workload[known])
 
     for number, event in enumerate(report["timeline"]):
@@ -45,24 +45,24 @@ def replayed(
                 world.waiting.pop(name, None)
                 why = list(state.forbids(pod, event["node"]))
                 if why:
-                    yield f"{at}: {name} ({pod.workload}) may not come to {event['node']}: {'; '.join(why)}"
+                    yield f"{at}: {name} ({pod.workload}) does not fit on {event['node']}: {'; '.join(why)}"
                 pod.node = event["node"]
                 state.put(name, pod)
             case "Preempted":
                 if name not in state.pods:
-                    yield f"{at}: {name} is preempted, and not there"
+                    yield f"{at}: {name} is preempted but does not exist"
                     continue
                 victim, by = state.pods[name], event["by"]
                 preemptor = world.waiting.get(by) or fresh.get(by) or resolve(by)
                 fresh.setdefault(by, preemptor)
                 if victim.priority >= preemptor.priority:
-                    yield f"{at}: {name} ({victim.priority}) gives way to {by} ({preemptor.priority})"
+                    yield f"{at}: {name} ({victim.priority}) is preempted by {by} ({preemptor.priority})"
                 victim.terminating = True
             case "Gone":
                 if name in state.pods:
                     state.take(name)
                 else:
-                    yield f"{at}: {name} ends, and was not there"
+                    yield f"{at}: {name} terminates but does not exist"
 
 
 def simulation(world: World, report: Data) -> Iterator[str]:
@@ -84,7 +84,7 @@ def _accounted(world: World, report: Data) -> Iterator[str]:
     wanted = Counter((pod.workload, pod.node) for pod in world.displaced)
     for key in found.keys() | wanted.keys():
         if found[key] != wanted[key]:
-            yield f"{found[key]} pods of {key[0]} are displaced from {key[1]}, and {wanted[key]} were there"
+            yield f"{found[key]} pods of {key[0]} are displaced from {key[1]}, expected {wanted[key]}"
     lost = {pod.full_name for pod in world.lost}
     if lost != set(report["lost"]):
         yield f"lost: {sorted(lost ^ set(report['lost']))}"
@@ -117,16 +117,16 @@ def at_the_end(world: World, pods: Sequence[Data], over: set[str], evicted: set[
     state = world.state
     for name in state.nodes:
         if name not in over and (full := state.overcommitted(name)):
-            yield f"{name} is over-committed: {', '.join(full)}"
+            yield f"{name} is overcommitted: {', '.join(full)}"
     there = Counter(pod.workload for pod in state.pods.values() if not pod.terminating)
     without = Counter(_own(pod["workload"]) for pod in pods if pod["node"] is None)
     for key, wanted in world.wanted.items():
         if key.startswith("Pod/") and f"default/{key.removeprefix('Pod/')}" in evicted:
             wanted = 0
         if there[key] + without[key] != wanted:
-            yield f"{key} has {there[key]} pods and {without[key]} without a node, and wants {wanted}"
+            yield f"{key} has {there[key]} pods and {without[key]} pending, expected {wanted} in total"
     placed = Counter((_own(pod["workload"]), pod["node"]) for pod in pods if pod["node"] is not None)
     mine = Counter((pod.workload, pod.node) for pod in state.pods.values())
     for key, count in placed.items():
         if mine[key] < count:
-            yield f"{count} pods of {key[0]} are said to be on {key[1]}, and {mine[key]} are"
+            yield f"{count} pods of {key[0]} are reported on {key[1]}, expected {mine[key]}"

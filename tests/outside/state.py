@@ -22,7 +22,7 @@ class State:
 
     def put(self, key: str, pod: Pod) -> None:
         """Add a bound or pending pod."""
-        assert key not in self.pods, f"{key} is there twice"
+        assert key not in self.pods, f"{key} already exists"
         self.pods[key] = pod
         if pod.node is not None:
             self._on[pod.node][key] = pod

@@ -199,11 +199,11 @@ def elsewhere(report, made):
 @pytest.mark.parametrize(
     ("tamper", "told"),
     [
-        pytest.param(to_one_node, "may not come to", id="all on one node"),
+        pytest.param(to_one_node, "does not fit on", id="all on one node"),
         pytest.param(to_a_tainted_node, "taint gpu", id="a taint"),
-        pytest.param(forgotten, "without a node, and wants", id="a pod that is lost"),
+        pytest.param(forgotten, "pending, expected", id="a pod that is lost"),
         pytest.param(twice, "is reported 2 times", id="a pod that is there twice"),
-        pytest.param(elsewhere, "are said to be on", id="another node in the timeline"),
+        pytest.param(elsewhere, "are reported on", id="another node in the timeline"),
     ],
 )
 def test_a_simulation_that_was_changed(simulated, tamper, told):
@@ -222,4 +222,4 @@ def test_budgets_by_wave(drained):
     for one in at_once["pods"]:
         one["wave"] = one["wave"] and 1
     found = list(drain(World(made.objects), at_once))
-    assert any("of budget" in text for text in found), found
+    assert any("of PDB" in text for text in found), found

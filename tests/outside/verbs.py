@@ -48,7 +48,7 @@ def drain(world: World, report: Data) -> Iterator[str]:
     expected = {pod.full_name for pod in world.state.pods.values() if pod.node in drained}
     told = [f"{pod['namespace']}/{pod['name']}" for pod in report["pods"]]
     if sorted(expected) != sorted(told):
-        yield f"pods of the nodes: {Counter(told) - Counter(expected)} {Counter(expected) - Counter(told)}"
+        yield f"drained pods differ: {Counter(told) - Counter(expected)} {Counter(expected) - Counter(told)}"
     if any(pod["treatment"] == "refuse" for pod in report["pods"]):
         return  # the drain does not start
     cordon = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
@@ -125,7 +125,7 @@ def _wave(world: World, wave: int, names: Sequence[str]) -> Iterator[str]:
         if going and len(covered) - len(going) < desired:
             name = budget["metadata"]["name"]
             left = len(covered) - len(going)
-            yield f"wave {wave} leaves {left} pods of budget {name}, which wants {desired} of {expected}"
+            yield f"wave {wave} leaves {left} pods of PDB {name}, which requires {desired} of {expected}"
     for name in names:
         if name in state.pods:
             state.pods[name].terminating = True
@@ -185,7 +185,7 @@ def _moves(world: World, displaced: Sequence[Data]) -> Iterator[str]:
         name = f"{one['namespace']}/{one['name']}"
         pod = world.made(name, world.top(one["owner"]))
         for why in world.state.forbids(pod, one["node"], between_pods=False):
-            yield f"{name} may not move to {one['node']}: {why}"
+            yield f"{name} does not fit on {one['node']}: {why}"
         pod.node = one["node"]
         world.state.put(name, pod)
 
@@ -201,7 +201,7 @@ def capacity(world: World, candidate: Pod, report: Data) -> Iterator[str]:
     state = world.state
     total = sum(node["fits"][0] for node in report["nodes"])
     if total != report["sets"]:
-        yield f"{total} on the nodes, {report['sets']} in all"
+        yield f"per-node counts sum to {total}, but the total is {report['sets']}"
     between = bool(candidate.spread or candidate.affinity or candidate.anti_affinity)
     number = 0
     for node in report["nodes"]:
@@ -219,7 +219,7 @@ def capacity(world: World, candidate: Pod, report: Data) -> Iterator[str]:
             if (not between and not list(state.forbids(candidate, name, between_pods=False))) or (
                 between and not list(state.forbids(candidate, name))
             ):
-                yield f"{name} takes one more"
+                yield f"{name} fits one more pod"
 
 
 def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
@@ -227,9 +227,9 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
     by_name = {shape["name"]: shape for shape in shapes}
     cost = sum(bought["count"] * by_name[bought["shape"]]["pricePerHour"] for bought in report["nodes"])
     if not math.isclose(cost, report["cost"], abs_tol=1e-9):
-        yield f"costs {cost}, {report['cost']} are said"
+        yield f"the nodes cost {cost}, but the report says {report['cost']}"
     if report["bound"] is not None and report["possible"] and report["bound"] > cost + 1e-6:
-        yield f"costs {cost}, less than the bound {report['bound']}"
+        yield f"the nodes cost {cost}, less than the lower bound {report['bound']}"
     bought = Counter(
         f"{one['shape']}-{one['zone']}" if one["zone"] else one["shape"]
         for one in report["nodes"]
@@ -239,7 +239,7 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
     for node in sorted(named - world.state.nodes.keys()):
         group = re.sub(r"-new-\d+$", "", node)
         if bought[group] == 0:
-            yield f"{node} is used, and not bought"
+            yield f"{node} is used but not in the plan"
             continue
         bought[group] -= 1
         shape = next(one for name, one in by_name.items() if group.startswith(name))
@@ -268,9 +268,9 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
                 world.state.put(name, pod)
     placed = sum(sum(one["nodes"].values()) for one in report["workloads"])
     if placed != report["placed"]:
-        yield f"{placed} pods on nodes, {report['placed']} are said"
+        yield f"{placed} pods are scheduled, but the report says {report['placed']}"
     if report["possible"] != (report["placed"] == report["pods"] and not report["failed"]):
-        yield "possible, and not all are placed" if report["possible"] else "not possible, and all are placed"
+        yield "feasible, but pods are pending" if report["possible"] else "infeasible, but no pod is pending"
 
 
 def _planned(world: World, key: str, name: str) -> Pod:
@@ -284,28 +284,32 @@ def shrink(world: World, report: Data) -> Iterator[str]:
     """Check a consolidation: nodes are removed once, lose no pod permanently, and move pods to remaining nodes."""
     state = world.state
     names = [node["name"] for node in report["nodes"]]
-    yield from (f"{name} goes twice" for name, count in Counter(names).items() if count > 1)
+    yield from (f"{name} is removed twice" for name, count in Counter(names).items() if count > 1)
     staying = [name for group in report["stays"] for name in group["nodes"]]
     if not names and (report["pending"] or report["lacking"] or report["failed"]):
         return  # the search does not start
     if sorted([*names, *staying]) != sorted(state.nodes):
-        yield f"{len(names)} nodes go, {len(staying)} stay, and {len(state.nodes)} are there"
+        yield f"{len(names)} nodes are removed and {len(staying)} remain, but {len(state.nodes)} exist"
     if not math.isclose(report["cost"] - report["costAfter"], len(names)):
-        yield f"{report['cost']} less {report['costAfter']} is not {len(names)}"
+        yield f"cost falls from {report['cost']} to {report['costAfter']}, expected a saving of {len(names)}"
     moved = Counter[str]()
     closed: set[str] = set()
     for node in report["nodes"]:
         closed |= {other["name"] for other in report["nodes"] if other["round"] <= node["round"]}
         own = [pod for pod in state.on(node["name"]) if not _stays(pod)]
         yield from (
-            f"{pod.full_name} is bare, and its node goes" for pod in own if pod.workload[:4] == "Pod/"
+            f"{pod.full_name} has no controller, but its node is removed"
+            for pod in own
+            if pod.workload[:4] == "Pod/"
         )
         if (
             node["pods"] < len(own) + moved[node["name"]]
             or sum(node["destinations"].values()) != node["pods"]
         ):
-            yield f"{node['name']}: {node['pods']} pods, {len(own)} are there; {node['destinations']}"
-        yield from (f"{one} takes pods, and goes as well" for one in node["destinations"].keys() & closed)
+            yield f"{node['name']}: {node['pods']} pods reported, {len(own)} exist; {node['destinations']}"
+        yield from (
+            f"{one} receives pods but is also removed" for one in node["destinations"].keys() & closed
+        )
         moved.update(node["destinations"])
 
 
@@ -324,12 +328,12 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
         made = world.waiting.get(name) or world.made(name, pod["workload"])
         made.node = pod["node"]
         if name in state.pods:
-            yield f"{name} is there twice"
+            yield f"{name} appears twice"
             continue
         state.put(name, made)
     for name in state.nodes:
         if full := state.overcommitted(name):
-            yield f"{name} is over-committed: {', '.join(full)}"
+            yield f"{name} is overcommitted: {', '.join(full)}"
     without = [pod for pod in pods if pod["node"] is None]
     held: dict[str, bool] = {
         "schedulable": not without,
@@ -339,7 +343,7 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
     }
     for one in scenario["expectations"]:
         if one["passed"] != held[one["rule"]]:
-            yield f"{one['rule']} is said to {'hold' if one['passed'] else 'fail'}, and does not"
+            yield f"{one['rule']} is wrongly reported as {'passed' if one['passed'] else 'failed'}"
 
 
 def _free(world: World, resource: str) -> float:
