@@ -7,7 +7,7 @@ try:
 except ModuleNotFoundError as error:
     if error.name != "kschedctl.commands":
         raise
-    main = import_module("commands.main")  # a checkout that is not installed: the folder lies beside this one
+    main = import_module("commands.main")  # in an uninstalled checkout, commands/ is a sibling directory
 
 if __name__ == "__main__":
     main.run()

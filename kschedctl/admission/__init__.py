@@ -1,1 +1,1 @@
-"""What the API server does to a pod before the scheduler sees it: defaults, admission, validation."""
+"""API server processing of a pod before it reaches the scheduler: defaulting, admission and validation."""

@@ -71,7 +71,7 @@ class AdmittedPod(Struct, frozen=True, eq=False):
 
     @property
     def is_terminating(self) -> bool:
-        """Whether deletion has begun."""
+        """Whether the pod is being deleted."""
         return self.metadata.deletion_timestamp is not None
 
     @property

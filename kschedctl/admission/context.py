@@ -19,7 +19,7 @@ SYSTEM_PRIORITY_CLASSES = (
     _system_class("system-node-critical", 2_000_001_000),
     _system_class("system-cluster-critical", 2_000_000_000),
 )
-"""Every cluster has these, whether an input lists them or not."""
+"""The PriorityClasses that exist in every cluster, even if the input does not list them."""
 
 
 class AdmissionContext(Struct, frozen=True):
@@ -27,13 +27,13 @@ class AdmissionContext(Struct, frozen=True):
 
     gates: AdmissionGates
     priority_classes: Mapping[str, PriorityClass] = field(default_factory=dict)
-    """By name, with the two system classes."""
+    """PriorityClasses by name, including the two system classes."""
     default_priority_class: PriorityClass | None = None
     """The `globalDefault` class, if any."""
     runtime_classes: Mapping[str, RuntimeClass] = field(default_factory=dict)
-    """By name."""
+    """RuntimeClasses by name."""
     limit_ranges: Mapping[str, tuple[LimitRange, ...]] = field(default_factory=dict)
-    """By namespace, in order of name."""
+    """LimitRanges by namespace, sorted by name."""
     missing_classes_refuse: bool = True
     """Whether to reject a pod whose PriorityClass or RuntimeClass is missing, rather than ignore the name."""
 

@@ -66,23 +66,23 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
     user_namespaces_host_network: bool
     """UserNamespacesHostNetworkSupport: `hostUsers: false` is allowed with `hostNetwork: true`."""
     merge_spread_selectors: bool
-    """MatchLabelKeysInPodTopologySpread and its SelectorMerge: keys of spread constraints are merged on creation."""
+    """MatchLabelKeysInPodTopologySpread and its SelectorMerge gate: `matchLabelKeys` are merged on pod creation."""
     spread_label_keys: bool
-    """MatchLabelKeysInPodTopologySpread: spread constraints have label keys."""
+    """MatchLabelKeysInPodTopologySpread: topology spread constraints may set `matchLabelKeys`."""
     container_restart_rules: bool
-    """ContainerRestartRules: containers have restart policies of their own."""
+    """ContainerRestartRules: containers may set their own restart policy."""
     restart_all_containers: bool
     """RestartAllContainersOnContainerExits: a rule may restart the whole pod, and sidecars may have rules."""
     env_files: bool
-    """EnvFiles: variables come from files."""
+    """EnvFiles: environment variables may be read from files."""
     hostname_override: bool
     """HostnameOverride."""
     image_volumes: bool
     """ImageVolume."""
     bind_mount_options: bool
-    """VolumeBindMountOptions: mounts have options of their own."""
+    """VolumeBindMountOptions: volume mounts may set `bindMountOptions`."""
     pod_groups: bool
-    """GenericWorkload: pods refer to groups."""
+    """GenericWorkload: pods may reference a pod group."""
     cluster_trust_bundles: bool
     """ClusterTrustBundleProjection."""
     pod_certificates: bool
@@ -90,13 +90,13 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
     stop_signals: bool
     """ContainerStopSignals."""
     selinux_mount: bool
-    """SELinuxMount: the policy for changing labels may be another one than Recursive."""
+    """SELinuxMount: `seLinuxChangePolicy` may be a value other than Recursive."""
     pod_deletion_cost: bool
-    """PodDeletionCost: the annotation is checked."""
+    """PodDeletionCost: the pod deletion cost annotation is validated."""
     dynamic_resources: bool
-    """DynamicResourceAllocation: pods have claims."""
+    """DynamicResourceAllocation: pods may reference ResourceClaims."""
     strict_addresses: bool
-    """StrictIPCIDRValidation: addresses have neither leading zeros nor IPv4 in IPv6."""
+    """StrictIPCIDRValidation: leading zeros and IPv4-mapped IPv6 addresses are rejected."""
     groups: GroupGates
     """The feature gates for pod groups."""
     facts: AdmissionFacts

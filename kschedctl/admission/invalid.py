@@ -11,7 +11,7 @@ class FieldProblem(Struct, frozen=True):
     path: str
     """Field path, as the API server writes it: `spec.containers[0].name`; "" for the object as a whole."""
     message: str
-    """The API server's text without the path."""
+    """The API server's message, without the field path."""
     hint: str | None = None
     """A suggested fix, if the message does not imply one."""
 

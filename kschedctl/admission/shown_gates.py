@@ -49,7 +49,7 @@ _SHOWN_BY: Final[Mapping[type[TopLevel], tuple[_Shown, ...]]] = {
         ),
     ),
 }
-"""Kind -> field, gate, and whether an object has the field."""
+"""For each kind, its gated fields: the field path, the feature gate, and a test for whether the field is set."""
 
 SHOWN: Final = frozenset(gate for shown in _SHOWN_BY.values() for _, gate, _ in shown)
 """The feature gates that can be inferred."""

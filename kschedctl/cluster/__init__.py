@@ -1,1 +1,1 @@
-"""ClusterState: nodes and pods as columns, with assume, remove and undo."""
+"""ClusterState: columnar storage for nodes and pods, with assume, remove and undo operations."""

@@ -44,7 +44,7 @@ class AffinityTerms(Struct, frozen=True):
     preferred_anti: tuple[AffinityTerm, ...] = ()
     errors: tuple[str, ...] = ()
     has_affinity: bool = False
-    """Whether the pod has podAffinity or podAntiAffinity at all, even an empty one."""
+    """Whether the pod sets podAffinity or podAntiAffinity, even to an empty value."""
 
 
 NO_TERMS = AffinityTerms()

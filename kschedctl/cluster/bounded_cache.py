@@ -54,7 +54,7 @@ class BoundedCache(Generic[K, V]):
             self._drop(self._kept.popitem(last=False)[1])
 
     def clear(self) -> None:
-        """Forget everything."""
+        """Remove all entries."""
         self._kept.clear()
         self.nbytes = 0
 

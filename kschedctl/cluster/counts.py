@@ -133,7 +133,7 @@ class PodCount(Struct):
         """Return the nodes whose topology domain has a positive sum, bool (N,)."""
         kept = self._domains(column, None)
         if kept.met is None:
-            above = np.append(kept.total > 0, False)  # without the label there is no domain
+            above = np.append(kept.total > 0, False)  # nodes without the label belong to no domain
             kept.met = above[column.codes]
         return kept.met.copy()
 

@@ -77,7 +77,7 @@ class Demand(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def ports(self) -> tuple[HostPort, ...]:
-        """Host ports that the pod holds."""
+        """The host ports that the pod uses."""
         return host_ports(self.spec)
 
 

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
 
 GroupKey = tuple[str, str]
-"""Namespace and name of a group."""
+"""The namespace and name of a pod group."""
 
 
 def group_of(pod: PodRecord) -> GroupKey | None:

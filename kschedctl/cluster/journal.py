@@ -1,4 +1,4 @@
-"""One undo journal, last in first out, for everything a decision reads."""
+"""A single last-in, first-out undo journal for all state that scheduling decisions read."""
 
 from __future__ import annotations
 

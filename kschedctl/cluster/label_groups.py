@@ -76,7 +76,7 @@ class LabelledGroups:
 
 
 class _GrowingColumn:
-    """Values as codes in order of appearance, -1 for none."""
+    """A column of values, encoded as integers in order of first appearance. A missing value is -1."""
 
     def __init__(self) -> None:
         self.codes: Ints = np.zeros(0, np.int64)

@@ -63,7 +63,7 @@ class NodeTree:
 
     @property
     def order(self) -> Sequence[str]:
-        """Names in the order of the scheduler's snapshot."""
+        """Node names in the order of the scheduler's snapshot."""
         return self._order
 
     def add(self, name: str, labels: Mapping[str, str]) -> None:

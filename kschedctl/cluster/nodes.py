@@ -183,7 +183,7 @@ class NodeTable:
 
     @cached_property
     def zones(self) -> npt.NDArray[np.int64]:
-        """int64 (N,): the zone of each node as a number, for the order of the scheduler's snapshot."""
+        """int64 (N,): each node's zone index, used to order nodes as the scheduler's snapshot does."""
         keys = [zone_key(node.metadata.labels) for node in self.objects]
         number = {key: i for i, key in enumerate(dict.fromkeys(keys))}
         return np.fromiter(map(number.__getitem__, keys), np.int64, self.count)

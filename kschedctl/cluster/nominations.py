@@ -81,7 +81,7 @@ class Nominations(Mapping[str, list[int]]):
         self._journal.record(undo)
 
     def drop(self, pod: PodRecord) -> None:
-        """Forget the nomination of a pod, if it has one."""
+        """Clear a pod's nomination, if it has one."""
         node = self.node_of(pod.id)
         if not node:
             return

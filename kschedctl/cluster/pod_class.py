@@ -1,4 +1,4 @@
-"""Equivalence classes of pods: everything a plugin can read of a pod except its name and uid."""
+"""Pod equivalence classes: everything a plugin can read from a pod except its name and UID."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ class PodClass(Struct, frozen=True, dict=True):
 
     @property
     def namespace(self) -> str:
-        """Namespace of its pods."""
+        """The namespace of the pods in this class."""
         return self.pod.namespace
 
     @property
     def labels(self) -> Mapping[str, str]:
-        """Labels of its pods."""
+        """The labels of the pods in this class."""
         return self.pod.labels
 
     @property
@@ -61,7 +61,7 @@ class PodClass(Struct, frozen=True, dict=True):
 
     @property
     def priority(self) -> int:
-        """Priority of its pods."""
+        """The priority of the pods in this class."""
         return self.pod.priority
 
     @property
@@ -76,10 +76,10 @@ class PodClass(Struct, frozen=True, dict=True):
 
     @property
     def ports(self) -> tuple[HostPort, ...]:
-        """Host ports that a pod holds."""
+        """The host ports that each pod uses."""
         return self.demand.ports
 
     @cached_property
     def terms(self) -> AffinityTerms:
-        """Its inter-pod affinity terms."""
+        """The inter-pod affinity terms of the pods in this class."""
         return affinity_terms(self.spec, self.namespace)

@@ -139,7 +139,7 @@ class PodClasses:
 
     @property
     def non_zero(self) -> Ints:
-        """int64 (C, 2): milli cpu and bytes of memory, defaults included."""
+        """int64 (C, 2): requested cpu in millicores and memory in bytes, with the non-zero defaults applied."""
         self._complete()
         return self._non_zero[: self._tabulated]
 
@@ -163,7 +163,7 @@ class PodClasses:
 
     @property
     def has_ports(self) -> Mask:
-        """Bool (C,): whether pods of each class hold host ports."""
+        """Whether the pods of each class use host ports, bool (C,)."""
         self._complete()
         return self._has_ports[: self._tabulated]
 

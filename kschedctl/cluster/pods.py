@@ -1,4 +1,4 @@
-"""The pod table: pods as rows of a few columns."""
+"""The pod table: one row per pod, stored in columns."""
 
 from __future__ import annotations
 
@@ -161,7 +161,7 @@ class PodTable:
 
     @property
     def node(self) -> Ints:
-        """int64 (P,): row of the node a pod is on, -1 for none. To be written through `ClusterState` only."""
+        """int64 (P,): the row of each pod's node, or -1 if unassigned. Only `ClusterState` may write to it."""
         return self._node[: len(self.records)]
 
     @property
@@ -176,7 +176,7 @@ class PodTable:
 
     @property
     def terminating(self) -> npt.NDArray[np.bool_]:
-        """Bool (P,): deletion has begun."""
+        """Whether each pod is being deleted, bool (P,)."""
         return self._terminating[: len(self.records)]
 
     def sum_by_node(self, weights: Ints | ClassWeights, nodes: int, *, live_only: bool = False) -> Ints:

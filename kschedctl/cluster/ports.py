@@ -25,9 +25,9 @@ def collide(one: HostPort, other: HostPort) -> bool:
 
 
 class UsedPorts:
-    """Which rows use which host port.
+    """The host ports in use on each row.
 
-    Columns are made when a port first occurs, bool (R,) each; the number of distinct ports is small.
+    Each port gets a bool (R,) column on first use. The number of distinct ports is small.
     """
 
     __slots__ = ("_count", "_used")

@@ -89,7 +89,7 @@ class Rows:
 
     @_LazyColumn
     def non_zero(self) -> Ints:
-        """int64 (R, 2): milli cpu and bytes of memory, with defaults."""
+        """int64 (R, 2): requested cpu in millicores and memory in bytes, with the non-zero defaults applied."""
         return self.column(self.cluster.usage.non_zero)
 
     @_LazyColumn

@@ -35,7 +35,7 @@ class StartTimes:
 
     @property
     def column(self) -> npt.NDArray[np.int64]:
-        """int64 (P,): nanoseconds since 1970, NO_START for a pod without start time."""
+        """int64 (P,): start times in nanoseconds since the Unix epoch, or NO_START for a pod without one."""
         gone, came = self._reader.news()
         if gone or came:
             texts = [record.pod.status.start_time for record in came]

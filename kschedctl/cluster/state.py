@@ -429,7 +429,7 @@ class ClusterState:
         self.nominations.enter(self.pods.records[pod], node)
 
     def drop_nomination(self, pod: int) -> None:
-        """Forget the nomination of a pod, if it has one."""
+        """Clear a pod's nomination, if it has one."""
         self.nominations.drop(self.pods.records[pod])
 
     def nominated_node(self, pod: int) -> str:

@@ -14,7 +14,7 @@ T = TypeVar("T", bound=TopLevel)
 
 
 class ObjectStore:
-    """Everything that is neither a node nor a pod, looked up by type and name."""
+    """All objects other than nodes and pods, indexed by type and name."""
 
     def __init__(self, objects: Iterable[TopLevel] = ()) -> None:
         self._by_type: dict[type[TopLevel], dict[tuple[str, str], TopLevel]] = {}

@@ -30,7 +30,7 @@ class Usage:
     """
 
     def __init__(self, nodes: int, pods: PodTable) -> None:
-        """Sum up the pods that are on a node now, in order of their ids."""
+        """Compute usage from the pods that are currently assigned to nodes, in pod id order."""
         self._table = pods
         on_node = np.flatnonzero(pods.node >= 0)
         row, pod_class = pods.node[on_node], pods.pod_class[on_node]
@@ -89,7 +89,7 @@ class Usage:
         return self._all[np.repeat(begins, counts) + within], counts
 
     def add(self, pod: int, row: int) -> None:
-        """Put a pod at the end of a node's list."""
+        """Append a pod to a node's pod list."""
         self._table.place[pod] = len(self.pods[row])
         self.pods[row].append(pod)
         self._sum(pod, row, 1)

@@ -25,7 +25,7 @@ class NoResult(StrEnum):
     UNSUPPORTED = "unsupported"
     """The case needs something that kschedctl does not model."""
     REFUSED = "refused"
-    """The scenario cannot be used, such as one with an invalid configuration."""
+    """The scenario is unusable, for example because its configuration is invalid."""
     CRASHED = "crashed"
     """A bug in kschedctl."""
 

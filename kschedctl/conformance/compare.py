@@ -15,9 +15,9 @@ View = Callable[[Result], Any]
 PREEMPTION_PLUGIN: Final = DefaultPreemption.spec.name
 _PREEMPTION_PREFIX: Final = "preemption: "
 _OUTCOME_ONLY: Final = frozenset({"Invalid", "Error"})
-"""Outcomes whose texts are not compared."""
+"""Outcomes whose messages are not compared."""
 _AFTER_PREEMPTION: Final = frozenset({"preemption", "event", "selected", "victims"})
-"""Fields in which a wrong preemption shows."""
+"""The fields that differ as a result of a wrong preemption decision."""
 
 _DECISIONS: Final = frozenset({"Scheduled", "FailedScheduling", "Preempted", "Nominated"})
 _NOT_OF_A_POD: Final = frozenset({"pod", "batch"})

@@ -138,9 +138,7 @@ class ExtenderScript:
         }
 
     def _prioritize(self, rule: Json, nodes: Sequence[str]) -> list[Json]:
-        parts = [
-            (name, self._node(rule, name)) for name in nodes
-        ]  # a node may be named twice, and counts twice
+        parts = [(name, self._node(rule, name)) for name in nodes]  # a node that is listed twice counts twice
         found = [
             {"Host": name, "Score": part.get("score") or 0} for name, part in parts if not part.get("drop")
         ]

@@ -15,7 +15,7 @@ from kschedctl.conformance.model import CaseFailure, CategoryCounts, Conformance
 
 
 class Counts(TypedDict):
-    """The counts of a tally, by their names in the report."""
+    """A tally's counts, under the field names that the report uses."""
 
     pods: int
     agreeing: int
@@ -42,12 +42,12 @@ class Tally(Struct):
 
     @property
     def percent(self) -> float:
-        """Share of the pods that agree, 0 for no pods."""
+        """The percentage of pods that match their golden results, or 0 if there are no pods."""
         return 100.0 * self.agreeing / self.pods if self.pods else 0.0
 
     @property
     def otherwise(self) -> int:
-        """Pods that differ in more than preemption."""
+        """The number of pods with differences other than preemption."""
         return self.pods - self.agreeing - self.preemption_only - self.unsupported
 
     def counts(self) -> Counts:

@@ -100,7 +100,7 @@ def _without_controllers(cluster: ClusterState) -> None:
 
 def _results(scenario: GoldenScenario, session: Session, bind: Bind = _bind_at_once) -> list[Result]:
     in_turn = scenario.sequence or scenario.native
-    # In a sequence all candidates wait in the queue from the start, so their nominations are seen.
+    # In a sequence, all candidates are queued from the start, so their nominations are visible.
     enter = session.enter_pending if in_turn else session.enter
     entered = [enter(pod) for pod in scenario.pods]
     results: list[Result] = []

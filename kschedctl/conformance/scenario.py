@@ -1,4 +1,4 @@
-"""Golden cases: a scenario and what kube-scheduler decided for it, as lines of JSON."""
+"""Golden cases in JSON Lines format: each is a scenario and kube-scheduler's decisions for it."""
 
 from __future__ import annotations
 

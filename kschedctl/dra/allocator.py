@@ -35,7 +35,7 @@ class Solution(Struct, frozen=True):
 
 
 class NoSolution(Struct, frozen=True):
-    """The node does not have the devices."""
+    """The node lacks the requested devices."""
 
     invalid_pools: bool
     """Whether any pool visible to the node is invalid."""
@@ -164,7 +164,7 @@ class AllocationCycle:
         try:
             key = self._kind.keys.key(node)
             pools = self._allocator.slices.pools(node)
-        except AllocationError:  # no search has begun
+        except AllocationError:  # the search never started
             return
         trace = self._traces.get(key) if key is not None else None
         if trace is None:

@@ -29,7 +29,7 @@ class Deallocation(Struct, frozen=True):
 
     text: str
     free: ResourceClaim | None = None
-    """The claim that is deallocated."""
+    """The ResourceClaim to deallocate."""
     candidates: int = 0
     """The number of claims that could be deallocated. kube-scheduler picks any one of them."""
     delete: ResourceClaim | None = None
@@ -84,7 +84,7 @@ def free_for_group(
 
 
 def apply(change: Deallocation, ledger: ClaimLedger) -> Undo:
-    """Do what PostFilter decided."""
+    """Apply the change that PostFilter chose."""
     steps: list[Undo] = []
     if change.free is not None:
         steps.append(ledger.deallocate(change.free))

@@ -39,7 +39,7 @@ _UNUSED: Consumption = {}
 
 
 class DevicePosition(Struct, frozen=True, eq=False):
-    """One device that can be tried on the node."""
+    """A candidate device on the node."""
 
     index: int
     place: Place
@@ -109,7 +109,7 @@ class Attempt:
 
     @property
     def placements(self) -> tuple[tuple[DevicePlacement, ...], ...]:
-        """The devices of each claim."""
+        """The devices placed for each claim."""
         return tuple(tuple(placed) for placed in self._placed)
 
     def count(self, claim: int) -> int:
@@ -319,7 +319,7 @@ class Attempt:
         raise AllocationError(f"evaluate {derivation} on device {position.id} failed: {found.text}")
 
     def take_back(self, ask: Ask, position: DevicePosition) -> None:
-        """Undo the last placement of a claim, as far as the scheduler does."""
+        """Undo a claim's last device placement, but only to the extent that kube-scheduler does."""
         placement = self._placed[ask.claim].pop()
         self._unconstrain(ask)
         tidy = self._rules.refusals_leave_no_trace

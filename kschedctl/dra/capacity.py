@@ -8,7 +8,7 @@ from kschedctl.dra.devices import CapacityOffer, CapacityPolicy, CapacityRange, 
 from kschedctl.objects.go import div, wrap_int64
 
 Consumption = dict[str, int]
-"""Capacity -> nano units."""
+"""Consumed amounts in nano units, by capacity name."""
 
 _ONE = 10**9
 _MILLI = 10**6
@@ -179,5 +179,5 @@ def _outside(valid: CapacityRange, amount: int, unit: int) -> bool:
 
 
 def _whole(nano: int, unit: int) -> int:
-    """Nano units as a whole number of units, rounded up."""
+    """Convert nano units to whole units, rounding up."""
     return -(-nano // unit)

@@ -83,7 +83,7 @@ class DeviceSelectors:
         return partial(type(self), lists=self._lists), ()
 
     def matches(self, expression: str, device: DeviceFacts) -> bool | CelProblem:
-        """Whether a selector selects a device.
+        """Return whether a selector matches a device.
 
         Raises:
             UnsupportedError: The selector uses an unsupported CEL feature.

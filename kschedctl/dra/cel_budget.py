@@ -12,7 +12,7 @@ from kschedctl.dra.cel_costs import cost_of
 from kschedctl.dra.cel_text import Token, tokens
 
 COST_LIMIT: Final = 1_000_000
-"""The runtime cost that kube-scheduler allows an expression."""
+"""kube-scheduler's runtime cost limit for one expression."""
 EXCEEDED: Final = "operation cancelled: actual cost limit exceeded"
 MAX_LIST_ITERATIONS: Final = 2_500
 """The limit for `map` and `filter` together.
@@ -43,7 +43,7 @@ class CostBudget:
         self.interruption: BaseException | None = None
 
     def begin(self) -> None:
-        """Start another evaluation."""
+        """Reset the limits for a new evaluation."""
         self._left = COST_LIMIT
         self._work_left = _MOST_WORK
         self._list_iterations = 0

@@ -104,6 +104,6 @@ _TABLE: Final[Mapping[str, Cost]] = MappingProxyType(
         ITERATION: _free,
         EQUAL: _compared,
         UNEQUAL: _compared,
-        ORDERED: _free,  # the comparison itself is left to the library
+        ORDERED: _free,  # the CEL library performs the comparison itself
     }
 )

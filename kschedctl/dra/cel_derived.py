@@ -52,7 +52,7 @@ def as_attribute(result: Any) -> DeviceAttribute | CelProblem:
 
 
 def _kind(value: Any) -> str:
-    """`bool`, `int`, `string`, `semver`, `list`, or the name of another type."""
+    """Return a value's type name: `bool`, `int`, `string`, `semver`, `list`, or another CEL type name."""
     kind = str(value.type().name().lower().partition("<")[0])
     return "semver" if kind == _VERSION else kind
 

@@ -203,7 +203,7 @@ def _distinct(items: Sequence[Any]) -> list[Any]:
 
 
 def _list_functions() -> list[Any]:
-    """Lists arrive with dynamic elements: one overload serves all their types."""
+    """Declare the list functions. List elements are dynamically typed, so one overload covers all element types."""
     items = _T.List(_T.DYN)
     return [
         _declare("isSorted", [(_T.BOOL, [items], lambda x: list(x) == sorted(x))]),

@@ -21,7 +21,7 @@ LOOKUP = {name: f"device_{name}_by_domain" for name in _DOMAINS}
 
 QUANTITY = "map(int, string)"
 _SEMVER = re.compile(r"(?<=[(, ])bytes(?=[,)])")
-"""The types that stand for quantities and versions; no other value of a selector has them."""
+"""The CEL types that represent quantities and versions. No other value in a selector has these types."""
 
 _MISSING = frozenset(
     {
@@ -92,7 +92,7 @@ class Read(NamedTuple):
 
 
 class Rewritten(Struct, frozen=True):
-    """An expression in terms of our variables."""
+    """An expression rewritten to use kschedctl's CEL variables."""
 
     text: str
     strings: tuple[str, ...]
@@ -104,7 +104,7 @@ class Rewritten(Struct, frozen=True):
 
 
 Token = tuple[str, str]
-"""Kind (`string`, `comment`, `name`, `space`, `other`) and text; a token of kind `other` is one character."""
+"""A token's kind (`string`, `comment`, `name`, `space` or `other`) and text. An `other` token is one character."""
 
 
 def tokens(expression: str) -> list[Token]:
@@ -183,7 +183,7 @@ def _unquoted(text: str) -> str:
 
 
 def compile_problem(text: str) -> str:
-    """The error text of a failed compilation.
+    """Return the error message for a failed compilation.
 
     Raises:
         UnsupportedError: The expression uses a Kubernetes function that is not implemented.

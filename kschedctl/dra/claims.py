@@ -14,11 +14,11 @@ from kschedctl.objects.pod import PodResourceClaim
 from kschedctl.objects.resource import ResourceClaim
 
 ClaimLookup = Callable[[str, str], ResourceClaim | None]
-"""`(namespace, name)` -> claim."""
+"""A function that looks up a ResourceClaim by namespace and name."""
 
 
 class DeviceClaimProblem(Struct, frozen=True):
-    """Why a pod cannot be placed, on one node or at all."""
+    """The reason a pod cannot be scheduled, either on one node or on any node."""
 
     code: Literal["unschedulable", "unresolvable", "error"]
     text: str

@@ -79,7 +79,7 @@ class ClassCounts:
         return True
 
     def taken(self) -> Ints:
-        """int64 (N,): how many of the devices of each node are in use, wholly or in part."""
+        """Return the number of fully or partly allocated devices on each node, int64 (N,)."""
         news = self._follower.news()
         for pool in self._offers if news is None else set(news):
             usage = self._usage.pool(pool)

@@ -9,11 +9,11 @@ from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.resource import DeviceClass
 
 IMPLICIT_PREFIX = "deviceclass.resource.kubernetes.io/"
-"""Every class backs the extended resource of this name."""
+"""Every DeviceClass implicitly backs the extended resource named by this prefix and the class name."""
 
 
 class ClassIndex:
-    """Classes by name and by the extended resource that they back."""
+    """DeviceClasses, indexed by name and by the extended resource that they back."""
 
     def __init__(self, classes: Iterable[DeviceClass], rules: ExtendedResourceRules) -> None:
         self._by_name = {c.name: c for c in classes}

@@ -17,7 +17,7 @@ class Companions(Struct, frozen=True):
     grouped: bool
     """Whether they have groups. Devices with and without groups are incompatible."""
     common: frozenset[str]
-    """The groups that all of them belong to."""
+    """The groups that all of the devices belong to."""
 
     def admit(self, groups: frozenset[str]) -> bool:
         """Return whether a device of these groups can join them."""

@@ -23,7 +23,7 @@ UNKNOWN = "unsupported"
 
 
 class Constraint:
-    """A constraint of one claim and the devices placed under it so far."""
+    """One constraint of a claim, and the devices placed under it so far."""
 
     def __init__(self, spec: DeviceConstraint, attribute: str) -> None:
         self.attribute = attribute
@@ -44,7 +44,7 @@ class Constraint:
         return True
 
     def remove(self, request: str, subrequest: str) -> None:
-        """Take a placed device back."""
+        """Undo the placement of a device."""
         if self.applies(request, subrequest):
             self._count -= 1
             self._forget(request)
@@ -145,7 +145,7 @@ class DistinctAttribute(Constraint):
 
 
 class EachDistinct(DistinctAttribute):
-    """No two devices have the same value."""
+    """A constraint that requires a different attribute value on each device."""
 
     def __init__(self, spec: DeviceConstraint, attribute: str) -> None:
         super().__init__(spec, attribute)

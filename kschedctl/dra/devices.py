@@ -34,7 +34,7 @@ def without_domain(values: Mapping[str, T], driver: str) -> dict[str, T]:
 
 
 class PoolId(NamedTuple):
-    """A pool of a driver, printed the way the scheduler prints it."""
+    """A driver's resource pool, formatted as kube-scheduler prints it."""
 
     driver: str
     name: str
@@ -72,7 +72,7 @@ class CapacityRange(Struct, frozen=True):
 
 
 class CapacityPolicy(Struct, frozen=True):
-    """How requests of a capacity are rounded, and which amounts are valid, in nano units."""
+    """The rounding rules and valid amounts for capacity requests, in nano units."""
 
     default: int | None = None
     values: tuple[int, ...] = ()
@@ -80,7 +80,7 @@ class CapacityPolicy(Struct, frozen=True):
 
 
 class CapacityOffer(Struct, frozen=True, eq=False):
-    """One capacity of a device and how requests of it are rounded."""
+    """One capacity of a device, with its request policy."""
 
     name: str
     value: Quantity
@@ -88,29 +88,29 @@ class CapacityOffer(Struct, frozen=True, eq=False):
 
 
 class DeviceEntry(Struct, frozen=True, eq=False):
-    """A device in its slice."""
+    """A parsed device from a ResourceSlice."""
 
     name: str
     spec: Device
     facts: DeviceFacts
     capacity: tuple[CapacityOffer, ...]
     counters: tuple[tuple[str, tuple[tuple[str, int], ...]], ...]
-    """`(counter set, ((counter, nano units), ...))` that the device takes while it is allocated."""
+    """The counters that the device consumes while allocated: `(counter set, ((counter, nano units), ...))`."""
     groups: Mapping[str, frozenset[str]]
     """The device's compatibility groups in each counter set, which may be empty."""
     taints: tuple[DeviceTaint, ...]
     content: int
-    """Equal for devices that differ in nothing but the name."""
+    """An id shared by devices that differ only in name."""
     rest: int
-    """Equal for devices that differ in nothing but the name and the attributes."""
+    """An id shared by devices that differ only in name and attributes."""
     multi: bool
-    """Whether several claims can share it."""
+    """Whether several claims can share the device."""
     matcher: NodeMatcher
     """The nodes that the device serves, if its slice uses `perDeviceNodeSelection`."""
 
 
 class SliceEntry(Struct, frozen=True, eq=False):
-    """A slice with its devices."""
+    """A parsed ResourceSlice and its devices."""
 
     name: str
     spec: ResourceSlice
@@ -122,11 +122,11 @@ class SliceEntry(Struct, frozen=True, eq=False):
     counter_sets: tuple[tuple[str, tuple[tuple[str, int], ...]], ...]
     matcher: NodeMatcher
     frame: int
-    """Equal for slices that differ in nothing but their names, the name of their node, and their devices."""
+    """An id shared by slices that differ only in name, node name and devices."""
 
     @property
     def has_groups(self) -> bool:
-        """Whether a device belongs to compatibility groups."""
+        """Whether any device belongs to a compatibility group."""
         return any(any(device.groups.values()) for device in self.devices)
 
     @property
@@ -161,7 +161,7 @@ class Interner(Struct):
 
 
 class SliceCompiler(Struct):
-    """Turns slices into entries; equal devices share their facts and their content number."""
+    """Compiles ResourceSlices into entries. Equivalent devices share their facts and `content` id."""
 
     features: Features
     rules: tuple[DeviceTaintRule, ...] = ()

@@ -29,7 +29,7 @@ from kschedctl.objects.resource import (
 
 ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 IN_MEMORY = "<extended-resources>"
-"""Name of the special claim until it is created."""
+"""The placeholder name of the extended resource claim until it is created."""
 
 
 def served_by_devices(
@@ -107,7 +107,7 @@ def created(special: ResourceClaim, pod: AdmittedPod, name: str) -> ResourceClai
 
 
 class _Need(Struct, frozen=True):
-    """What one container needs of a resource."""
+    """One container's request for an extended resource."""
 
     index: int
     name: str

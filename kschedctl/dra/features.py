@@ -10,7 +10,7 @@ from kschedctl.dra.rules import AllocatorRules, DeviceRules, ExtendedResourceRul
 
 
 class Features(Struct, frozen=True, kw_only=True):
-    """The feature gates that change a decision, and the rules of the version."""
+    """The feature gates that affect allocation, and the version's rules."""
 
     admin_access: bool
     prioritized_list: bool
@@ -19,7 +19,7 @@ class Features(Struct, frozen=True, kw_only=True):
     device_taint_rules: bool
     consumable_capacity: bool
     binding_conditions: bool
-    """DRADeviceBindingConditions together with DRAResourceClaimDeviceStatus."""
+    """Whether both DRADeviceBindingConditions and DRAResourceClaimDeviceStatus are enabled."""
     extended_resource: bool
     list_attributes: bool
     fractional_capacity: bool
@@ -28,14 +28,14 @@ class Features(Struct, frozen=True, kw_only=True):
     optional_node_operations: bool
     node_allocatable: bool
     workload_claims: bool
-    """DRAWorkloadResourceClaims: groups have claims of their own."""
+    """DRAWorkloadResourceClaims: pod groups may have their own ResourceClaims."""
     rules: DeviceRules
     allocator: AllocatorRules
     """The rules of the allocator implementation that supports all enabled features."""
 
     @property
     def extended(self) -> ExtendedResourceRules:
-        """How devices stand in for extended resources."""
+        """The rules for extended resources that are backed by devices."""
         return self.rules.extended
 
 

@@ -25,7 +25,7 @@ class GroupClaims(Struct, frozen=True):
 
     @property
     def consumer(self) -> ResourceClaimConsumer:
-        """The entry with which a claim is reserved for all members at once."""
+        """The `status.reservedFor` entry that reserves a claim for the whole pod group."""
         return ResourceClaimConsumer(
             api_group="scheduling.k8s.io", resource="podgroups", name=self.group.name, uid=self.uid
         )

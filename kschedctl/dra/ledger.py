@@ -69,7 +69,7 @@ class ClaimLedger:
 
     @property
     def claims(self) -> Mapping[ClaimKey, ResourceClaim]:
-        """All claims as they are now."""
+        """The current state of all ResourceClaims."""
         return MappingProxyType(self._claims)
 
     def find(self, namespace: str, name: str) -> ResourceClaim | None:
@@ -90,7 +90,7 @@ class ClaimLedger:
         return self._replace((claim.namespace, claim.name), claim)
 
     def allocate(self, claim: ResourceClaim, allocation: AllocationResult) -> Undo:
-        """Give a claim its devices."""
+        """Record a claim's allocation."""
         return self._with_status(claim, allocation=allocation)
 
     def reserve(self, claim: ResourceClaim, consumer: ResourceClaimConsumer) -> Undo:
@@ -119,7 +119,7 @@ class ClaimLedger:
         )
 
     def delete(self, claim: ResourceClaim) -> Undo:
-        """Remove a claim with all that it holds."""
+        """Delete a claim and release its devices."""
         return self._replace((claim.namespace, claim.name), None)
 
     def release(self, pod: AdmittedPod) -> Undo:

@@ -36,7 +36,7 @@ CANNOT_SCHEDULE_SPECIAL = "cannot schedule extended resource claim"
 NOT_FOUND = "claim allocation not found for node"
 
 BINDING_TIMEOUT = 600 * 10**9
-"""The default, in nanoseconds."""
+"""The default binding timeout, in nanoseconds."""
 
 
 class AllocatedClaim(Struct, frozen=True):
@@ -71,7 +71,7 @@ class Special(Struct, frozen=True):
 
 
 class PodClaims(Struct):
-    """The claims of a pod, for one cycle."""
+    """A pod's ResourceClaims during one scheduling cycle."""
 
     pod: AdmittedPod
     allocated: tuple[tuple[int, AllocatedClaim], ...]
@@ -97,21 +97,21 @@ class PodClaims(Struct):
 
 
 class NodeFit(Struct, frozen=True):
-    """A node can serve the claims."""
+    """The result for a node that can satisfy the claims."""
 
     cycle: AllocationCycle | None = None
     solution: Solution | None = None
     """Devices for the claims that have none yet, or None if there are no such claims."""
     special: ResourceClaim | None = None
-    """The special claim with its requests, the last claim of the solution."""
+    """The extended resource claim with its requests. It is the last claim in the solution."""
 
 
 class NodeMisfit(Struct, frozen=True):
-    """A node cannot serve the claims, or the pod cannot be placed at all."""
+    """The result when a node cannot satisfy the claims, or when the pod cannot be scheduled on any node."""
 
     problem: DeviceClaimProblem
     unavailable: tuple[int, ...] = ()
-    """Positions of the allocated claims whose devices are elsewhere; PostFilter may free them."""
+    """Indices of the allocated claims whose devices are unavailable on this node. PostFilter may deallocate them."""
     cycle: AllocationCycle | None = None
     """The allocation that failed, or None if none was tried."""
     fit: NodeFit | None = None

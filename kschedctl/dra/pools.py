@@ -25,11 +25,11 @@ class CounterBook(Struct, frozen=True, eq=False):
     sets: Mapping[str, Mapping[str, int]]
     """Counter set -> counter -> total in nano units."""
     devices: tuple[DeviceEntry, ...]
-    """Those that the node sees, then those of the same generation that are for other nodes."""
+    """The devices visible to the node, followed by those of the same generation that belong to other nodes."""
 
 
 class PoolView(Struct, frozen=True, eq=False):
-    """A pool as one node sees it: the slices of the newest generation that are for this node."""
+    """One node's view of a pool: the slices of the newest generation that apply to the node."""
 
     id: PoolId
     incomplete: str
@@ -37,15 +37,15 @@ class PoolView(Struct, frozen=True, eq=False):
     invalid: str
     """Why the pool is invalid, or an empty string."""
     devices: tuple[tuple[SliceEntry, DeviceEntry], ...]
-    """In the order in which they are tried."""
+    """The devices, in the order in which they are tried."""
     books: Mapping[str, CounterBook]
     """The counter book for each slice's devices, by slice name."""
     binding: bool
-    """Whether a device has binding conditions: such pools are tried last."""
+    """Whether any device has binding conditions. Such pools are tried last."""
 
     @property
     def usable(self) -> bool:
-        """Whether nothing is wrong with the pool."""
+        """Whether the pool is complete and valid."""
         return not (self.incomplete or self.invalid)
 
     @property
@@ -55,7 +55,7 @@ class PoolView(Struct, frozen=True, eq=False):
 
 
 class SliceIndex:
-    """All slices of the cluster, and the pools that each node sees in them."""
+    """All ResourceSlices in the cluster, and the pools visible to each node."""
 
     def __init__(self, features: Features, slices: Iterable[SliceEntry]) -> None:
         self.features = features
@@ -105,7 +105,7 @@ class SliceIndex:
         return self._order.keys()
 
     def pools(self, node: Node) -> tuple[PoolView, ...]:
-        """The pools of a node, in the order in which they are tried.
+        """Return a node's pools, in the order in which they are tried.
 
         Valid pools with no device for the node are omitted, because they cannot affect the result.
 

@@ -32,7 +32,7 @@ ClassLookup = Callable[[str], DeviceClass | None]
 
 
 class AskedSelector(Struct, frozen=True):
-    """One selector of a class or of a request."""
+    """One selector from a DeviceClass or a request."""
 
     owner: str
     """`class NAME` or `claim NS/NAME`."""
@@ -66,20 +66,20 @@ class Ask(Struct, frozen=True, eq=False):
     class_name: str
     all_devices: bool
     count: int
-    """Devices wanted; meaningless with `all_devices`."""
+    """The number of devices requested. Ignored if `all_devices` is set."""
     admin: bool
     tolerations: tuple[Toleration, ...]
     capacity: Mapping[str, int]
-    """Capacity -> nano units asked for."""
+    """Requested amounts in nano units, by capacity name."""
     selectors: tuple[AskedSelector, ...]
     derived: Mapping[str, str]
-    """Attribute -> the expression with which the request computes it for constraints."""
+    """The expression that computes each derived attribute for use in constraints, by attribute name."""
     problem: str
     """Why the request cannot be handled, or an empty string if it can."""
 
     @property
     def result_name(self) -> str:
-        """The name that results carry: `request` or `request/subrequest`."""
+        """The name used in allocation results: `request` or `request/subrequest`."""
         return f"{self.request}/{self.subrequest}" if self.subrequest else self.request
 
     @property
@@ -89,7 +89,7 @@ class Ask(Struct, frozen=True, eq=False):
 
 
 class RequestAsk(Struct, frozen=True, eq=False):
-    """A request with its alternatives; an exact one has just itself."""
+    """A request and its alternatives. An exact request is its own only alternative."""
 
     asks: tuple[Ask, ...]
     problem: str

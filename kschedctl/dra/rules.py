@@ -17,7 +17,7 @@ class CounterScope(Enum):
     SLICE = auto()
     """Counter sets are in the same slice as the devices that consume them."""
     POOL_NAME = auto()
-    """Pools of one name share a book, whatever their drivers are."""
+    """Pools with the same name share their counters, even across drivers."""
     POOL = auto()
 
 
@@ -26,13 +26,13 @@ class SharedUse(Enum):
 
     NEVER = auto()
     BY_CAPACITY = auto()
-    """Once a share has consumed capacity of it."""
+    """After a share has consumed some of the device's capacity."""
     BY_SHARE = auto()
-    """Once it has a share, whether or not that consumes anything."""
+    """After the device has any share, even one that consumes no capacity."""
 
 
 class DistinctValues(Enum):
-    """What the constraint distinctAttribute compares a new device with."""
+    """The values that a `distinctAttribute` constraint compares a new device against."""
 
     UNSUPPORTED = auto()
     NOTHING = auto()
@@ -47,7 +47,7 @@ class CapacityRefusal(Enum):
     IGNORED = auto()
     BY_REQUEST = auto()
     BY_ALTERNATIVE = auto()
-    """The text names the alternative that asks for capacity."""
+    """The message names the alternative that requests capacity."""
 
 
 class AllocatorRules(Struct, frozen=True, kw_only=True):
@@ -65,7 +65,7 @@ class AllocatorRules(Struct, frozen=True, kw_only=True):
     """Within a pool, slices with binding conditions are tried last."""
     counter_scope: CounterScope
     counters_reach_every_node: bool
-    """Slices with counters belong to their pools on all nodes, whichever nodes they are for."""
+    """Slices with counters are part of their pool on every node, regardless of their node selection."""
     shared_devices_hold_counters: bool
     """A device shared by other claims counts as having consumed its counters."""
     shared_use: SharedUse
@@ -76,14 +76,14 @@ class AllocatorRules(Struct, frozen=True, kw_only=True):
     refusals_leave_no_trace: bool
     """Rejecting a device rolls back all its effects, and backtracking releases shared devices' counters."""
     every_taint_blocks: bool
-    """Taints of any effect keep requests off a device, not only NoSchedule and NoExecute."""
+    """Device taints block requests regardless of effect, not only NoSchedule and NoExecute."""
     distinct_values: DistinctValues
     selectors_see_sharing: bool
     """Selectors see the real `allowMultipleAllocations` value instead of always false."""
     selectors_see_lists: bool
     """Selectors can read list attributes even if DRAListTypeAttributes is off."""
     lists_are_sets: bool
-    """Constraints compare attributes that are lists by the values that they have in common."""
+    """Constraints compare list attributes by their intersection."""
     capacity_refusal: CapacityRefusal
     devices_bind_to_nodes: bool
     """`bindsToNode` of a device restricts its allocation to the node."""
@@ -127,7 +127,7 @@ class AllocatorImplementation(Struct, frozen=True, kw_only=True):
 
 
 class ExtendedResourceRules(Struct, frozen=True, kw_only=True):
-    """How devices stand in for extended resources."""
+    """The rules for extended resources that are backed by devices."""
 
     scores_count_devices: bool
     """Resource scoring counts a node's devices if the resource is not in its allocatable."""
@@ -148,7 +148,7 @@ class ExtendedResourceRules(Struct, frozen=True, kw_only=True):
 
 
 class DeviceRules(Struct, frozen=True, kw_only=True):
-    """All rules of dynamic resource allocation of one version."""
+    """All dynamic resource allocation (DRA) rules for one version."""
 
     allocators: tuple[AllocatorImplementation, ...]
     """The first implementation that supports the enabled features is used."""
@@ -156,7 +156,7 @@ class DeviceRules(Struct, frozen=True, kw_only=True):
     results_are_paired_by_position: Fault | None
     """The bug in which scoring pairs all claims with only the pending claims' results. None if it is fixed."""
     scores_ask_the_gate: bool
-    """Nothing is scored while DRAPrioritizedList is off."""
+    """Scoring is skipped if DRAPrioritizedList is disabled."""
     owner_is_capitalised: bool
     """Selects the capitalization of the error for a claim owned by another pod."""
     taint_rules_gate: str

@@ -139,7 +139,7 @@ class DeviceSearch:
         return request.asks[0] if request.asks[0].all_devices else ask
 
     def _request(self, claim: int, request: int) -> bool:
-        """Place everything from this request on."""
+        """Allocate devices for this request and all later ones."""
         if claim >= len(self._cycle.claims):
             return True
         requests = self._cycle.claims[claim].requests
@@ -148,7 +148,7 @@ class DeviceSearch:
         return any(self._devices(request, ask, 0, 0) for ask in requests[request].asks)
 
     def _devices(self, request: int, ask: Ask, placed: int, start: int) -> bool:
-        """Place the devices of a request from number `placed` on, and then everything after it."""
+        """Allocate a request's remaining devices, starting at number `placed`, then all later requests."""
         number = len(self._lists[ask]) if ask.all_devices else ask.count
         if ask.all_devices and not number:
             return False

@@ -27,7 +27,7 @@ class SemverError(ValueError):
 
 
 class Semver(Struct, frozen=True, eq=False):
-    """A version; order and equality leave the build metadata out."""
+    """A semantic version. Ordering and equality ignore build metadata."""
 
     major: int
     minor: int

@@ -23,11 +23,11 @@ def order_is_indifferent(
     for claim in claims:
         wants_all = [ask for ask in _asks(claim) if ask.all_devices]
         if forgets and any(spec.distinct_attribute is not None for spec in claim.constraints):
-            return False  # forgets the values of devices that are still placed
+            return False  # the allocator loses the values of devices that are still placed
         if wants_all and claim.constraints:
             return False  # error or plain failure, depending on which device comes first
         if rules.alternatives_are_mixed_up and any(ask.index for ask in wants_all):
-            return False  # goes on with the first alternative after the first device
+            return False  # after the first device, the allocator continues with the first alternative
         constrained |= bool(claim.constraints)
     if rules.refusals_leave_no_trace:
         return True

@@ -53,9 +53,9 @@ class RequestTrace(Struct, frozen=True):
 
     ask: Ask
     taken: tuple[DeviceId, ...]
-    """Devices that were placed at least once, even if taken back later."""
+    """Devices that were placed at least once, even if the search later backtracked."""
     refused: tuple[tuple[DeviceId, str], ...]
-    """First reason per device."""
+    """The first rejection reason for each device."""
     irrelevant: frozenset[DeviceId] = frozenset()
     """The devices that a selector does not match, if another device matches."""
     blocked_by: tuple[tuple[DeviceId, DeviceId], ...] = ()
@@ -101,7 +101,7 @@ class SearchTrace(Struct):
         self._met.setdefault(ask, _Met()).required = places
 
     def take(self, ask: Ask, place: Place) -> None:
-        """Note that a device was placed."""
+        """Record that a device was placed."""
         self._met.setdefault(ask, _Met()).taken[place] = None
 
     def on(self, pools: Sequence[PoolView]) -> Iterator[RequestTrace]:

@@ -23,7 +23,7 @@ class PoolUsage(Struct, frozen=True, eq=False):
     exclusive: frozenset[str] = frozenset()
     """Exclusively allocated devices. If two claims hold one device, releasing either frees it."""
     shared: Mapping[str, int] = field(default_factory=dict)
-    """Device -> how many claims have a share of it."""
+    """The number of claims that share each device, by device name."""
     consumed: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """Device -> capacity -> consumed nano units."""
 
@@ -62,7 +62,7 @@ class UsageMark(Struct, frozen=True):
 
 
 class DeviceUsage(Struct):
-    """The devices that all allocated claims of a cluster hold."""
+    """The devices held by all allocated ResourceClaims in a cluster."""
 
     features: Features
     changes: ChangeLog[PoolId] = field(default_factory=lambda: ChangeLog(_MOST_CHANGES))
@@ -87,7 +87,7 @@ class DeviceUsage(Struct):
         return self._pools.get(pool, UNUSED)
 
     def change(self, results: Iterable[DeviceAllocationResult], sign: int) -> UsageMark:
-        """Add (+1) or take away (-1) results; the mark undoes it, last in first out."""
+        """Add (+1) or remove (-1) allocation results. Return a mark for `undo`, which is last in, first out."""
         before: dict[PoolId, PoolUsage] = {}
         for result in results:
             if result.admin_access:
@@ -100,7 +100,7 @@ class DeviceUsage(Struct):
         return UsageMark(tuple(before.items()))
 
     def undo(self, mark: UsageMark) -> None:
-        """Take back the change that gave the mark."""
+        """Undo the change that returned `mark`."""
         for pool, usage in mark.before:
             self._pools[pool] = usage
             self.changes.append(pool)

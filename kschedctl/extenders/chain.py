@@ -29,7 +29,7 @@ EXTENDER: Final = "Extender"
 """The pseudo-plugin name recorded when an extender rejects a pod."""
 
 _SCALE: Final = 10
-"""Extenders score 0 to 10, plugins 0 to 100."""
+"""The factor from extender scores (0 to 10) to plugin scores (0 to 100)."""
 
 
 class Passed(Struct, frozen=True):

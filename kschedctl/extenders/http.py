@@ -152,7 +152,7 @@ def _left(deadline: float) -> float:
 
 
 class _NamedHttps(http.client.HTTPSConnection):
-    """A connection to a server whose certificate may be for another name."""
+    """An HTTPS connection that can verify the certificate against a name other than the host name."""
 
     def __init__(
         self, host: str, port: int | None, name: str, context: ssl.SSLContext, timeout: float

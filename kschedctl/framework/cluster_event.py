@@ -23,7 +23,7 @@ class Resource(StrEnum):
     TARGET_POD = "TargetPod"
     """The pending pod itself."""
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod that is on no node."""
+    """A pod that is not assigned to a node."""
     NODE = "Node"
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
@@ -49,7 +49,7 @@ class Action(Flag):
     UPDATE_NODE_ALLOCATABLE = auto()
     UPDATE_NODE_LABEL = auto()
     UPDATE_NODE_TAINT = auto()
-    """Taints changed, or the node is not cordoned any more."""
+    """The node's taints changed, or the node was uncordoned."""
     UPDATE_NODE_CONDITION = auto()
     UPDATE_NODE_ANNOTATION = auto()
     UPDATE_NODE_DECLARED_FEATURE = auto()

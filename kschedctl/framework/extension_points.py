@@ -7,7 +7,7 @@ from enum import StrEnum
 
 
 class ExtensionPoint(StrEnum):
-    """A step of the scheduler that plugins take part in; the value is its key in a configuration."""
+    """A scheduling phase in which plugins run. The value is its key in a configuration file."""
 
     PRE_ENQUEUE = "preEnqueue"
     QUEUE_SORT = "queueSort"
@@ -34,4 +34,4 @@ class ExtensionPoint(StrEnum):
 
 Points = frozenset[ExtensionPoint]
 PointsByPlugin = Mapping[str, Points]
-"""The plugins that exist, with the extension points that each implements."""
+"""The extension points that each registered plugin implements, by plugin name."""

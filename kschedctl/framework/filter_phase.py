@@ -218,7 +218,7 @@ class RefusalsForRivals(Struct, frozen=True, dict=True):
 
     @cached_property
     def place_of(self) -> dict[int, int]:
-        """Row -> its place in `filters`."""
+        """Each rejected row's index in `filters`."""
         return dict(zip(self.rows.tolist(), self.at.tolist(), strict=True))
 
     def details_of(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:

@@ -20,7 +20,7 @@ def fit_error(nodes: int, reasons: Mapping[str, int], *, pre_filter: str = "", p
     if pre_filter:
         text += f" {pre_filter}."
     elif reasons:
-        # kube-scheduler sorts the finished strings by bytes, so "10 x" comes before "2 y".
+        # kube-scheduler sorts the formatted strings bytewise, so "10 x" comes before "2 y".
         lines = sorted((f"{count} {reason}" for reason, count in reasons.items()), key=str.encode)
         text += f" {', '.join(lines)}."
     return f"{text} {post_filter}" if post_filter else text

@@ -76,7 +76,7 @@ class PreFilterResult(Struct, Generic[FilterState], frozen=True):
     status: Status | None = None
     """A rejection or error that applies to all nodes."""
     nodes: frozenset[str] | None = None
-    """The only nodes that can match, None for all."""
+    """The only nodes that can match, or None for all nodes."""
 
 
 class PreScoreResult(Struct, Generic[ScoreState], frozen=True):
@@ -152,7 +152,7 @@ class Plugin(Generic[FilterState, ScoreState]):
         raise NotImplementedError(f"{self.name} does not implement QueueSort")
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> Mapping[str, object] | None:
-        """Return the pod fields that the plugin reads, so equal pods can share scores. None disables sharing."""
+        """Return the pod fields that the plugin reads, so equivalent pods share scores. None disables sharing."""
         return None
 
     def interests(self) -> tuple[Interest, ...]:
@@ -160,7 +160,7 @@ class Plugin(Generic[FilterState, ScoreState]):
         return ()
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[FilterState]:
-        """Build the state for this pod; skip, reject, or narrow the node set. May read the whole cluster."""
+        """Build this pod's state, and optionally skip, reject, or narrow the node set. May read the whole cluster."""
         return PreFilterResult()
 
     def filter(self, state: FilterState, rows: Rows) -> Verdicts:
@@ -210,7 +210,7 @@ class Plugin(Generic[FilterState, ScoreState]):
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
     ) -> PreScoreResult[ScoreState]:
-        """Build the state for scoring. `feasible`: int64 (F,), rows of the nodes that passed."""
+        """Build the state for scoring. `feasible` is int64 (F,), the rows of the nodes that passed Filter."""
         return PreScoreResult()
 
     def score(self, state: ScoreState, rows: Rows) -> Scores | Status:

@@ -43,7 +43,7 @@ class Registry(Mapping[str, type[AnyPlugin]]):
 
     @property
     def args_types(self) -> Mapping[str, type[PluginArgs]]:
-        """The type of the arguments of every plugin that takes some."""
+        """The arguments type of each plugin that takes arguments."""
         specs = (plugin.spec for plugin in self._plugins.values())
         return MappingProxyType({spec.name: spec.args for spec in specs if spec.args is not None})
 

@@ -29,12 +29,12 @@ _METHODS: Final = {
     "score_placement": "PlacementScore",
     "group_post_filter": "PodGroupPostFilter",
 }
-"""Method of a plugin -> the extension point by which kube-scheduler's metrics name it."""
+"""For each plugin method, the name of its extension point in kube-scheduler's metrics."""
 _ADD_POD: Final = "PreFilterExtensionAddPod"
 _REMOVE_POD: Final = "PreFilterExtensionRemovePod"
 
 BOUNDS: Final = tuple(0.0001 * 2**i for i in range(12))
-"""Upper bounds in seconds of the buckets of kube-scheduler's scheduler_framework_extension_point_duration_seconds."""
+"""The bucket upper bounds, in seconds, of kube-scheduler's scheduler_framework_extension_point_duration_seconds."""
 
 
 class Series(Struct):

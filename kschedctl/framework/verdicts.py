@@ -13,7 +13,7 @@ from kschedctl.framework.status import Code
 Mask: TypeAlias = npt.NDArray[np.bool_]
 Codes: TypeAlias = npt.NDArray[np.uint8]
 Reason: TypeAlias = str | Callable[[int], str]
-"""A text, or a function that makes the text for one row."""
+"""A message, or a function that returns the message for one row."""
 
 
 class Verdicts:
@@ -32,7 +32,7 @@ class Verdicts:
 
     @classmethod
     def reject(cls, mask: Mask, code: Code, reason: Reason) -> Verdicts:
-        """Reject the rows of `mask` (bool (R,)) for one reason; the others pass."""
+        """Reject the rows selected by `mask`, bool (R,), for one reason. The other rows pass."""
         if not np.count_nonzero(mask):
             return PASS
         return cls(mask.view(np.uint8) * int(code), ((mask, reason),))

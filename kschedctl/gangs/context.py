@@ -68,7 +68,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     @property
     def may_preempt(self) -> bool:
-        """Whether groups may evict pods at all."""
+        """Whether preemption is enabled for pod groups."""
         return self.scheduler.options.preemption
 
     @property
@@ -85,7 +85,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     @property
     def tests_feasibility(self) -> bool:
-        """Whether a group stops as soon as minCount is out of reach, and preempts as a whole (1.37)."""
+        """Whether a group fails as soon as minCount is unreachable, and preempts as a unit (1.37)."""
         return self.facts.group_cycle is GroupCycle.OF_GROUPS
 
     @property
@@ -132,7 +132,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def listed(self) -> tuple[frozenset[int], frozenset[int]]:
-        """Rows that have a pod with affinity terms, and with required anti-affinity, when the cycle begins."""
+        """The rows with affinity pods and the rows with required anti-affinity pods, at the start of the cycle."""
         table = self.cluster.pods
         found: tuple[set[int], set[int]] = (set(), set())
         wanted = {

@@ -17,12 +17,12 @@ from kschedctl.plugins.gang_scheduling import GangScheduling
 
 
 class GroupOutcome(StrEnum):
-    """How the cycle ends for a group."""
+    """The outcome of a pod group's scheduling cycle."""
 
     SCHEDULED = "Scheduled"
     UNSCHEDULABLE = "Unschedulable"
     WAITING = "WaitingForPreemption"
-    """It could be placed once victims are gone."""
+    """The group can be scheduled once its preemption victims terminate."""
     ERROR = "Error"
     GATED = "Gated"
     """No cycle ran, because PreEnqueue rejected the group or one of its members."""

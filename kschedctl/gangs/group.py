@@ -36,7 +36,7 @@ class Group(Struct, frozen=True, eq=False):
 
     @property
     def is_composite(self) -> bool:
-        """Whether it has child groups instead of members."""
+        """Whether the group contains child groups instead of pods."""
         return self.children is not None
 
     @property

@@ -195,6 +195,6 @@ def take_out(context: GroupContext, units: Sequence[VictimUnit]) -> dict[int, in
 
 
 def put_back(context: GroupContext, unit: VictimUnit, rows: dict[int, int]) -> None:
-    """Put the pods of a unit back where they were."""
+    """Restore a unit's pods to their original nodes."""
     for pod in unit.pods:
         context.cluster.assume(pod, rows[pod])

@@ -6,13 +6,13 @@ from enum import Enum, auto
 
 
 class MemberState(Enum):
-    """The parts of the queue."""
+    """The state of a group member in the scheduling queue."""
 
     ACTIVE = auto()
     """Ready to be scheduled."""
     GATED = auto()
     """Rejected by PreEnqueue."""
     BACKING_OFF = auto()
-    """It failed, and is not tried again for a while."""
+    """Failed to schedule and is waiting for its backoff to expire."""
     OUT = auto()
     """Popped from the queue."""

@@ -37,7 +37,7 @@ class MemberAttempt(Struct, frozen=True, eq=False):
 
     @property
     def pod(self) -> PodRecord:
-        """The member."""
+        """The member pod."""
         return self.decision.pod
 
     @property
@@ -105,7 +105,7 @@ class GroupResult(Struct, eq=False):
 
     @property
     def feasible(self) -> bool:
-        """Whether the group can be placed here, at once or after its members' preemptions."""
+        """Whether the group can be placed here, either immediately or after its members preempt other pods."""
         return self.status.succeeded or self.waits
 
     @property

@@ -24,7 +24,7 @@ class GroupStatus(Struct, eq=False):
 
     @property
     def message(self) -> str:
-        """All texts, joined the way kube-scheduler joins them."""
+        """The error and reasons, joined as kube-scheduler joins them."""
         return ", ".join([self.error, *self.reasons] if self.error else self.reasons)
 
     @property

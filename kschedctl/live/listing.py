@@ -38,7 +38,7 @@ class Listing(Struct):
     resource_version: str = ""
     notes: list[Note] = field(default_factory=list)
     namespace: str = ""
-    """The only namespace that was read; empty: all."""
+    """The only namespace that was read, or an empty string for all namespaces."""
 
 
 class Forbidden(Exception):
@@ -80,7 +80,7 @@ def list_kind(
 
 
 class _Lister:
-    """Lists a kind in one version."""
+    """Lists the objects of one kind in one API version."""
 
     def __init__(
         self,

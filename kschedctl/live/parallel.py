@@ -9,7 +9,7 @@ from typing import TypeVar
 
 _T = TypeVar("_T")
 READER = "kschedctl-reader"
-"""Name of the threads."""
+"""The name of the reader threads."""
 _POLL_SECONDS = 0.2
 
 
@@ -31,7 +31,7 @@ def run_all(jobs: Sequence[Callable[[], _T]], workers: int, stop: Callable[[], N
                 return
             try:
                 finished.put((index, job()))
-            except BaseException as error:  # handed to the thread that waits
+            except BaseException as error:  # pass it to the waiting thread
                 finished.put(error)
                 return
 
@@ -48,7 +48,7 @@ def _collect(finished: queue.SimpleQueue[tuple[int, _T] | BaseException], count:
     results: dict[int, _T] = {}
     while len(results) < count:
         try:
-            outcome = finished.get(timeout=_POLL_SECONDS)  # short, so that an interrupt gets through
+            outcome = finished.get(timeout=_POLL_SECONDS)  # poll so interrupts get through
         except queue.Empty:
             continue
         if isinstance(outcome, BaseException):

@@ -118,7 +118,7 @@ class PatientReader:
         return answer
 
     def _is_failing(self, path: str) -> bool:
-        """Whether retries already failed for this API group, which one backend serves."""
+        """Return whether retries already failed for this API group, which one backend serves."""
         return _group(path) in self._failing
 
     def _time_for_one(self, path: str) -> float:

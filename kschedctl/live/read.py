@@ -19,7 +19,7 @@ def read_cluster(
     options: TakeOptions | None = None,
     observer: Observer = SILENT,
 ) -> Loaded:
-    """Read a cluster as `sources.load.load` reads files; the arguments are those of `take_snapshot`.
+    """Load a live cluster, as `sources.load.load` loads files. Takes the same arguments as `take_snapshot`.
 
     Raises:
         ClusterError: the cluster cannot be read.

@@ -83,7 +83,7 @@ class StatefulSetOrdinals(KubeObject, frozen=True):
 
 
 class RollingUpdateStatefulSet(KubeObject, frozen=True):
-    """Which ordinals a rollout touches."""
+    """The StatefulSet rolling update settings, which select the ordinals to update."""
 
     partition: Int32 | None = None
     max_unavailable: IntOrPercent | None = None

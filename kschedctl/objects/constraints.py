@@ -63,7 +63,7 @@ class WeightedPodAffinityTerm(KubeObject, frozen=True):
 
 
 class PodAffinity(KubeObject, frozen=True):
-    """`spec.affinity.podAffinity` or `podAntiAffinity`: the two have one shape."""
+    """`spec.affinity.podAffinity` or `podAntiAffinity`, which have the same structure."""
 
     required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] = ()
     preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] = ()
@@ -88,7 +88,7 @@ class Affinity(KubeObject, frozen=True):
 
 
 class TopologySpreadConstraint(KubeObject, frozen=True):
-    """One spread constraint, of a pod or of the plugin's arguments."""
+    """A topology spread constraint, from a pod or from the plugin's arguments."""
 
     max_skew: Int32 = 0
     topology_key: str = ""

@@ -68,7 +68,7 @@ class ResourceQuota(TopLevel, frozen=True):
 
 
 class PriorityClass(TopLevel, frozen=True):
-    """A named priority."""
+    """A PriorityClass: a named pod priority."""
 
     value: Int32 = 0
     global_default: bool = False
@@ -76,20 +76,20 @@ class PriorityClass(TopLevel, frozen=True):
 
 
 class Overhead(KubeObject, frozen=True):
-    """What a runtime adds to each pod."""
+    """The resource overhead that a RuntimeClass adds to each pod."""
 
     pod_fixed: ResourceList = {}
 
 
 class RuntimeClassScheduling(KubeObject, frozen=True):
-    """Where pods of a runtime may run."""
+    """The scheduling constraints for pods that use a RuntimeClass."""
 
     node_selector: dict[str, str] = {}
     tolerations: tuple[Toleration, ...] = ()
 
 
 class RuntimeClass(TopLevel, frozen=True):
-    """A container runtime."""
+    """A RuntimeClass: a container runtime configuration."""
 
     overhead: Overhead | None = None
     scheduling: RuntimeClassScheduling | None = None

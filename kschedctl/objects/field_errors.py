@@ -24,7 +24,7 @@ def invalid_value(value: object, detail: str) -> str:
 
 
 def invalid_pointer(value: str, detail: str) -> str:
-    """`Invalid value` for a `*string` field, which the API server prints as JSON."""
+    """Format an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
     return f"Invalid value: {_in_json(value)}: {detail}"
 
 

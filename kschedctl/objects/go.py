@@ -24,7 +24,7 @@ _ESCAPES = {
 
 
 def div(a: int, b: int) -> int:
-    """Integer division that truncates toward zero.
+    """Divide integers, truncating toward zero.
 
     Raises:
         ZeroDivisionError: `b` is 0.

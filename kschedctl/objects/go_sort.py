@@ -14,7 +14,7 @@ from typing import Generic, TypeVar
 T = TypeVar("T")
 
 INSERTION_LIMIT = 12
-"""Up to this length the procedure is a plain insertion sort."""
+"""Ranges up to this length are sorted by plain insertion sort."""
 
 _MASK64 = 2**64 - 1
 
@@ -158,7 +158,7 @@ class _Sorter(Generic[T]):
         return False
 
     def _split_equal(self, a: int, b: int, pivot: int) -> int:
-        """Put what equals the pivot first; returns where the rest begins."""
+        """Move the items that equal the pivot to the front, and return the index where the rest begin."""
         self._swap(a, pivot)
         i, j = a + 1, b - 1
         while True:
@@ -172,7 +172,7 @@ class _Sorter(Generic[T]):
             i, j = i + 1, j - 1
 
     def _partition(self, a: int, b: int, pivot: int) -> tuple[int, bool]:
-        """Split around the pivot; returns its place and whether nothing had to move."""
+        """Partition around the pivot. Return its index and whether the range was already partitioned."""
         self._swap(a, pivot)
         i, j = a + 1, b - 1
         untouched = True

@@ -7,7 +7,7 @@ from kschedctl.objects.pod import PodResourceClaim, PodResourceClaimStatus
 
 
 class BasicPolicy(KubeObject, frozen=True):
-    """Members need not be placed together."""
+    """The policy under which a group's pods need not be scheduled together."""
 
 
 class GangPolicy(KubeObject, frozen=True):
@@ -36,11 +36,11 @@ class SchedulingConstraints(KubeObject, frozen=True):
 
 
 class Single(KubeObject, frozen=True):
-    """Members are disrupted one by one."""
+    """The disruption mode in which a group's members are disrupted individually."""
 
 
 class Together(KubeObject, frozen=True):
-    """A group is disrupted as a whole."""
+    """The disruption mode in which a group is disrupted as a whole."""
 
 
 class DisruptionMode(KubeObject, frozen=True):
@@ -65,7 +65,7 @@ class PodGroupTemplateReference(KubeObject, frozen=True):
 
 
 class GroupSpec(KubeObject, frozen=True):
-    """What the specs of pod groups and of composite ones have in common."""
+    """The spec fields common to PodGroup and CompositePodGroup."""
 
     scheduling_constraints: SchedulingConstraints | None = None
     disruption_mode: DisruptionMode | str | None = None
@@ -84,7 +84,7 @@ class GroupSpec(KubeObject, frozen=True):
 
     @property
     def disrupted_together(self) -> bool:
-        """Whether preemption takes all pods of the group or none."""
+        """Whether preemption must evict either all of the group's pods or none."""
         mode = self.disruption_mode
         return mode.all is not None if isinstance(mode, DisruptionMode) else mode == "PodGroup"
 
@@ -111,7 +111,7 @@ class PodGroupStatus(KubeObject, frozen=True):
 
 
 class PodGroup(TopLevel, frozen=True):
-    """Pods that are scheduled in one cycle; they name it in `spec.schedulingGroup`."""
+    """Pods that are scheduled in one cycle. Each references the group in `spec.schedulingGroup`."""
 
     spec: PodGroupSpec = PodGroupSpec()
     status: PodGroupStatus = PodGroupStatus()
@@ -143,7 +143,7 @@ class CompositePodGroupSpec(GroupSpec, frozen=True):
 
 
 class CompositePodGroup(TopLevel, frozen=True):
-    """Groups that are scheduled in one cycle; they name it as their parent."""
+    """Groups that are scheduled in one cycle. Each references this group as its parent."""
 
     spec: CompositePodGroupSpec = CompositePodGroupSpec()
 

@@ -1,4 +1,4 @@
-"""The kinds that scheduling reads: which type decodes which `apiVersion` and `kind`."""
+"""The kinds that affect scheduling, and the type that decodes each `apiVersion` and `kind`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Kind(Struct, frozen=True):
 
 
 DRA_VERSIONS = ("v1", "v1beta2")
-"""v1beta1 has another shape."""
+"""The DRA versions that share one schema. v1beta1 has a different structure."""
 
 KINDS: tuple[Kind, ...] = (
     Kind(Node, "", "Node", "nodes", False),

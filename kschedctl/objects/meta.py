@@ -35,7 +35,7 @@ class OpaqueField(KubeObject, frozen=True):
 
 
 class OwnerReference(KubeObject, frozen=True):
-    """The object that owns another one."""
+    """A reference to an object's owner."""
 
     api_version: str = ""
     kind: str = ""
@@ -88,7 +88,7 @@ class LabelSelector(KubeObject, frozen=True):
 
     @property
     def empty(self) -> bool:
-        """Whether there is no requirement at all."""
+        """Whether the selector has no requirements."""
         return not self.match_labels and not self.match_expressions
 
 
@@ -101,7 +101,7 @@ class NodeSelectorRequirement(KubeObject, frozen=True):
 
 
 class NodeSelectorTerm(KubeObject, frozen=True):
-    """Requirements that are ANDed; a term without any matches nothing."""
+    """Requirements that are ANDed. An empty term matches nothing."""
 
     match_expressions: tuple[NodeSelectorRequirement, ...] = ()
     match_fields: tuple[NodeSelectorRequirement, ...] = ()

@@ -46,7 +46,7 @@ class NodeSpec(KubeObject, frozen=True):
 
 
 class ContainerImage(KubeObject, frozen=True):
-    """An image that the node holds."""
+    """A container image that is present on the node."""
 
     names: tuple[str, ...] = ()
     size_bytes: Int64 = 0
@@ -70,7 +70,7 @@ class NodeStatus(KubeObject, frozen=True):
 
 
 class Node(TopLevel, frozen=True):
-    """A node. `status.allocatable` is what counts; admission copies it from `capacity` where it is absent."""
+    """A node. Scheduling uses `status.allocatable`, which admission defaults to `capacity` if it is absent."""
 
     spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()

@@ -34,7 +34,7 @@ class AzureDisk(KubeObject, frozen=True):
     disk_name: str = ""
     disk_uri: str = field(default="", name="diskURI")
     kind: str = ""
-    """`Shared`, `Dedicated` or `Managed`; the API server writes `Shared` where it is absent."""
+    """`Shared`, `Dedicated` or `Managed`. The API server defaults it to `Shared`."""
 
 
 class Cinder(KubeObject, frozen=True):
@@ -132,7 +132,7 @@ class ProjectedVolumeSource(KubeObject, frozen=True):
 
 
 class Volume(KubeObject, frozen=True):
-    """An entry of `spec.volumes`; kinds that scheduling does not read are all None."""
+    """An entry of `spec.volumes`. For volume types that do not affect scheduling, all sources are None."""
 
     name: str = ""
     persistent_volume_claim: PersistentVolumeClaimVolumeSource | None = None
@@ -185,5 +185,5 @@ class Volume(KubeObject, frozen=True):
 
     @property
     def is_configuration(self) -> bool:
-        """Whether it is a ConfigMap or a Secret."""
+        """Whether the volume is a ConfigMap or a Secret."""
         return self.config_map is not None or self.secret is not None

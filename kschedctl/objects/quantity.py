@@ -46,7 +46,7 @@ _BINARY_NAMES = ["", *_BINARY_SUFFIXES]
 
 _NANO = -9
 _MAX_DIGITS = 18
-"""Digits that always fit an int64."""
+"""The number of digits that always fit in an int64."""
 MAX_DIGITS: Final = 10_000
 """The maximum length of a quantity. The API server has no limit, but takes minutes on longer input."""
 _MAX_EXPONENT = 1000
@@ -57,17 +57,17 @@ _TEXT = re.compile(r"([+-]?)([0-9]*+)(?:\.([0-9]*+))?([eEinumkKMGTP]*+[+-]?[0-9]
 
 
 class Quantity(Struct, frozen=True, eq=False):
-    """An exact amount `mantissa * 10^exponent`; equality, order and hash are those of the value."""
+    """An exact amount, `mantissa * 10^exponent`. Equality, ordering and hashing use the numeric value."""
 
     mantissa: int
     exponent: int
     family: Family = Family.DECIMAL
     big: bool = False
-    """Whether the API machinery holds it as an unbounded decimal."""
+    """Whether apimachinery stores the quantity as an arbitrary-precision decimal."""
     text: str | None = None
     """The original string, if apimachinery would print it unchanged."""
     nano: int = 0
-    """The exact value times 10^9; follows from the others."""
+    """The exact value times 10^9, derived from the other fields."""
 
     def __post_init__(self) -> None:
         force_setattr(self, "nano", self.mantissa * 10 ** (self.exponent - _NANO))
@@ -234,7 +234,7 @@ def _number_text(number: int | float) -> str:
 
 
 def _interpret(suffix: str) -> tuple[int, int, Family]:
-    """Base, exponent and family of a suffix."""
+    """Return the base, exponent and family of a suffix."""
     if suffix in _DECIMAL_SUFFIXES:
         return 10, _DECIMAL_SUFFIXES[suffix], Family.DECIMAL
     if suffix in _BINARY_SUFFIXES:

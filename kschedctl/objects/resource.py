@@ -30,13 +30,13 @@ class DeviceSelector(KubeObject, frozen=True):
 
 
 class OpaqueConfiguration(KubeObject, frozen=True):
-    """Parameters that only the driver understands; they never influence a decision."""
+    """Driver-specific parameters. They never affect scheduling."""
 
     driver: str = ""
 
 
 class DeviceConfiguration(KubeObject, frozen=True):
-    """Parameters for the devices of some requests of a claim, or of a class."""
+    """Device parameters for some of a claim's requests, or for a DeviceClass."""
 
     requests: tuple[str, ...] = ()
     opaque: OpaqueConfiguration | None = None
@@ -71,7 +71,7 @@ class DerivedAttribute(KubeObject, frozen=True):
 
 
 class ExactDeviceRequest(KubeObject, frozen=True):
-    """Devices of one class. An empty mode means ExactCount, a count of 0 means 1."""
+    """A request for devices of one class. An empty mode means ExactCount, and a count of 0 means 1."""
 
     device_class_name: str = ""
     selectors: tuple[DeviceSelector, ...] = ()
@@ -191,7 +191,7 @@ class ResourceClaim(TopLevel, frozen=True):
 
 
 class ResourceClaimTemplateSpec(KubeObject, frozen=True):
-    """The claim that is made for each pod."""
+    """The ResourceClaim to create for each pod."""
 
     metadata: ObjectMeta = ObjectMeta()
     spec: ResourceClaimSpec = ResourceClaimSpec()
@@ -204,7 +204,7 @@ class ResourceClaimTemplate(TopLevel, frozen=True):
 
 
 class ResourcePool(KubeObject, frozen=True):
-    """The pool that a slice is a part of; the highest generation is the current one."""
+    """The pool that a slice belongs to. The highest generation is the current one."""
 
     name: str = ""
     generation: Int64 = 0
@@ -212,7 +212,7 @@ class ResourcePool(KubeObject, frozen=True):
 
 
 class DeviceAttribute(KubeObject, frozen=True):
-    """A value of exactly one type; the lists are alpha."""
+    """An attribute value, of exactly one type. The list types are alpha."""
 
     int_value: Int64 | None = field(default=None, name="int")
     bool_value: bool | None = field(default=None, name="bool")
@@ -233,7 +233,7 @@ class CapacityRequestPolicyRange(KubeObject, frozen=True):
 
 
 class CapacityRequestPolicy(KubeObject, frozen=True):
-    """How a request of a capacity is rounded up, and which amounts are valid."""
+    """The rules for rounding up a capacity request, and the valid amounts."""
 
     default: RawQuantity | None = None
     valid_values: tuple[RawQuantity, ...] = ()
@@ -248,7 +248,7 @@ class DeviceCapacity(KubeObject, frozen=True):
 
 
 class Counter(KubeObject, frozen=True):
-    """An amount of something that devices share."""
+    """The amount of a resource that devices share."""
 
     value: RawQuantity = "0"
     consumption_policy: OpaqueField | None = None
@@ -263,7 +263,7 @@ class CounterSet(KubeObject, frozen=True):
 
 
 class DeviceCounterConsumption(KubeObject, frozen=True):
-    """What a device takes from a counter set while it is allocated."""
+    """The counters that a device consumes from a counter set while it is allocated."""
 
     counter_set: str = ""
     counters: dict[str, Counter] = {}
@@ -347,7 +347,7 @@ class ResourceSlice(TopLevel, frozen=True):
 
 
 class DeviceTaintSelector(KubeObject, frozen=True):
-    """Which devices a rule taints; a field that is not set matches all."""
+    """The devices that a rule taints. An unset field matches all devices."""
 
     driver: str | None = None
     pool: str | None = None

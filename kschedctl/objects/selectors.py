@@ -74,7 +74,7 @@ class Selector(Struct, frozen=True, cache_hash=True):
 
     @property
     def everything(self) -> bool:
-        """Whether it is the selector written `{}`."""
+        """Whether this is the empty selector `{}`, which matches everything."""
         return not self.nothing and not self.requirements
 
     def matches(self, labels: Mapping[str, str]) -> bool:

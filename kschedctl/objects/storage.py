@@ -68,7 +68,7 @@ class ObjectReference(KubeObject, frozen=True):
 
 
 class VolumeNodeAffinity(KubeObject, frozen=True):
-    """Where a volume can be reached from."""
+    """The nodes from which a volume is accessible."""
 
     required: NodeSelector | None = None
 
@@ -89,7 +89,7 @@ class LocalVolumeSource(KubeObject, frozen=True):
 
 
 class HostPathVolumeSource(KubeObject, frozen=True):
-    """A path of the node."""
+    """A hostPath volume."""
 
     path: str = ""
 
@@ -205,7 +205,7 @@ class CsiStorageCapacity(TopLevel, frozen=True):
 
 
 class VolumeAttachmentSource(KubeObject, frozen=True):
-    """What is attached."""
+    """The volume to attach."""
 
     persistent_volume_name: str | None = None
     inline_volume_spec: PersistentVolumeSpec | None = None

@@ -30,7 +30,7 @@ class Backend(StrEnum):
     """The engine that runs the workers."""
 
     LOKY = "loky"
-    """This machine."""
+    """Worker processes on the local machine."""
     DASK = "dask"
     """A dask cluster."""
     RAY = "ray"

@@ -1,4 +1,4 @@
-"""DefaultBinder: writes the binding; offline there is nothing to do."""
+"""DefaultBinder: writes the binding upstream, and is a no-op in a simulation."""
 
 from __future__ import annotations
 

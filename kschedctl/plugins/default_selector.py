@@ -44,7 +44,7 @@ def _selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSelectors
         match owner.api_version, owner.kind:
             case "v1", "ReplicationController":
                 controller = objects.find(ReplicationController, owner.name, namespace)
-                if controller is not None:  # its selector defaults to the labels of its pods
+                if controller is not None:  # the selector defaults to the pod template's labels
                     pairs |= controller.spec.selector or controller.spec.template.metadata.labels
             case "apps/v1", "ReplicaSet":
                 replica_set = objects.find(ReplicaSet, owner.name, namespace)

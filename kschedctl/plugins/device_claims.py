@@ -96,7 +96,7 @@ class DeviceClaims:
         return PreFilterResult(state)
 
     def filter(self, state: DeviceClaimState, rows: Rows) -> Verdicts:
-        """Reject rows that lack devices, or that the devices cannot be reached from."""
+        """Reject rows that lack the requested devices or cannot access the allocated ones."""
         if self._features.node_allocatable:
             return self._filter_with_room(state, rows)
         codes = np.zeros(len(rows), np.uint8)
@@ -158,7 +158,7 @@ class DeviceClaims:
         return Status(code, (change.text,) if told else ())
 
     def carry_out(self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState) -> bool:
-        """Free the claim that PostFilter found, one at a time."""
+        """Deallocate the claim that PostFilter chose, one claim per call."""
         change = state.decided if isinstance(state, DeviceClaimState) else None
         if change is None or not change.happens:
             return False

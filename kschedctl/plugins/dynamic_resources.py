@@ -71,7 +71,7 @@ class DynamicResources(Plugin[Any, Any]):
     def __init__(self, context: PluginContext) -> None:
         super().__init__(context)
         if ExtensionPoint.PRE_FILTER not in context.points:
-            self.score_state_missing = STATE_MISSING  # it has no PreScore: Score reads what PreFilter left
+            self.score_state_missing = STATE_MISSING  # there is no PreScore: Score reads the PreFilter state
 
     @cached_property
     def _claims(self) -> DeviceClaims:
@@ -108,7 +108,7 @@ class DynamicResources(Plugin[Any, Any]):
         return self._claims.pre_filter(pod, cluster)
 
     def filter(self, state: Any, rows: Rows) -> Verdicts:
-        """Reject rows that lack devices, or that the devices cannot be reached from."""
+        """Reject rows that lack the requested devices or cannot access the allocated ones."""
         return self._claims.filter(state, rows)
 
     def post_filter(self, pod: PodRecord, state: Any, cluster: ClusterState) -> Status | None:
@@ -120,7 +120,7 @@ class DynamicResources(Plugin[Any, Any]):
         return self._claims.post_filter(pod, state, cluster)
 
     def carry_out(self, pod: PodRecord, state: Any, cluster: ClusterState) -> bool:
-        """Free the claim that PostFilter found, one at a time."""
+        """Deallocate the claim that PostFilter chose, one claim per call."""
         return self._concerns(pod, cluster) and self._claims.carry_out(pod, state, cluster)
 
     def group_post_filter(

@@ -22,7 +22,7 @@ REASON = "node(s) didn't have free ports for the requested pod ports"
 
 
 class NodePorts(Plugin[tuple[HostPort, ...], None]):
-    """Rejects nodes on which any wanted host port is in use."""
+    """Rejects nodes on which any requested host port is in use."""
 
     spec = PluginSpec(
         name="NodePorts",

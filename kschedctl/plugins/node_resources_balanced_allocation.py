@@ -109,7 +109,7 @@ def _deviation(fractions: Floats, masks: Sequence[Mask | None]) -> Floats:
         fractions: float64 (resources, worlds, R), with 0.0 on rows that lack it.
         masks: bool (R,) for each resource, the rows that have it, or None if all do.
     """
-    if len(masks) == 2 and masks[0] is None and masks[1] is None:  # the usual case, a tenth of the work
+    if len(masks) == 2 and masks[0] is None and masks[1] is None:  # the common case, at 10% of the cost
         return np.asarray(np.abs((fractions[0] - fractions[1]) * 0.5))
     rows = fractions.shape[1:]
     has = [np.ones(rows, bool) if mask is None else mask for mask in masks]

@@ -42,7 +42,7 @@ class _Need(Struct, frozen=True):
     left_to_devices: bool
     """Whether DynamicResources handles the resource on nodes that do not provide it."""
     own_node: int = -1
-    """The row of the node on which the pod runs already, and is to be resized."""
+    """For an in-place resize, the row of the node on which the pod already runs."""
     counted: int = 0
     """The amount already counted on that node."""
     resizing: str = ""

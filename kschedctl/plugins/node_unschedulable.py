@@ -26,7 +26,7 @@ _TAINT = Taint(key=CORDON_TAINT, effect="NoSchedule")
 
 
 class NodeUnschedulable(Plugin[bool, None]):
-    """Rejects nodes with `spec.unschedulable`, unless the pod tolerates the taint that stands for it."""
+    """Rejects nodes with `spec.unschedulable`, unless the pod tolerates the corresponding taint."""
 
     spec = PluginSpec(
         name="NodeUnschedulable",

@@ -40,7 +40,7 @@ class _Wanted(Struct, frozen=True):
     nodes: Mask
     """bool (N,): the nodes in the group, which all count the same in-tree plugins as CSI volumes."""
     volumes: Mapping[str, str] = field(default_factory=dict)
-    """Unique name -> driver."""
+    """The driver of each volume, by unique volume name."""
     code: Code = Code.SUCCESS
     text: str = ""
 
@@ -133,7 +133,7 @@ class NodeVolumeLimits(Plugin[tuple[_Wanted, ...], None]):
     def change(
         self, state: tuple[_Wanted, ...], row_state: RowState, rows: Rows, pods: Ints, sign: int
     ) -> None:
-        """Attach or detach what the changed pods use."""
+        """Attach or detach the volumes of the added or removed pods."""
         assert isinstance(row_state, AttachmentWorlds)
         row_state.change(pods, sign)
 

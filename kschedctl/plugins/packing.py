@@ -23,7 +23,7 @@ Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 MAX_SCORE = 100
 _SHAPE_SCALE = 10
-"""Shape scores are 0..10, node scores 0..100."""
+"""The factor from shape scores (0 to 10) to node scores (0 to 100)."""
 
 
 def scored_requests(demand: Demand, facts: Facts) -> dict[str, int]:
@@ -177,7 +177,7 @@ def requested_to_capacity_ratio(state: Sequence[Packing], rows: Rows, strategy: 
 def broken_line(shape: Sequence[tuple[int, int]], points: Ints) -> Ints:
     """Evaluate a piecewise linear function with truncating division (upstream `BuildBrokenLinearFunction`)."""
     values = np.full(points.shape, shape[-1][1], np.int64)
-    # From right to left, so that each point keeps the first segment that reaches it.
+    # Iterate right to left, so that each point ends up with the first segment that covers it.
     for (u0, s0), (u1, s1) in zip(reversed(shape[:-1]), reversed(shape[1:]), strict=True):
         inner = s0 + truncated_divide((s1 - s0) * (points - u0), u1 - u0)
         values = np.where(points <= u1, inner, values)

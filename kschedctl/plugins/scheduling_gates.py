@@ -11,7 +11,7 @@ from kschedctl.framework.plugin_spec import PluginSpec, Reads
 
 
 class SchedulingGates(Plugin[None, None]):
-    """Holds back pods that list scheduling gates."""
+    """Keeps pods that have scheduling gates out of the active queue."""
 
     spec = PluginSpec(
         name="SchedulingGates",

@@ -66,7 +66,7 @@ class SpreadConstraint(Struct, frozen=True):
 
     @property
     def counts_nothing(self) -> bool:
-        """Whether the selector is `{}`: it matches every pod, yet existing pods are not counted for it."""
+        """Whether the selector is `{}` and existing pods are not counted for it, although it matches every pod."""
         return self.selector.everything and not self.empty_selector_counts
 
     def pods(self, pod: PodRecord, cluster: ClusterState) -> PodCount:
@@ -149,7 +149,7 @@ def _domains(constraint: SpreadConstraint, rows: Ints) -> int:
     column = constraint.column
     seen = np.zeros(len(column.values) + 1, bool)
     seen[column.codes[rows]] = True
-    if seen[-1]:  # a missing label reads as the empty value, which may be a domain of its own
+    if seen[-1]:  # a missing label is treated as the empty value, which may be its own domain
         seen[column.code_of.get("", -1)] = True
         seen[-1] = "" not in column.code_of
     return int(np.count_nonzero(seen))
@@ -207,7 +207,7 @@ class _Kept:
 
 
 class ConstraintBuilder:
-    """Builds the constraints that apply to a pod, by the plugin's arguments and gates."""
+    """Builds the constraints that apply to a pod, based on the plugin's arguments and feature gates."""
 
     def __init__(self, context: PluginContext) -> None:
         args: PodTopologySpreadArgs = context.args

@@ -20,7 +20,7 @@ REASON_SKEW: Final = "node(s) didn't match pod topology spread constraints"
 REASON_LABEL: Final = f"{REASON_SKEW} (missing required label)"
 
 _FAR = np.iinfo(np.int64).max // 2
-"""Stands for the minimum over no domain at all."""
+"""The sentinel for the minimum count when there are no domains."""
 
 
 class HardCounts(Struct, frozen=True):

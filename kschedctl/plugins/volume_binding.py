@@ -46,11 +46,11 @@ REASONS = {
     NO_ROOM: (ClaimObstacle.NO_ROOM,),
     VOLUME_MISSING: (ClaimObstacle.VOLUME_MISSING,),
 }
-"""Reasons in upstream's order, and what gives rise to them."""
+"""The failure reasons in upstream order, each with the obstacles that cause it."""
 
 _REASON_OF = {obstacle: reason for reason, obstacles in REASONS.items() for obstacle in obstacles}
 _SHAPE_SCALE = 10
-"""Shape scores are 0..10, node scores 0..100."""
+"""The factor from shape scores (0 to 10) to node scores (0 to 100)."""
 
 
 _CODE_OF = {
@@ -69,7 +69,7 @@ class _State(Struct, frozen=True, dict=True):
     volumes: PodVolumes
     storage: ClusterStorage
     attributes_classes: bool
-    """Whether the gate VolumeAttributesClass is on."""
+    """Whether the VolumeAttributesClass feature gate is enabled."""
 
     @cached_property
     def answer(self) -> BindingAnswer:
@@ -137,7 +137,7 @@ class VolumeBinding(Plugin[_State, _State]):
         return advice(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: _State, rows: Rows) -> Verdicts:
-        """Reject rows for up to two reasons: one about bound claims, one about the others."""
+        """Reject rows for up to two reasons: one for bound PVCs and one for unbound PVCs."""
         answer: BindingAnswer = state.answer
         count = rows.cluster.nodes.count
         failed = [Verdicts.reject(rows.column(mask), Code.ERROR, text) for mask, text in answer.failures]

@@ -37,13 +37,13 @@ Ints = npt.NDArray[np.int64]
 class _State(Struct, frozen=True):
     disks: tuple[LegacyDisk, ...]
     exclusive: tuple[ClaimKey, ...]
-    """Claims with the access mode ReadWriteOncePod."""
+    """PVCs with the ReadWriteOncePod access mode."""
     in_use: int
-    """How many of them some pod in the cluster uses."""
+    """The number of those PVCs that a pod in the cluster already uses."""
 
 
 class _Worlds(Struct):
-    """int64 (R,) each: pods with a conflicting disk, and the count of claims in use."""
+    """Per-row counts, each int64 (R,): pods with a conflicting disk, and ReadWriteOncePod PVCs in use."""
 
     conflicts: Ints
     in_use: Ints
@@ -101,7 +101,7 @@ class VolumeRestrictions(Plugin[_State, None]):
         return advice(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: _State, rows: Rows) -> Verdicts:
-        """Reject rows with a conflicting disk, else all rows while an exclusive claim is in use."""
+        """Reject rows with a conflicting disk. Also reject all other rows if a ReadWriteOncePod PVC is in use."""
         worlds = rows.row_states[self.name] if rows.hypothetical else self.row_state(state, rows)
         assert isinstance(worlds, _Worlds)
         return first_of(

@@ -70,7 +70,7 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
         return advice(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: Sequence[ZoneConstraint], rows: Rows) -> Verdicts:
-        """Reject rows outside any constraint."""
+        """Reject rows that violate any zone constraint."""
         outside = np.zeros(rows.cluster.nodes.count, bool)
         for constraint in state:
             outside |= violations(constraint, rows.cluster.nodes)

@@ -15,7 +15,7 @@ from kschedctl.preemption.result import Candidates
 Ints = npt.NDArray[np.int64]
 
 _PRIORITY_OFFSET = 2**31
-"""Makes every priority positive, so that more victims never make a smaller sum."""
+"""An offset that makes every priority positive, so that adding a victim never lowers the sum."""
 
 
 class Criterion(Struct, frozen=True):

@@ -15,7 +15,7 @@ Ints = npt.NDArray[np.int64]
 
 
 class Victims(Struct, frozen=True):
-    """Pods that may be evicted, flat, grouped by the row they are on.
+    """Potential preemption victims, in flat arrays grouped by row.
 
     Attributes:
         pods: int64 (V,), ids.
@@ -36,7 +36,7 @@ class Victims(Struct, frozen=True):
 
 
 def ranked(pods: Ints, rows: Ints) -> Victims:
-    """Victims from flat arrays (V,) that are already ordered within each row; rows ascending."""
+    """Build victims from flat (V,) arrays that are sorted by row and already ordered within each row."""
     begins = np.flatnonzero(np.diff(rows, prepend=-1))
     starts = np.repeat(begins, np.diff(begins, append=len(rows)))
     return Victims(pods, rows, np.arange(len(pods)) - starts)
@@ -103,7 +103,7 @@ def _as_go_sorts(levels: list[int]) -> Ints:
     order = list(range(len(levels)))
 
     def less(x: int, y: int) -> bool:
-        # The clock is read for x first, then for y: without start times each is "earlier" than the other.
+        # Without start times, each pod is "earlier" than the other: the clock is read for x first, then for y.
         return levels[x] < levels[y] or (levels[x] == levels[y] and levels[x] % 2 == 1)
 
     go_sort(order, less)

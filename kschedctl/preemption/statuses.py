@@ -28,7 +28,7 @@ def all_reprieved(node: str, facts: Facts) -> Status:
 
 
 def statuses(phase: FilterPhase, rows: Ints) -> list[Status]:
-    """What kube-scheduler reports for each of the rejected rows, int64 (k,), in their order.
+    """Return kube-scheduler's status for each rejected row in `rows`, int64 (k,), in the same order.
 
     Rows that the same plugin rejects for the same reasons share one status.
     """

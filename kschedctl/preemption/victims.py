@@ -33,7 +33,7 @@ NO_VICTIMS = Status(Code.UNRESOLVABLE, ("No preemption victims found for incomin
 def dry_run(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState, potential: Ints
 ) -> DryRun:
-    """Find the victims on every potential node, int64 (R,) rows."""
+    """Find the victims on each potential node. `potential` is int64 (R,), their rows."""
     if not framework.takes_groups and not cluster.pods.classes.has_priority_below(pod.priority):
         return DryRun(Candidates.none(), dict.fromkeys(potential.tolist(), NO_VICTIMS))
     grouped = with_groups(framework, cluster, potential)

@@ -294,7 +294,7 @@ class Attempts:
         was = PodRecord(pod.record.id, replace(pod.record.pod, node_name=node), pod.record.pod_class)
         self._queue.move(self._names.event(Resource.ASSIGNED_POD, Action.DELETE, was))
 
-    # Pods that wait for Permit
+    # Pods waiting on Permit
 
     def time_out(self, now: float) -> bool:
         """Reject the pods whose Permit wait has timed out, and return whether there were any."""

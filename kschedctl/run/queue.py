@@ -143,7 +143,7 @@ class SchedulingQueue:
 
     @property
     def waiting(self) -> int:
-        """How many pods are in the queue."""
+        """The number of pods in the queue."""
         return len(self._pods)
 
     @property
@@ -158,7 +158,7 @@ class SchedulingQueue:
 
     @property
     def unschedulable(self) -> int:
-        """How many pods are in the unschedulable pool, gated ones included."""
+        """The number of pods in the unschedulable pool, including gated pods."""
         return len(self._unschedulable)
 
     # Add, update and delete

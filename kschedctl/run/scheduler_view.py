@@ -70,7 +70,7 @@ class SchedulerView:
         """Record that a pod was assumed or forgotten on a node."""
         self._images.touch(node)
 
-    # Pods on nodes
+    # Assigned pods
 
     def add_assigned(self, pod: AdmittedPod) -> PodRecord:
         """Add a bound pod, or confirm an assumed one."""
@@ -124,7 +124,7 @@ class SchedulerView:
         if at < len(listed):
             listed[at] = last
 
-    # Pods without a node
+    # Unassigned pods
 
     def put_waiting(self, pod: AdmittedPod) -> PodRecord:
         """Add or update an unbound pod, carrying over its nomination."""
@@ -157,7 +157,7 @@ class SchedulerView:
         if node:
             self.cluster.nominate(record.id, node)
 
-    # Nodes and everything else
+    # Nodes and other objects
 
     def put_node(self, node: Node) -> Node:
         """Add or update a node, and return it with defaults. A new node gets the pods already bound to it."""

@@ -18,7 +18,7 @@ from kschedctl.run.unschedulable import HelpedKinds
 
 _SCHEDULABLE_NODE = "on a node that is not cordoned"
 _Hints = dict[tuple[str, frozenset[str]], tuple[Hint | None, ...]]
-"""By scheduler name and rejecting plugins."""
+"""Queueing hints, keyed by scheduler name and the set of plugins that rejected the pod."""
 
 
 class PluginWakes:

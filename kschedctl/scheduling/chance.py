@@ -12,9 +12,9 @@ class Draw(StrEnum):
     """The purpose of a random draw."""
 
     NODE = "node"
-    """One of several nodes with the highest total."""
+    """The choice among nodes tied for the highest total score."""
     OFFSET = "offset"
-    """Where the search for preemption candidates begins."""
+    """The offset at which the search for preemption candidates starts."""
 
 
 def chance(seed: int, draw: Draw, pod: PodRecord) -> random.Random:

@@ -72,7 +72,7 @@ class Scheduler:
 
     @property
     def frameworks(self) -> Mapping[str, Framework]:
-        """Scheduler name -> the profile that handles it."""
+        """The framework of each profile, by scheduler name."""
         return self._frameworks
 
     def queue_order(self, pod: PodRecord, cluster: ClusterState) -> tuple[Any, ...]:

@@ -1,4 +1,4 @@
-"""The decision for one pod, as a value."""
+"""The value type for one pod's scheduling decision."""
 
 from __future__ import annotations
 
@@ -136,12 +136,12 @@ class Decision(Struct, frozen=True):
 
     @property
     def filters(self) -> FilterPhase | None:
-        """The verdicts of all nodes."""
+        """The Filter verdicts for all nodes."""
         return None if self.evaluation is None else self.evaluation.filters
 
     @property
     def ties(self) -> tuple[int, ...]:
-        """Rows with the highest total, sorted by name."""
+        """The rows tied for the highest total score, sorted by node name."""
         names, tied = self.names, self.tied
         if tied is None and self.selected is not None and self.evaluation and self.evaluation.leaders:
             self.check_readable()
@@ -201,7 +201,7 @@ class Decision(Struct, frozen=True):
         if self.by_extenders is not None:
             status = self.by_extenders.statuses.get(self.cluster.nodes.names[row])
             if status is not None:
-                return Status(status.code, status.reasons)  # kube-scheduler names no plugin
+                return Status(status.code, status.reasons)  # kube-scheduler reports no plugin name
         if self.filters is not None and self.examined is not None and self.examined[row]:
             return self.filters.status_of(row)
         return self.pre_filter or self.absent

@@ -26,7 +26,7 @@ Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
 Score = Callable[["PodRecord", "ClusterState", Ints], ScorePhase]
-"""Scores a pod on the feasible nodes, int64 (F,)."""
+"""A function that scores a pod on the feasible nodes, given as int64 (F,) rows."""
 
 
 class Evaluation(Struct, frozen=True, eq=False, weakref=True):

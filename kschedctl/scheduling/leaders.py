@@ -83,7 +83,7 @@ class Leaders:
 
     @property
     def tied(self) -> Ints:
-        """The rows with the highest total, int64 (T,), T > 0, as they are now."""
+        """int64 (T,), T > 0: the rows currently tied for the highest total score."""
         totals = self._totals()
         tied: Ints = self.feasible[totals == totals.max()]
         return tied

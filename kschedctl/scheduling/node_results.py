@@ -23,7 +23,7 @@ Mask = npt.NDArray[np.bool_]
 
 
 class NodeResults(Struct):
-    """The combined verdicts and scores of some plugins. A scalar stands for the same value on every node.
+    """The combined verdicts and scores of some plugins. A scalar applies to every node.
 
     Attributes:
         states: The filter states by plugin name.

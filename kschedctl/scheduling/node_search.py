@@ -17,11 +17,11 @@ _LEAST_PERCENTAGE = 5
 
 
 class NodeSearch(Struct, frozen=True):
-    """The nodes that a search looked at.
+    """The nodes that a search examined.
 
     Attributes:
         examined: int64 (E,), rows in order, up to and including the one that ended the search.
-        feasible: int64 (F,), those that passed.
+        feasible: int64 (F,), the rows that passed.
     """
 
     examined: Ints

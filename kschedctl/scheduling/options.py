@@ -23,7 +23,7 @@ class TieBreak(StrEnum):
     by name.
     """
     FIRST = "first"
-    """The first by name."""
+    """The first node by name."""
     RANDOM = "random"
     """A random node, determined by the seed."""
 
@@ -32,7 +32,7 @@ class Sampling(StrEnum):
     """How many nodes to evaluate."""
 
     OFF = "off"
-    """All of them."""
+    """Evaluate all nodes."""
     UPSTREAM = "upstream"
     """As many as `percentageOfNodesToScore` requires, starting where the previous search ended."""
 

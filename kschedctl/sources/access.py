@@ -96,7 +96,7 @@ def resource_of(kind: Kind) -> str:
 
 
 def forbidden(kind: Kind, message: str) -> MissingKind:
-    """A kind that the user may not read."""
+    """Describe a kind that the user is not allowed to read."""
     listing = PolicyRule(api_groups=(kind.group,), resources=(kind.plural,), verbs=VERBS)
     return MissingKind(
         resource=resource_of(kind),
@@ -125,7 +125,7 @@ def not_served(kind: Kind) -> MissingKind:
 
 
 def other_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
-    """A kind that the cluster serves only in versions that we do not read."""
+    """Describe a kind that the cluster serves only in unsupported API versions."""
     served, read = ", ".join(versions), ", ".join(kind.versions)
     return MissingKind(
         resource=resource_of(kind),

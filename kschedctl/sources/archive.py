@@ -36,7 +36,7 @@ def is_archive(source: Input) -> bool:
 
 
 def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, bytes | None]:
-    """Return the content of the wanted members by path; None stands for a link or a special file.
+    """Return the content of the wanted members by path. Links and special files map to None.
 
     Raises:
         InputError: The archive is damaged, truncated or too large.

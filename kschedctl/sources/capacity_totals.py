@@ -38,7 +38,7 @@ def requested_total(objects: Iterable[TopLevel]) -> Resources:
 
 
 def _once(known: dict[bytes, Mapping[str, Quantity]], pod: Pod) -> Mapping[str, Quantity]:
-    """The requests of a pod, computed once for pods that are equal."""
+    """Return a pod's requests, computing them only once for equivalent pods."""
     key = _encode((replace(pod.spec, node_name=""), replace(pod.status, start_time=None)))
     if key not in known:
         known[key] = pod_requests_with_status(pod.spec, pod.status, ResizeRules())

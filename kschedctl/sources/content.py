@@ -18,7 +18,7 @@ from kschedctl.errors import InputError, Place, UsageError, shown_path
 Buffer = bytes | bytearray | mmap.mmap
 
 STDIN = "-"
-"""The path that stands for the standard input."""
+"""The path that means standard input."""
 
 KUSTOMIZE_PREFIX = "kustomize:"
 """Followed by a directory, this names the output of `-k DIR` in reports and errors."""
@@ -56,10 +56,10 @@ class Input:
 
     @classmethod
     def of(cls, path: str, stdin: BinaryIO | None) -> Input:
-        """Return the input that a path names; `-` is the given stream.
+        """Return the input for a path. The path `-` selects the given stream.
 
         Raises:
-            UsageError: `-` is asked for, and there is no stream.
+            UsageError: the path is `-` but no stream was given.
         """
         if isinstance(path, RenderedManifests):
             return cls(str(path), io.BytesIO(path.content))
@@ -82,10 +82,10 @@ class Input:
         return shown_path(self.name)
 
     def read(self, limit: int = MAX_UNPACKED_BYTES) -> Buffer:
-        """Return the content; a plain file is mapped, not copied.
+        """Return the content. A plain file is memory-mapped, not copied.
 
         Raises:
-            InputError: the input cannot be read, or its gzip stream is damaged or too large.
+            InputError: the input cannot be read, or its gzip stream is corrupt or too large.
         """
         content = self.raw()
         if content[:2] == _GZIP_MAGIC:
@@ -113,7 +113,7 @@ class Input:
         try:
             with open(self.name, "rb") as file:
                 status = os.fstat(file.fileno())
-                if not stat.S_ISREG(status.st_mode):  # a pipe can be read once only, so what came is kept
+                if not stat.S_ISREG(status.st_mode):  # a pipe can be read only once, so keep its content
                     self._from_stream = self._all_of(file)
                     return self._from_stream
                 self._signature = (status.st_size, status.st_mtime_ns)
@@ -180,7 +180,7 @@ def forget(content: Buffer, start: int, end: int) -> None:
 
 
 def text_start(content: Buffer) -> int:
-    """Return where the text begins: after a byte order mark, if there is one."""
+    """Return the offset at which the text starts, skipping any byte order mark."""
     return len(_UTF8_BOM) if content[: len(_UTF8_BOM)] == _UTF8_BOM else 0
 
 

@@ -92,7 +92,7 @@ PodTemplates = Mapping[tuple[str, str], tuple[TemplateSource, ...]]
 
 
 def _parts(data: Mapping[str, Any], rule: PodTemplateRule) -> Iterator[tuple[Any, FieldPath, str]]:
-    """The parts of an object to which a rule applies, each with its path and, in a mapping, its key."""
+    """Yield each part of an object that a rule applies to, with its path and, for a mapping entry, its key."""
     if rule.each is None:
         yield data, (), ""
         return

@@ -23,7 +23,7 @@ _TEMPLATE = re.compile(
 )
 _UNRENDERED = "This is a Helm template; render it first: helm template CHART > rendered.yaml"
 _MAX_FLOW_YAML_BYTES = 16 * 2**20
-"""Broken JSON up to this size is tried as YAML in flow style, as kubectl does."""
+"""Invalid JSON up to this size is retried as flow-style YAML, as kubectl does."""
 _MIN_ITEMWISE_BYTES = 2**15
 """Smaller input takes less time to read than the reader for large Lists takes to import."""
 
@@ -36,7 +36,7 @@ class Document(Struct):
     position: Position
 
     def place(self, *path: str | int) -> Place:
-        """Return the place of a field: `place("profiles", 0, "schedulerName")`."""
+        """Return the source location of a field, as in `place("profiles", 0, "schedulerName")`."""
         return self.position.place(path)
 
 
@@ -163,8 +163,8 @@ def load_document(path: str, stdin: BinaryIO | None = None) -> Document:
     """Read a file that holds exactly one document, such as a configuration.
 
     Raises:
-        InputError: it cannot be read, or has one problem; it is empty or holds more than one document.
-        InputErrors: it has several problems.
+        InputError: the file is unreadable, is empty, has more than one document, or has one problem.
+        InputErrors: the file has several problems.
     """
     documents = load_documents(path, stdin)
     if len(documents) == 1:
@@ -177,8 +177,8 @@ def raise_all(problems: list[KschedError]) -> None:
     """Raise the problems together, if there are any.
 
     Raises:
-        KschedError: the only problem itself.
-        InputErrors: several problems.
+        KschedError: there is exactly one problem, which is raised as is.
+        InputErrors: there are several problems.
     """
     if len(problems) == 1:
         raise problems[0]
@@ -187,7 +187,7 @@ def raise_all(problems: list[KschedError]) -> None:
 
 
 def _generic(part: JsonPart, problems: list[KschedError]) -> Document | None:
-    """Decode a JSON document to generic data; a key that is given twice is a problem, as in YAML."""
+    """Decode a JSON document to generic data. Report duplicate keys as problems, as in YAML."""
     try:
         data = msgspec.json.decode(part.text.view)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -64,7 +64,7 @@ class Duplicates:
         intake.provenance.paths = [path for i, path in enumerate(intake.provenance.paths) if i not in dropped]
         for origin in intake.provenance.origins:
             origin.first -= bisect_left(ordered, origin.first)
-        # Copies that differ only in an unknown field decode alike, so its warning moves to the copy that stays.
+        # Copies that differ only in an unknown field decode identically. Move its warning to the kept copy.
         owners = [dropped.get(field.index, field.index) for field in intake.unknown]
         intake.unknown = [
             replace(field, index=owner - bisect_left(ordered, owner))

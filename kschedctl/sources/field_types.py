@@ -41,12 +41,12 @@ class FieldType(Struct, frozen=True):
 
     @property
     def struct(self) -> type[Struct] | None:
-        """The type of the member where it is a struct."""
+        """The member type if it is a struct, otherwise None."""
         return self.member if isinstance(self.member, type) and issubclass(self.member, Struct) else None
 
 
 def field_types(type_: type[Struct]) -> Iterator[FieldType]:
-    """The fields of a struct, in order."""
+    """Yield the fields of a struct, in order."""
     for field in _fields(type_):
         optional, inside = _without_null(field.type)
         container = None
@@ -58,7 +58,7 @@ def field_types(type_: type[Struct]) -> Iterator[FieldType]:
 
 
 def _without_null(type_: Any) -> tuple[bool, Any]:
-    """Whether a type allows None, and what else it allows."""
+    """Return whether a type is optional, and the type without None."""
     if get_origin(type_) not in (Union, UnionType):
         return False, type_
     options = tuple(option for option in get_args(type_) if option is not type(None))

@@ -96,7 +96,7 @@ class Intake(Struct):
     skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
     problems: list[KschedError] = field(default_factory=list)
     snapshots: list[SnapshotHeader] = field(default_factory=list)
-    """The headers of the snapshots among the documents."""
+    """The headers of the documents that are snapshots."""
     check_fields: bool = False
     """Whether the inputs are manifests, which keep their source data and are checked for unknown fields."""
     unknown: list[UnknownField] = field(default_factory=list)
@@ -113,7 +113,7 @@ class Intake(Struct):
     _specs: SharedSpecs = field(default_factory=SharedSpecs)
 
     def take_json(self, part: JsonPart) -> None:
-        """Take the objects of a JSON document."""
+        """Add the objects in a JSON document."""
         first = self._begin(part.position)
         envelope = part.envelope
         if envelope is not None and is_snapshot(envelope.api_version, envelope.kind):
@@ -130,7 +130,7 @@ class Intake(Struct):
         self._check_quantities(first)
 
     def take_data(self, data: Any, position: Position) -> None:
-        """Take the objects of a document of generic data."""
+        """Add the objects in a document that was decoded to generic data."""
         first = self._begin(position)
         self._take(data, (), None)
         self._check_quantities(first)
@@ -190,7 +190,7 @@ class Intake(Struct):
             self._refuse(path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
             return
         read = released = 0 if text is None else text.start
-        if text is not None:  # all of it was read to find the items
+        if text is not None:  # finding the items has already paged in the whole text
             forget(text.buffer, text.start, text.end)
         for i, raw in enumerate(items):
             if isinstance(raw, TopLevel):
@@ -238,7 +238,7 @@ class Intake(Struct):
             self._take(data, path, missing)
 
     def _take(self, data: Any, path: FieldPath, missing: Head | None) -> None:
-        """Take one object or List of generic data."""
+        """Add one object or List from generic data."""
         if not isinstance(data, Mapping):
             self._refuse(path, f"expected an object with apiVersion and kind, got {describe(data)}")
             return
@@ -248,7 +248,7 @@ class Intake(Struct):
         if head is None:
             return
         older = OLDER.get((head.api_version, head.kind))
-        # kubectl applies no version that is gone.
+        # kubectl cannot apply an API version that has been removed.
         if older is not None and not (older.until and self.check_fields):
             data, head = older.read(data), Head(older.today, head.kind)
         known = BY_GVK.get((head.api_version, head.kind))
@@ -287,7 +287,7 @@ class Intake(Struct):
         group = head.api_version.rpartition("/")[0]
         if not self.check_fields or "." not in group:
             return None
-        from kschedctl.sources.custom_workloads import built_in  # few manifests have any
+        from kschedctl.sources.custom_workloads import built_in  # lazy: custom workloads are rare
 
         known = built_in() if self.pod_templates is None else self.pod_templates
         return known.get((group, head.kind))

@@ -46,18 +46,18 @@ class JsonText(Struct, frozen=True):
 
     @property
     def view(self) -> memoryview:
-        """The text, not copied."""
+        """A zero-copy view of the text."""
         return memoryview(self.buffer)[self.start : self.end]
 
     @property
     def first_line(self) -> int:
-        """Line of the buffer on which the document starts, counted from 1."""
+        """The 1-based line of the buffer on which the document starts."""
         return 1 + count_lines(self.buffer, 0, self.start)
 
     def item_spans(self) -> list[tuple[int, int]]:
-        """Return where each item of a List starts and ends in the buffer.
+        """Return the start and end offsets in the buffer of each item of a List.
 
-        The raw items are in order and have only a comma and space between them.
+        The raw items are in order and are separated only by a comma and whitespace.
         """
         try:
             items = msgspec.json.decode(self.view, type=Envelope).items or []
@@ -84,7 +84,7 @@ class JsonProblem(Exception):
 
 
 def is_json(content: Buffer) -> bool:
-    """Whether a text starts like JSON (it may still be YAML in flow style)."""
+    """Return whether the content starts like JSON. It may still be flow-style YAML."""
     return _START.match(content) is not None
 
 
@@ -105,7 +105,7 @@ def read_json(content: Buffer) -> Iterator[tuple[JsonText, Envelope | None]]:
 
 
 def _first_document(view: memoryview) -> tuple[int, Envelope | None]:
-    """Decode the first document of a text and return where it ends; one scan if it is the only one."""
+    """Decode the first document and return its end offset and envelope. A lone document takes a single scan."""
     end = len(view)
     try:
         return end, msgspec.json.decode(view, type=Envelope)
@@ -120,7 +120,7 @@ def _first_document(view: memoryview) -> tuple[int, Envelope | None]:
         trailing = _TRAILING.search(str(error))
         if trailing is None:
             raise
-        end = int(trailing[1]) - 1  # the first of them has been consumed
+        end = int(trailing[1]) - 1  # the first trailing character has been consumed
     try:
         return end, msgspec.json.decode(view[:end], type=Envelope)
     except msgspec.ValidationError:
@@ -128,8 +128,8 @@ def _first_document(view: memoryview) -> tuple[int, Envelope | None]:
 
 
 def syntax_problem(error: Exception, content: Buffer, start: int = 0) -> JsonProblem:
-    """Put a decoder's error about `content[start:]` into words, with its line."""
-    # msgspec 0.23 says the same by an error of its own, without the place.
+    """Convert a decoder error in `content[start:]` to a readable problem with a line number."""
+    # msgspec 0.23 reports invalid UTF-8 with its own error, which has no position.
     if isinstance(error, UnicodeDecodeError) or "Invalid UTF-8" in str(error):
         offset, message = not_utf8(content) or (start, f"not UTF-8 text: {error}")
         return JsonProblem(1 + count_lines(content, 0, offset), message)
@@ -143,7 +143,7 @@ def syntax_problem(error: Exception, content: Buffer, start: int = 0) -> JsonPro
 
 
 def count_lines(buffer: Buffer, start: int, end: int) -> int:
-    """Return the number of line ends in a part of a buffer."""
+    """Return the number of newlines in a range of a buffer."""
     step = 2**24
     return sum(buffer[i : min(i + step, end)].count(b"\n") for i in range(start, end, step))
 

@@ -1,4 +1,4 @@
-"""Lines of the fields of a JSON text."""
+"""Line numbers of the fields in a JSON document."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def json_lines(text: bytes, first_line: int = 1, duplicates: list[tuple[int, str
     """
     root = Lines(first_line)
     if duplicates is None and b"\n" not in text:
-        return root  # compact JSON: everything is on the one line
+        return root  # compact JSON: everything is on one line
     stack: list[tuple[Lines, bool]] = []  # container, and whether it is an object
     key: Any = None
     line = key_line = first_line

@@ -8,13 +8,13 @@ from collections.abc import Iterable, Sequence
 from msgspec import Struct, field
 
 FieldPath = tuple[str | int, ...]
-"""Keys and list positions from the top of a document down to a field."""
+"""The keys and list indices that lead from the document root to a field."""
 
 _PLAIN_KEY = re.compile(r"[A-Za-z_$][A-Za-z0-9_-]*")
 
 
 def path_text(path: Iterable[str | int]) -> str:
-    """Return a path as people write it: `spec.containers[0].image`, `metadata.labels[example.com/team]`."""
+    """Format a field path, such as `spec.containers[0].image` or `metadata.labels[example.com/team]`."""
     text = ""
     for step in path:
         if isinstance(step, int) or not _PLAIN_KEY.fullmatch(step):
@@ -25,7 +25,7 @@ def path_text(path: Iterable[str | int]) -> str:
 
 
 class Lines(Struct):
-    """The line of a value (of its key, if it has one) and of everything in it."""
+    """The line numbers of a value and its children. For a mapping entry, the line is that of its key."""
 
     line: int
     children: dict[str | int, Lines] = field(default_factory=dict)
@@ -41,5 +41,5 @@ class Lines(Struct):
         return node.line
 
     def put(self, key: str | int | None, child: Lines) -> None:
-        """Add the child of a mapping, or of a list where the key is None."""
+        """Add a child to a mapping, or append it to a list if `key` is None."""
         self.children[len(self.children) if key is None else key] = child

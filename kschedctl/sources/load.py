@@ -32,12 +32,12 @@ class Loaded(Struct, frozen=True, dict=True):
     """Loaded objects and what is known about their source."""
 
     objects: list[TopLevel]
-    """In the order of the inputs."""
+    """The objects, in input order."""
     skipped: Counter[tuple[str, str]]
     """Counts of ignored objects by `(apiVersion, kind)`."""
     _provenance: Provenance
     snapshots: tuple[SnapshotHeader, ...] = ()
-    """The headers of the snapshots among the inputs."""
+    """The headers of the inputs that are snapshots."""
     unknown: tuple[UnknownField, ...] = ()
     """Unknown fields, if `check_fields` was set."""
     unread: tuple[UnreadObject, ...] = ()

@@ -77,7 +77,7 @@ def _exactly(request: Any) -> Any:
 
 
 def _mapped(data: Data, path: tuple[str, ...], change: Callable[[Any], Any]) -> Data:
-    """The document with every entry of a list in it changed."""
+    """Return a copy of the document with `change` applied to each entry of the list at `path`."""
     name, *rest = path
     inner = data.get(name)
     if not rest:

@@ -13,13 +13,13 @@ from kschedctl.sources.schema_words import Schema, SchemaWords, violations
 
 
 def packaged_schema(package: str, name: str) -> dict[str, Any]:
-    """A JSON Schema that a package holds."""
+    """Load a JSON Schema that is bundled with a package."""
     schema: dict[str, Any] = json.loads(files(package).joinpath(name).read_text("utf-8"))
     return schema
 
 
 def kind_of(document: Document) -> str | None:
-    """The kind that a document states."""
+    """Return a document's `kind`, or None if it has none."""
     kind = document.data.get("kind") if isinstance(document.data, dict) else None
     return kind if kind is None else str(kind)
 

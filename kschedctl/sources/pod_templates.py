@@ -42,7 +42,7 @@ def fold_pods(pods: Iterable[Pod]) -> tuple[list[bytes], list[PodRow]]:
 
 
 def unfold_pods(templates: Sequence[Pod], rows: Iterable[PodRow]) -> Iterator[Pod]:
-    """Yield the pods; replicas share all parts that are equal."""
+    """Yield the pods. Replicas share their identical parts in memory."""
     parts = [(t.metadata, t.spec, t.status) for t in templates]
     for row in rows:
         meta, spec, status = parts[row.template]

@@ -62,6 +62,6 @@ _KINDS: Final[Mapping[str, frozenset[str]]] = MappingProxyType(
 
 
 def makes_no_pods(api_version: str, kind: str) -> bool:
-    """Whether a kind is known to make no pods."""
+    """Return whether a kind is known not to create pods."""
     kinds = _KINDS.get(api_version.rpartition("/")[0])
     return kinds is not None and (not kinds or kind in kinds)

@@ -23,13 +23,13 @@ class Position(Struct):
 
     file: str
     number: int | None
-    """Number of the document, counted from 1; None where the file has only one."""
+    """The 1-based document number, or None if the file has only one document."""
     line_of: Callable[[FieldPath], int | None]
     template: str | None = None
     """The Helm template named in the document's `# Source:` comment."""
 
     def place(self, path: FieldPath = (), *, find_line: bool = True) -> Place:
-        """Return the place of a field, or of the document itself."""
+        """Return the source location of a field, or of the document itself."""
         line = self.line_of(path) if find_line else None
         return Place(self.file, self.number, line, path_text(path) or None, self.template)
 
@@ -38,12 +38,12 @@ class Position(Struct):
         return Place(self.file, self.number, self.line_of(path), template=self.template)
 
     def at_line(self, line: int) -> Place:
-        """Return the place of a line of the file."""
+        """Return the source location of a line in the file."""
         return Place(self.file, self.number, line, template=self.template)
 
 
 class LazyYamlLines:
-    """The lines of a YAML document, found when first asked for."""
+    """The line numbers of a YAML document, computed on first use."""
 
     def __init__(self, document: YamlDocument) -> None:
         self._text = document.text
@@ -69,10 +69,10 @@ class LazyListLines:
     def __init__(self, source: Input, document: YamlDocument, layout: ListLayout) -> None:
         self._source, self._layout = source, layout
         self._first_line, self._start = document.first_line, document.line
-        self._last: tuple[int, Lines] | None = None  # the problems of an item come together
+        self._last: tuple[int, Lines] | None = None  # an item's problems are looked up consecutively
 
     def __call__(self, path: FieldPath) -> int | None:
-        """Return the line of a field, or None if the input has changed meanwhile."""
+        """Return the line of a field, or None if the input has changed since it was read."""
         offsets, lines = self._layout.item_offsets, self._layout.item_lines
         match path:
             case ():
@@ -102,19 +102,19 @@ class LazyListLines:
 
 
 class LazyJsonLines:
-    """The lines of a JSON document, found when first asked for.
+    """The line numbers of a JSON document, computed on first use.
 
-    The text is held until `release`; after that it is read once more, if it is still the same.
+    The text is kept until `release`. After that, it is reread from the input if the input is unchanged.
     """
 
     def __init__(self, source: Input, text: JsonText) -> None:
         self._source = source
         self._bounds = (text.start, text.end)
         self._held: JsonText | None = text
-        self._last_item: tuple[int, Lines] | None = None  # the problems of an item come together
+        self._last_item: tuple[int, Lines] | None = None  # an item's problems are looked up consecutively
 
     def __call__(self, path: FieldPath) -> int | None:
-        """Return the line of a field, or None if the input has changed meanwhile."""
+        """Return the line of a field, or None if the input has changed since it was read."""
         match path:
             case ():
                 return self._first_line

@@ -12,7 +12,7 @@ from kschedctl.sources.position import Position
 
 
 class DocumentOrigin(Struct):
-    """Where the objects of one document come from."""
+    """The source of one document's objects."""
 
     first: int
     """Index of the first object of the document."""
@@ -20,7 +20,7 @@ class DocumentOrigin(Struct):
 
 
 class Provenance(Struct):
-    """Where objects come from, by their index."""
+    """The source of each object, by object index."""
 
     origins: list[DocumentOrigin] = field(default_factory=list)
     paths: list[FieldPath] = field(default_factory=list)

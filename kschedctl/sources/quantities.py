@@ -23,21 +23,21 @@ _BYTES = ("memory", "ephemeral-storage", "storage", "hugepages-", "capacity", "m
 
 
 class QuantityCheck:
-    """Finds bad quantities; remembers the good ones for the length of a load."""
+    """Finds invalid quantities. Valid quantities are cached for the duration of a load."""
 
     def __init__(self) -> None:
         self._good: set[RawQuantity] = set()
         self._last_good: dict[_Plan, object] = {}  # replicas follow each other and share their containers
 
     def bad(self, value: TopLevel) -> Iterable[tuple[FieldPath, RawQuantity]]:
-        """Return the bad quantities of an object, each with its field."""
+        """Return an object's invalid quantities, each with its field path."""
         plan = _plan(type(value))
         if plan is None or self._all_good(value, plan):
             return ()
         return self._find(value, plan, ())
 
     def _all_good(self, value: Any, plan: _Plan) -> bool:
-        """The fast pass, which keeps no paths."""
+        """Return whether all quantities are valid. This fast pass does not track field paths."""
         good, last_good = self._good, self._last_good
         values = plan.values(value)
         if "" in values:
@@ -97,7 +97,7 @@ def _keyed(container: Any) -> Iterable[tuple[str | int, Any]]:
 
 
 class _Plan(Struct, frozen=True, eq=False):
-    """The fields of a type that lead to quantities, read all at once."""
+    """The fields of a type that contain quantities, read in a single call."""
 
     values: Callable[[Any], tuple[Any, ...]]
     steps: tuple[_Step, ...]
@@ -105,7 +105,7 @@ class _Plan(Struct, frozen=True, eq=False):
 
 
 class _Step(Struct, frozen=True):
-    """A field that is a quantity or has some inside."""
+    """A field that is a quantity or contains quantities."""
 
     attribute: str
     """A dotted path that passes through required structs."""
@@ -113,7 +113,7 @@ class _Step(Struct, frozen=True):
     many: bool
     """Whether the field is a map or a list."""
     inside: _Plan | None
-    """The plan of the structs that the field holds, None where it holds quantities."""
+    """The plan for the structs in the field, or None if the field holds quantities directly."""
 
 
 @cache

@@ -40,7 +40,7 @@ _Object = TypeVar("_Object", bound=TopLevel)
 
 
 def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
-    """Return the object without anything that scheduling does not read."""
+    """Return the object with only the fields that affect scheduling."""
     keep = keep or AnnotationFilter()
     generation = obj.metadata.generation
     obj = replace(obj, metadata=_metadata(obj.metadata, keep))

@@ -49,7 +49,7 @@ class SchemaWords:
         self._schema = schema
 
     def problems(self, error: ValidationError) -> Iterator[tuple[FieldPath, str]]:
-        """The fields that a violation is about, and what is wrong with each."""
+        """Yield the path and a message for each field involved in a schema violation."""
         if inner := _inside(error):
             for other in inner:
                 yield from self.problems(other)
@@ -61,7 +61,7 @@ class SchemaWords:
                 for name in sorted(set(value) - set(schema["properties"])):
                     yield (*path, name), f"unknown field; {_meant(name, list(schema['properties']))}"
             case "required":
-                # One violation a field: which one it is stands in its text only.
+                # Each missing field has its own violation, and only the message says which field it is.
                 for name in schema["required"]:
                     if error.message.startswith(repr(name)):
                         yield (*path, name), f"missing; expected {self.wanted(schema['properties'][name])}"
@@ -103,7 +103,7 @@ class SchemaWords:
 
 
 def _violated(error: ValidationError) -> tuple[Schema, Any]:
-    """The part of the schema that is violated, and by which value."""
+    """Return the violated subschema and the offending value."""
     schema: Any = error.schema
     return schema, error.instance
 

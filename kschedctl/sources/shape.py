@@ -1,7 +1,7 @@
-"""Decoding of generic data into typed objects, as Go decodes JSON, with every mismatch in plain words.
+"""Decoding of generic data into typed objects with Go's JSON semantics and readable errors.
 
-msgspec decodes well-shaped data; this is the slow path for the rest. It names *all* mismatches of an object,
-and it treats `null` as Go does: a field is absent, an entry of a map or a list has the zero value.
+msgspec decodes well-formed data. This is the slow path for the rest. It reports *all* mismatches in an object,
+and it treats `null` as Go does: a null field is absent, and a null map or list entry has the zero value.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ _LONGEST_QUOTE = 40
 
 
 class Mismatch(Struct, frozen=True):
-    """A field whose value has the wrong shape."""
+    """A field whose value has the wrong type or structure."""
 
     path: FieldPath
     message: str
 
 
 class ShapeError(Exception):
-    """Data does not have the shape of the type it should be decoded to."""
+    """The data does not match the type that it is being decoded to."""
 
     def __init__(self, mismatches: list[Mismatch]) -> None:
         super().__init__(mismatches[0].message)
@@ -50,7 +50,7 @@ def decode(data: Any, type_: type[_T]) -> _T:
 
 
 def decode_slowly(data: Any, type_: type[_T]) -> _T:
-    """Decode data that msgspec has refused: drop nulls, or say everything that is wrong.
+    """Decode data that msgspec rejected, dropping nulls and reporting every mismatch.
 
     Raises:
         ShapeError: with every mismatch, in the order of the fields.
@@ -72,7 +72,7 @@ def _type_info(type_: Hashable) -> inspect.Type:
 
 
 class _Conformer:
-    """Walks data and type side by side; returns the data without nulls."""
+    """Walks data and its type in parallel, and returns the data without nulls."""
 
     def __init__(self, mismatches: list[Mismatch]) -> None:
         self._mismatches = mismatches
@@ -137,7 +137,7 @@ class _Conformer:
 
 
 def describe(value: Any) -> str:
-    """Return a JSON value in words, short enough for a line."""
+    """Describe a JSON value briefly enough to fit on one line."""
     match value:
         case None:
             return "null"

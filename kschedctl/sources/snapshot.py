@@ -18,7 +18,7 @@ NAMESPACE_ONLY = "namespace-only"
 
 
 class _Part(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, kw_only=True):
-    """Base of the parts of a header."""
+    """The base class for the parts of a snapshot header."""
 
 
 class RecordedOrigin(_Part, frozen=True):
@@ -47,15 +47,15 @@ class MissingKind(_Part, frozen=True):
     """A kind whose objects are not in the snapshot, although the cluster may have some."""
 
     resource: str
-    """`plural.group`, the way kubectl names it."""
+    """The resource as kubectl names it: `plural.group`."""
     reason: str
     """`Forbidden`, `NotServed`, `NotCollected`, `OtherVersion` or `Unavailable`."""
     message: str = ""
-    """What the API server said."""
+    """The API server's error message."""
     weakens: str = ""
     """The effect on results; empty if the kind cannot exist in the cluster."""
     rule: PolicyRule | None = None
-    """The RBAC rule that would allow it."""
+    """The RBAC rule that would grant access."""
 
 
 class Note(_Part, frozen=True):
@@ -71,18 +71,18 @@ class Header(_Part, frozen=True):
     api_version: str = API_VERSION
     kind: str = KIND
     taken_at: str = ""
-    """RFC 3339, UTC."""
+    """The time of the snapshot, in RFC 3339 format and UTC."""
     taken_by: str = ""
-    """Name and version of the program."""
+    """The name and version of the program that took the snapshot."""
     origin: RecordedOrigin = RecordedOrigin()
     kubernetes_version: str = ""
-    """`gitVersion` of the API server; `... emulating 1.N` where it emulates another minor version."""
+    """The API server's `gitVersion`, followed by `emulating 1.N` if it emulates another minor version."""
     redacted: tuple[str, ...] = ()
-    """What has been replaced: `names`."""
+    """The redactions that were applied: `names`."""
     missing: tuple[MissingKind, ...] = ()
     notes: tuple[Note, ...] = ()
     resource_versions: dict[str, str] = {}
-    """`plural.group` -> resourceVersion of the list."""
+    """The resourceVersion of each list, by `plural.group`."""
     kept_annotations: tuple[str, ...] = ()
     """Patterns for the annotations kept in addition to those that kschedctl reads."""
 
@@ -112,5 +112,5 @@ class PodRow(_Part, frozen=True, gc=False):
 
 
 def is_snapshot(api_version: str, kind: str) -> bool:
-    """Whether a document is a snapshot, of this or another version."""
+    """Return whether a document is a snapshot, in any format version."""
     return kind == KIND and api_version.partition("/")[0] == API_VERSION.partition("/")[0]

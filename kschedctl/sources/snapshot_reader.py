@@ -16,7 +16,7 @@ from kschedctl.sources.snapshot import API_VERSION, Header, PodRow
 
 
 class _Body(msgspec.Struct, frozen=True, rename="camel"):
-    """The lists that follow the header, templates and other objects still as text."""
+    """The lists that follow the header. Pod templates and other objects are still raw JSON."""
 
     pod_templates: list[msgspec.Raw] = []
     pods: list[PodRow] = []
@@ -106,7 +106,7 @@ def _check_version(text: memoryview | bytes | msgspec.Raw) -> None:
 
 
 def _decode_slowly(text: memoryview | bytes | msgspec.Raw) -> tuple[Header, _Body]:
-    """Accept nulls, or name every mismatch of the header and the rows."""
+    """Decode a snapshot that may contain nulls, and report every mismatch in the header and pod rows."""
     data = msgspec.json.decode(text)
     mismatches: list[Mismatch] = []
     try:

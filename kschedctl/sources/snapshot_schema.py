@@ -1,4 +1,4 @@
-"""The JSON Schema of a snapshot, made from the types that read it."""
+"""The JSON Schema for snapshots, generated from the types that decode them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _REF = "#/$defs/{name}"
 
 
 def snapshot_schema() -> dict[str, Any]:
-    """Return the schema; `snapshot.schema.json` in the package is this, written out."""
+    """Return the schema. The packaged `snapshot.schema.json` is generated from it."""
     kinds = [kind for kind in STORED_KINDS if kind.type is not Pod]
     types = [Header, PodRow, Pod, *(kind.type for kind in kinds)]
     (_, row, pod, *others), components = msgspec.json.schema_components(
@@ -47,7 +47,7 @@ def snapshot_schema() -> dict[str, Any]:
 
 
 def _anything(type_: type) -> dict[str, Any]:
-    """Generic data, such as the claim template of an ephemeral volume."""
+    """Return the schema for generic data, such as an ephemeral volume's PVC template."""
     if type_ is object:
         return {"description": "Any value."}
     raise NotImplementedError

@@ -39,7 +39,7 @@ def write_snapshot(snapshot: Snapshot, stream: Sink) -> None:
 
 
 def _encode_header(snapshot: Snapshot) -> bytes:
-    """The header with its version always written, which `omit_defaults` would leave out."""
+    """Encode the header, always including its `apiVersion` and `kind`, which `omit_defaults` would drop."""
     fields = msgspec.to_builtins(snapshot.header)
     head = {"apiVersion": snapshot.header.api_version, "kind": snapshot.header.kind}
     return msgspec.json.encode(head | fields)

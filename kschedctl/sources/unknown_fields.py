@@ -56,7 +56,7 @@ class _Field(Struct, frozen=True):
 
 
 def unknown_fields(data: Any, type_: _Type) -> Iterator[tuple[FieldPath, str | None]]:
-    """Yield the path of each field that objects of a type do not have, and what was probably meant."""
+    """Yield the path of each field that the type does not define, with a suggested correction if there is one."""
     if not _are_known(data, type_):
         yield from _walk(data, type_, (), ())
 
@@ -69,7 +69,7 @@ def unknown_field_text(data: Any, type_: _Type) -> str | None:
 
 
 def _are_known(value: Any, type_: _Type) -> bool:
-    """Whether objects of a type may have all these fields: the fast pass, which keeps no paths."""
+    """Return whether the type defines all of these fields. This fast pass does not track field paths."""
     if isinstance(value, dict):
         known = _fields(type_)
         for name, item in value.items():
@@ -85,7 +85,7 @@ def _are_known(value: Any, type_: _Type) -> bool:
 def _walk(
     value: Any, type_: _Type, path: FieldPath, around: tuple[tuple[_Type, FieldPath], ...]
 ) -> Iterator[tuple[FieldPath, str | None]]:
-    """Walk data and type side by side; `around` holds the types from the top down to the value, with their paths."""
+    """Walk data and its type in parallel. `around` holds the enclosing types and their paths, outermost first."""
     if isinstance(value, list):
         for i, item in enumerate(value):
             yield from _walk(item, type_, (*path, i), around)
@@ -102,7 +102,7 @@ def _walk(
 
 @cache
 def _fields(type_: _Type) -> dict[str, _Field]:
-    """Every field that objects of a type may have."""
+    """Return all valid fields of a type."""
     read = {field.encode_name: _inside(field) for field in field_types(type_)}
     unread = dict.fromkeys(UNREAD.get(type_, ()), _Field())
     if type_ is EphemeralVolumeSource:

@@ -25,9 +25,9 @@ _TAB_INDENT = re.compile(rb"[ ]*\t")
 
 
 def read_yaml(text: bytes) -> Iterator[YamlDocument]:
-    """Yield the documents of a text; blank ones and those that are only comments are left out.
+    """Yield the documents in a YAML stream, skipping blank and comment-only ones.
 
-    A document that cannot be read does not hide the ones after it: like kubectl, this cuts the text at the
+    An invalid document does not hide later ones because, like kubectl, this splits the text at the
     `---` lines first.
     """
     memo = Memos()
@@ -76,7 +76,7 @@ def events(text: bytes) -> Iterator[Event]:
 
 
 def _parser(text: bytes) -> Any:
-    """The event parser: libyaml's, unless PyYAML was built without it."""
+    """Return libyaml's event parser, or the pure Python one if PyYAML was built without libyaml."""
     return yaml.CSafeLoader(text) if yaml.__with_libyaml__ else yaml.SafeLoader(text)
 
 
@@ -96,7 +96,7 @@ def split_parts(text: Buffer) -> Iterator[tuple[int, int, int]]:
 
 
 def _documents(part: bytes, first_line: int, memo: Memos) -> Iterator[YamlDocument]:
-    """Read the documents of a part: one, unless it is cut by `...` or by `--- text`."""
+    """Yield the documents in a part. There is only one unless `...` or `--- text` splits the part."""
     try:
         parser = _parser(part)
         number = -1

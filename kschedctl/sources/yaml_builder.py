@@ -1,7 +1,7 @@
-"""JSON-like data from the events of PyYAML's C parser, as Go makes it.
+"""Construction of JSON-like data from the events of PyYAML's C parser, with Go's semantics.
 
 PyYAML's own constructors take three times as long and read YAML 1.1 as Python does. Positions are not kept: they
-are found again (`yaml_lines`) when an error has to name one.
+are recomputed by `yaml_lines` when an error needs one.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from yaml.events import (
 from kschedctl.sources.yaml_scalars import STRING_TAG, JsonScalar, Memo, key_text, resolve, resolve_tagged
 
 MAX_DEPTH = 256
-"""Deepest nesting that is read; real manifests stay below a hundred."""
+"""The maximum nesting depth. Real manifests stay below 100."""
 
 MAX_ALIASED_NODES = 1_000_000
 """The most nodes that a document's aliases may expand to."""
@@ -41,7 +41,7 @@ class YamlProblem(Struct, frozen=True):
     """A YAML syntax error."""
 
     line: int
-    """Line of the file, counted from 1."""
+    """The 1-based line number in the file."""
     message: str
     hint: str | None = None
 
@@ -61,14 +61,14 @@ class YamlDocument(Struct):
     text: bytes
     """The part of the file that holds the document."""
     first_line: int
-    """Line of the file at which `text` starts, counted from 1."""
+    """The 1-based line of the file at which `text` starts."""
     line: int
     """Line of the file at which the content starts."""
     number: int = 0
-    """Which of the documents in `text` it is, counted from 0."""
+    """The 0-based index of this document within `text`."""
     data: Any = None
     problems: list[YamlProblem] = field(default_factory=list)
-    """Empty for a good document; otherwise `data` must not be used."""
+    """The problems found. If there are any, `data` must not be used."""
     layout: ListLayout | None = None
     """Set instead of `text` for a List that was read item by item."""
 
@@ -131,7 +131,7 @@ class YamlBuilder:
         self._get_event = get_event
         self._memo = memo
         self._document = document
-        self._anchors: dict[str, tuple[Any, int]] = {}  # value, and number of nodes in it
+        self._anchors: dict[str, tuple[Any, int]] = {}  # each anchor's value and YAML node count
         self._open_anchors: set[str] = set()
         self._merged: dict[int, _Merged] = {}  # by the id of the mapping
         self._aliased_nodes = 0
@@ -150,8 +150,8 @@ class YamlBuilder:
         get_event, values, keys = self._get_event, self._memo.values, self._memo.keys
         container: Any = []
         key: Any = _ITEM
-        anchor: str | None = None  # of the innermost container
-        nodes = start = 0  # read so far, and before the innermost container
+        anchor: str | None = None  # the innermost container's anchor
+        nodes = start = 0  # YAML nodes read so far, and before the innermost container
         stack: list[tuple[Any, Any, str | None, int]] = []
         event = None
         try:
@@ -206,7 +206,7 @@ class YamlBuilder:
         return self._document.first_line + int(event.start_mark.line)
 
     def _given_again(self, container: dict[str, Any], key: str, event: Any) -> None:
-        """Note a duplicate key, unless the earlier value came from a merge and is now overridden."""
+        """Report a duplicate key, unless it overrides a value that came from a merge."""
         merged = self._merged.get(id(container))
         if merged is not None and key in merged.keys:
             merged.keys.discard(key)
@@ -228,7 +228,7 @@ class YamlBuilder:
         self._open_anchors.discard(anchor)
 
     def _alias(self, event: Any) -> tuple[Any, int]:
-        """The value of an alias and its number of nodes, with all aliases in it written out."""
+        """Return an alias's value and its YAML node count with all nested aliases expanded."""
         if event.anchor in self._open_anchors:
             raise ValueError(f"the anchor &{event.anchor} contains itself")
         if event.anchor not in self._anchors:
@@ -240,9 +240,9 @@ class YamlBuilder:
         return value, size
 
     def _merge(self, container: dict[str, Any], value: Any) -> None:
-        """Merge one mapping or a list of mappings, of which the earlier ones win.
+        """Merge a mapping or a list of mappings. In a list, earlier mappings take precedence.
 
-        As in go-yaml v2 the merge takes place where it is written: it overrides keys before it and is
+        As in go-yaml v2, the merge applies at its position: it overrides keys before it and is
         overridden by keys after it.
         """
         sources = value if isinstance(value, list) else [value]
@@ -255,16 +255,16 @@ class YamlBuilder:
 
 
 _ITEM: Any = object()
-"""Stands for a key in a sequence."""
+"""The placeholder key for items in a sequence."""
 
 
 def event_key(event: Any) -> str:
-    """Return the JSON key that a scalar event becomes."""
+    """Convert a scalar event to a JSON key."""
     return key_text(event.value) if event.implicit[0] else _quoted_key(event)
 
 
 def _quoted(event: Any) -> JsonScalar:
-    """The value of a scalar that is quoted or tagged."""
+    """Return the value of a quoted or tagged scalar."""
     if event.implicit[1]:
         return str(event.value)
     return resolve_tagged(event.value, event.tag)

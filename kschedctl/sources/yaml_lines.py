@@ -1,4 +1,4 @@
-"""Lines of the fields of a YAML document."""
+"""Line numbers of the fields in a YAML document."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from kschedctl.sources.yaml_builder import event_key
 
 
 def yaml_lines(text: bytes, first_line: int = 1, number: int = 0) -> Lines:
-    """Return the lines of the `number`-th document in a YAML text that has been read without problems."""
+    """Return the line numbers of document `number` in a YAML stream that has already parsed without errors."""
     stream = events(text)
     for _ in range(number + 1):
         next(event for event in stream if isinstance(event, DocumentStartEvent))
@@ -28,7 +28,7 @@ def yaml_lines(text: bytes, first_line: int = 1, number: int = 0) -> Lines:
 
 
 class _YamlLines:
-    """Reads the lines of one document from its events; the nesting has been limited before."""
+    """Reads one document's line numbers from its events. The nesting depth has already been checked."""
 
     def __init__(self, stream: Iterable[Any], first_line: int) -> None:
         self._stream = iter(stream)
@@ -55,7 +55,7 @@ class _YamlLines:
             if event.anchor is not None:
                 self._anchors.setdefault(event.anchor, Lines(self._line(event)))
             if isinstance(event, AliasEvent):
-                continue  # a key by reference: its entry has the line of its mapping
+                continue  # an alias used as a key: its entry gets the mapping's line
             if event.implicit[0] and event.value == "<<":
                 _merge(node, value)
             else:
@@ -71,6 +71,6 @@ class _YamlLines:
 
 def _merge(node: Lines, value: Lines) -> None:
     children = value.children
-    sources = reversed(children.values()) if 0 in children else (value,)  # a list of mappings, or one
+    sources = reversed(children.values()) if 0 in children else (value,)  # one mapping or a list of them
     for source in sources:
         node.children.update(source.children)

@@ -27,8 +27,8 @@ _NUMBER_STARTS = frozenset("+-.0123456789")
 _INTEGER = re.compile(r"([-+]?)(?:0[xX]([0-9a-fA-F]+)|0[bB]([01]+)|0[oO]?([0-7]+)|(0|[1-9][0-9]*))")
 _BASES = (16, 2, 8, 10)
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
-_LONGEST_INTEGER = 4_000  # characters: what is longer has more than 64 bits, or nothing but zeros in front
-_JSON_EXPONENT = 1e21  # from here on Go writes a float to JSON with an exponent, so it is no integer there
+_LONGEST_INTEGER = 4_000  # in characters; a longer integer exceeds 64 bits unless it is zero-padded
+_JSON_EXPONENT = 1e21  # Go writes floats this large to JSON with an exponent, so they are not integers there
 _SINGLE_DIGITS = range(6, 10)  # significant digits that a 32-bit float may need
 
 STRING_TAG = "tag:yaml.org,2002:str"
@@ -49,8 +49,8 @@ _TYPES: dict[str, tuple[type, ...]] = {
 def resolve(text: str) -> JsonScalar:
     """Return the JSON value of a plain (unquoted, untagged) scalar.
 
-    Integral floats come out as `int`, because Go writes them to JSON without a fraction. NaN and the
-    infinities have no JSON; the caller refuses them.
+    Integral floats are returned as `int`, because Go writes them to JSON without a fraction. NaN and the
+    infinities have no JSON representation, so the caller rejects them.
     """
     if text in _WORDS:
         return _WORDS[text]
@@ -83,10 +83,10 @@ def resolve_tagged(text: str, tag: str) -> JsonScalar:
 
 
 def key_text(text: str) -> str:
-    """Return the JSON key that a plain scalar becomes: `8080` -> "8080", `0x10` -> "16", `on` -> "true".
+    """Convert a plain scalar to a JSON key: `8080` -> "8080", `0x10` -> "16", `on` -> "true".
 
     Raises:
-        ValueError: null has no text as a key.
+        ValueError: the scalar is null, which cannot be a key.
     """
     value = resolve(text)
     match value:
@@ -103,7 +103,7 @@ def key_text(text: str) -> str:
 
 
 class Memo(dict[str, _Value], Generic[_Value]):
-    """A bounded memo of a function of a text: manifests repeat few distinct scalars very often."""
+    """A bounded cache for a function of a string. Manifests repeat a few distinct scalars very often."""
 
     _LIMIT = 20_000
 
@@ -119,7 +119,7 @@ class Memo(dict[str, _Value], Generic[_Value]):
 
 
 def _integer(plain: str) -> int | None:
-    """The 64-bit integer that Go's ParseInt or ParseUint with base 0 reads, or None."""
+    """Parse a 64-bit integer as Go's ParseInt or ParseUint does with base 0. Return None on failure."""
     match = _INTEGER.fullmatch(plain)
     if match is None:
         return None
@@ -128,19 +128,19 @@ def _integer(plain: str) -> int | None:
         return None
     value = next(int(d, base) for d, base in zip(digits, _BASES, strict=True) if d)
     value = -value if sign == "-" else value
-    largest = 2**63 if sign else 2**64  # only the unsigned parse goes beyond int64, and it takes no sign
+    largest = 2**63 if sign else 2**64  # only ParseUint exceeds int64, and it accepts no sign
     return value if -(2**63) <= value < largest else None
 
 
 def _json_number(value: float) -> int | float:
-    """The float as it is after a trip through Go's JSON text."""
+    """Return the float as it would be after a round trip through Go's JSON encoding."""
     if value.is_integer() and abs(value) < _JSON_EXPONENT:
         return int(Decimal(repr(value)))  # the shortest decimal text, padded with zeros, as Go prints it
     return value
 
 
 def _single_precision(value: float) -> str:
-    """A float key: Go prints it with `%g` in 32 bits."""
+    """Format a float key as Go does, with `%g` at 32-bit precision."""
     if math.isnan(value):
         return ".nan"
     if math.isinf(value):

@@ -1,4 +1,4 @@
-"""Small clusters to try plugins on."""
+"""Small clusters for testing plugins."""
 
 from __future__ import annotations
 

@@ -79,7 +79,7 @@ class AssumedBindings(Struct):
 
 
 def _drop(table: dict[K, V], key: K) -> Callable[[], object]:
-    """Remove an entry; the returned function restores it."""
+    """Remove an entry, and return a function that restores it."""
     if key not in table:  # the binding has since been written to the API objects
         return lambda: None
     before = table.pop(key)
@@ -87,7 +87,7 @@ def _drop(table: dict[K, V], key: K) -> Callable[[], object]:
 
 
 def _put(table: dict[K, V], key: K, value: V) -> Callable[[], object]:
-    """Write an entry; the returned function restores what was there."""
+    """Set an entry, and return a function that restores the previous state."""
     before = table.get(key)
     table[key] = value
     return partial(table.pop, key) if before is None else partial(table.__setitem__, key, before)

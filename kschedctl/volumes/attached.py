@@ -39,7 +39,7 @@ class AttachedVolumes:
     """The unique volumes of the pods on N nodes."""
 
     def __init__(self, cluster: ClusterState, catalog: StorageCatalog, counted: Sequence[Counted]) -> None:
-        """Read the pods on nodes; `counted` says by row which in-tree plugins count."""
+        """Read the assigned pods. `counted` lists the in-tree plugins that count toward limits on each row."""
         self._cluster = cluster
         self._catalog = catalog
         self._counted = counted
@@ -63,7 +63,7 @@ class AttachedVolumes:
             self._change(cluster.pods.records[pod], int(cluster.pods.node[pod]), 1)
 
     def catch_up(self) -> AttachedVolumes:
-        """Follow the changes of the cluster since the last call; the node table must be the same."""
+        """Apply the cluster's changes since the last call. The node table must not have changed."""
         changes = self._follower.news()
         if changes is None:
             self._read_all()
@@ -89,7 +89,7 @@ class AttachedVolumes:
         known = self._of_class.get((pod_class.index, counted))
         if known is None:
             known = _read(record, self._catalog, counted)
-            # The claim of a generic ephemeral volume carries the pod's name, so equal pods differ.
+            # A generic ephemeral volume's PVC is named after the pod, so it differs between equivalent pods.
             if all(volume.ephemeral is None for volume in pod_class.spec.volumes):
                 self._of_class[pod_class.index, counted] = known
         return known

@@ -18,7 +18,7 @@ _ROWS: Final = 2
 
 
 class ClaimUsers:
-    """Which running pods use which claims, as the cluster is now."""
+    """The running pods that currently use each PVC."""
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster

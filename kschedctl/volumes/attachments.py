@@ -16,7 +16,7 @@ _UNBOUND_PREFIX: Final = "unbound-0123456789abcdefghijklmn"
 
 
 class MissingClaimError(LookupError):
-    """A claim of the pod does not exist; the message is upstream's."""
+    """One of the pod's PVCs does not exist. The message matches upstream."""
 
 
 class AttachmentError(ValueError):
@@ -34,13 +34,13 @@ def may_attach(pod: PodWithVolumes) -> bool:
 def attachments_of(
     pod: PodWithVolumes, catalog: StorageCatalog, counted: Collection[str], *, strict: bool
 ) -> Mapping[str, str]:
-    """The volumes that a pod attaches: unique name `driver/handle` -> driver.
+    """Return the driver of each volume that a pod attaches, by unique name (`driver/handle`).
 
     Args:
         pod: The pod.
-        catalog: Storage objects. Assumed bindings are ignored: an unbound claim counts for its class.
-        counted: Names of the in-tree plugins whose volumes count for their CSI driver on the node in question.
-        strict: Whether a missing claim is an error (the pod to be placed) or ignored (pods on nodes).
+        catalog: Storage objects. Assumed bindings are ignored: an unbound PVC counts for its StorageClass.
+        counted: Names of the in-tree plugins whose volumes count toward their CSI driver's limit on the node.
+        strict: Whether a missing PVC is an error (for the pod being scheduled) or ignored (for assigned pods).
 
     Raises:
         MissingClaimError: `strict`, and a claim is missing.

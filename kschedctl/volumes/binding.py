@@ -29,7 +29,7 @@ from kschedctl.volumes.topology import Ints, Mask, NodeLabelColumns, NodeTopolog
 
 
 class ClaimObstacle(Enum):
-    """Why a claim cannot be used on a node."""
+    """The reason a PVC cannot be used on a node."""
 
     VOLUME_MISSING = auto()
     VOLUME_UNREACHABLE = auto()

@@ -19,7 +19,7 @@ READ_WRITE_ONCE_POD: Final = "ReadWriteOncePod"
 
 
 class ClaimKey(NamedTuple):
-    """Identity of a claim."""
+    """The namespace and name of a PVC."""
 
     namespace: str
     name: str
@@ -55,11 +55,11 @@ class PodWithVolumes(Protocol):
 
     @property
     def uid(self) -> str:
-        """Uid, which owns the claims of generic ephemeral volumes."""
+        """The pod's UID, which identifies the owner of its generic ephemeral volumes' PVCs."""
 
     @property
     def spec(self) -> PodSpec:
-        """Spec; only its volumes are read."""
+        """The pod's spec. Only its volumes are read."""
 
 
 def claim_uses(pod: PodWithVolumes) -> tuple[ClaimUse, ...]:

@@ -58,7 +58,7 @@ class ClusterStorage:
 
     @property
     def users(self) -> VolumeUsers:
-        """Which pods name which claims and disks."""
+        """The index of the pods that reference each PVC and disk."""
         return self._users.catch_up()
 
     def reserve(self, plan: BindingPlan) -> None:
@@ -71,7 +71,7 @@ class ClusterStorage:
 
     @property
     def _current(self) -> _Columns:
-        """Columns of the rows as they are now."""
+        """The columns for the current rows."""
         if self._columns.log is not self._cluster.changes:
             self._columns = _Columns(self._cluster, self.catalog, self.assumed)
         return self._columns

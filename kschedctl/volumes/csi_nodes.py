@@ -15,11 +15,11 @@ NO_LIMIT: Final = np.iinfo(np.int64).min
 """A sentinel below every int32, because a negative count is still a limit."""
 
 Counted: TypeAlias = frozenset[str]
-"""Names of the in-tree plugins whose volumes count for their CSI driver."""
+"""The names of the in-tree plugins whose volumes count toward their CSI driver's limit."""
 
 
 class CsiNodeColumns:
-    """CSINode objects of N nodes, columns made when first asked for.
+    """The CSINode objects of N nodes, as columns that are built on first use.
 
     Attributes:
         present: bool (N,), nodes that have a CSINode.
@@ -78,7 +78,7 @@ def _drivers(node: CsiNode | None) -> set[str]:
 
 
 def _limits(node: CsiNode | None) -> dict[str, int]:
-    """Driver -> attach limit, of drivers that have one; a repeated driver counts as last written."""
+    """Return the attach limit of each driver that has one. If a driver is listed twice, the last limit wins."""
     drivers = node.spec.drivers if node is not None else ()
     return {
         d.name: d.allocatable.count

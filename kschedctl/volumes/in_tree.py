@@ -19,7 +19,7 @@ MIGRATED_PLUGINS_ANNOTATION: Final = "storage.alpha.kubernetes.io/migrated-plugi
 
 
 class TranslationError(ValueError):
-    """An in-tree volume has no CSI form; the message is upstream's."""
+    """An in-tree volume cannot be translated to CSI. The message matches upstream."""
 
 
 class InTreePlugin(Struct, frozen=True):
@@ -30,7 +30,7 @@ class InTreePlugin(Struct, frozen=True):
         field: The field of a volume source.
         driver: Name of the CSI driver.
         migrated: Whether the scheduler counts its volumes as the driver's.
-        topology_key: The node label that stands for the zone after translation, or None if none does.
+        topology_key: The node label that holds the zone after translation, or None if there is none.
     """
 
     name: str
@@ -68,7 +68,7 @@ IN_TREE_PLUGINS: Final = (
 )
 
 COUNTED_PLUGINS: Final = frozenset(plugin.name for plugin in IN_TREE_PLUGINS if plugin.migrated)
-"""Those whose volumes can count against a limit, where a node has a CSINode."""
+"""The in-tree plugins whose volumes can count toward a limit on a node that has a CSINode."""
 
 PLUGIN_OF_PROVISIONER: Final[Mapping[str, InTreePlugin]] = {plugin.name: plugin for plugin in IN_TREE_PLUGINS}
 

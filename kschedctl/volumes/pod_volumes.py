@@ -21,16 +21,16 @@ WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"
 
 
 class VolumeClaimProblem(Enum):
-    """Why a pod cannot be scheduled anywhere because of a claim."""
+    """The reason a PVC makes a pod unschedulable on every node."""
 
     MISSING = auto()
     EPHEMERAL_MISSING = auto()
-    """The claim of a generic ephemeral volume, which a controller has yet to make."""
+    """The controller has not yet created the PVC for a generic ephemeral volume."""
     LOST = auto()
     DELETED = auto()
     NOT_OWNER = auto()
     UNBOUND = auto()
-    """Not bound, and not to be bound when the pod is scheduled."""
+    """The PVC is unbound and will not be bound when the pod is scheduled."""
 
 
 class UnusableClaim(Struct, frozen=True):

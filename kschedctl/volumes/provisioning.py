@@ -83,7 +83,7 @@ class Provisioning:
 
     @cached_property
     def largest(self) -> Ints:
-        """The largest volume that can be made on each node as published, int64 (N,), bytes; else `NO_CAPACITY`."""
+        """int64 (N,): the largest provisionable volume in bytes on each node, as published, or `NO_CAPACITY`."""
         largest = np.full(self._topology.count, NO_CAPACITY)
         for limit, terms, _ in self._capacities:
             rows = self._topology.rows(terms)

@@ -159,7 +159,7 @@ class VolumePool:
 
     @cached_property
     def _terms(self) -> list[Terms]:
-        """Where each volume is reachable; static matching never translates in-tree volumes."""
+        """Each volume's node affinity terms. Static matching never translates in-tree volumes."""
         return [
             affinity_terms(v.spec.node_affinity.required if v.spec.node_affinity else None)
             for v in self.volumes
@@ -172,12 +172,12 @@ class VolumePool:
 
     @cached_property
     def _reach(self) -> Ints:
-        """int64 (P,): number of each volume's reach."""
+        """int64 (P,): the index of each volume's reach."""
         return np.fromiter((self._distinct[t] for t in self._terms), np.int64, len(self.volumes))
 
     @cached_property
     def _by_reach(self) -> Ints:
-        """int64 (P,): positions in order of reach, then of size."""
+        """int64 (P,): volume indices sorted by reach, then by size."""
         return np.argsort(self._reach, kind="stable")
 
     @cached_property
@@ -188,12 +188,12 @@ class VolumePool:
 
     @cached_property
     def _reach_start(self) -> Ints:
-        """int64 (distinct,): where the rows begin in `_reach_rows`."""
+        """int64 (distinct,): the offset of each reach's rows in `_reach_rows`."""
         return np.cumsum(self._reach_size) - self._reach_size
 
     @cached_property
     def _reach_rows(self) -> Ints:
-        """int64: rows of all distinct reaches, one after the other."""
+        """int64: the rows of all distinct reaches, concatenated."""
         return np.concatenate([self._topology.rows(terms) for terms in self._distinct])
 
 

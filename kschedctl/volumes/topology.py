@@ -120,7 +120,7 @@ class NodeTopology:
         return np.flatnonzero(mask)
 
     def _by_value(self, key: str) -> dict[str, Ints]:
-        """Value of a label -> rows that carry it, ascending."""
+        """Return the rows that have each value of a label, in ascending order."""
         known = self._rows_by_value.get(key)
         if known is None:
             column = self._nodes.column(key)

@@ -23,7 +23,7 @@ class VolumeUsers:
         self._disks: dict[tuple[str, ...], list[tuple[int, LegacyDisk]]] = defaultdict(list)
 
     def catch_up(self) -> VolumeUsers:
-        """Read the classes that came since the last call."""
+        """Index the pod classes that were added since the last call."""
         classes = self._pods.classes
         for pod_class in classes.since(self._seen):
             for use in claim_uses(pod_class.pod):

@@ -34,7 +34,7 @@ def utilizations(answer: BindingAnswer, row: int) -> tuple[int, ...]:
             if provision.mask[row] and provision.offer.capacities is not None and source != NO_CAPACITY:
                 name = provision.claim.spec.storage_class_name or ""
                 requested[name] += requested_storage(provision.claim).value()
-                # The last claim of a class decides: upstream assigns here and does not add.
+                # The last PVC of a StorageClass wins, because upstream assigns here instead of adding.
                 capacity[name] = parse(provision.offer.capacities[source].capacity or 0).value()
     return tuple(_percent(requested[name], capacity[name]) for name in requested)
 

@@ -94,7 +94,7 @@ def _constraints_of(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneConst
     constraints = []
     for key in TOPOLOGY_LABELS:
         parts = [part.strip() for part in volume.metadata.labels.get(key, "").split(ZONE_SEPARATOR)]
-        if all(parts):  # an empty part voids the label
+        if all(parts):  # a label with an empty part is ignored
             constraints.append(ZoneConstraint(claim, volume.name, key, tuple(sorted(set(parts)))))
     return constraints
 

@@ -9,10 +9,10 @@ from kschedctl.objects.kinds import BY_TYPE
 from kschedctl.objects.meta import TopLevel
 
 SUPPORTED_PODS: Final = 150_000
-"""Pods that Kubernetes supports in a cluster."""
+"""The maximum number of pods that Kubernetes supports in a cluster."""
 
 SUPPORTED_NODES: Final = 5_000
-"""Nodes that Kubernetes supports in a cluster."""
+"""The maximum number of nodes that Kubernetes supports in a cluster."""
 
 MOST_PODS: Final = 200_000
 """The maximum number of pods generated per command. Each takes about half a millisecond."""

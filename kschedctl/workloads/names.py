@@ -16,7 +16,7 @@ ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 _SUFFIX_LENGTH = 5
 _SUFFIXES = len(ALPHABET) ** _SUFFIX_LENGTH
-_STRIDE = 8_191_111  # shares no factor with the number of suffixes, so that every suffix occurs once
+_STRIDE = 8_191_111  # coprime with the number of suffixes, so that every suffix occurs once
 _PREFIX_LIMIT = 63 - _SUFFIX_LENGTH
 NAME_LIMIT = 253
 

@@ -85,7 +85,7 @@ class Ownership:
         self.revision += 1
 
     def drop(self, workload: Workload) -> None:
-        """Forget a workload."""
+        """Remove a workload."""
         self._known.pop(key_of(workload), None)
         self._chains.clear()
         self.revision += 1

@@ -1,4 +1,4 @@
-"""Whether a pod counts as available to the controllers."""
+"""Pod availability, as workload controllers evaluate it."""
 
 from __future__ import annotations
 

@@ -75,7 +75,7 @@ def expand_deployment(
 def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSet] = ()) -> ReplicaSet:
     """Find or create the ReplicaSet for a Deployment's current template."""
     owned = [known for known in replica_sets if is_owned(known, deployment)]
-    # Revisions that differ only in ignored fields look alike. The current one has the replicas.
+    # Revisions that differ only in ignored fields look identical. The current one has the replicas.
     for known in sorted(owned, key=lambda known: known.spec.replicas == 0):
         if is_same_template(deployment.spec.template, known.spec.template):
             # Annotations may differ even so, and they control sidecar injection.

@@ -45,7 +45,7 @@ def outdated_pods(
 def remaining_rollout(
     workload: Workload, pods: Sequence[Pod], outdated: Sequence[Pod], desired: Sequence[Pod]
 ) -> tuple[Sequence[Pod], Sequence[Pod]]:
-    """Return the `desired` pods that have yet to be created, and the existing `pods` that stand for the others."""
+    """Return the `desired` pods that have yet to be created, and the existing `pods` that cover the others."""
     names = {pod.name for pod in outdated}
     updated = [pod for pod in pods if pod.name not in names and not pod.is_terminating]
     if not updated or isinstance(workload, Deployment):
@@ -56,7 +56,7 @@ def remaining_rollout(
 
 
 def _old_replica_sets(deployment: Deployment, replica_sets: Sequence[ReplicaSet]) -> set[str]:
-    """Name the ReplicaSets that are being scaled down. Among templates that look alike, the newest is current."""
+    """Name the ReplicaSets that are being scaled down. Among equivalent templates, the newest is current."""
     owned = [known for known in replica_sets if is_owned(known, deployment)]
     active = {known.name for known in owned if known.spec.replicas != 0}
     owned.sort(

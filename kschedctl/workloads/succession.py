@@ -24,7 +24,7 @@ _CONTROLLERS: Final[Mapping[str, type[_Controller]]] = MappingProxyType(
 
 
 class Find(Protocol):
-    """Looks an object up."""
+    """A function that looks up an object."""
 
     def __call__(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return one object, or None."""

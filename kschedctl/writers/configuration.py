@@ -19,12 +19,12 @@ _HEADS: Final = ("apiVersion", "kind")
 
 
 def configuration_json(configuration: SchedulerConfiguration) -> str:
-    """The effective configuration as JSON."""
+    """Format the effective configuration as JSON."""
     return safe_json(json.dumps(effective(configuration), indent=2, ensure_ascii=False))
 
 
 def configuration_yaml(configuration: SchedulerConfiguration) -> str:
-    """The effective configuration as YAML."""
+    """Format the effective configuration as YAML."""
     return yaml_text(effective(configuration)).rstrip("\n")
 
 
@@ -38,7 +38,7 @@ def translation_yaml(found: Translation) -> str:
 
 
 def translation_json(found: Translation) -> str:
-    """A translated configuration as JSON."""
+    """Format a translated configuration as JSON."""
     return safe_json(json.dumps(found.configuration, indent=2, ensure_ascii=False))
 
 

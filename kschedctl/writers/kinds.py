@@ -20,7 +20,7 @@ R = TypeVar("R", contravariant=True)
 
 
 class Writer(Protocol[R]):
-    """Writes reports one by one."""
+    """A function that renders reports one at a time."""
 
     def __call__(
         self, reports: Iterable[R], look: Look, above: Iterable[ReportDocument] = ()

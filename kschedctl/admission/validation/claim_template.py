@@ -25,7 +25,7 @@ _NOT_SET = (
     "managedFields",
 )
 _OTHER_SPELLING = {"uid": "uID"}
-"""Field -> how the API server spells it here."""
+"""Field names that the API server spells differently in these errors."""
 
 
 def validate_claim_template(template: Field, gates: AdmissionGates) -> Problems:

@@ -37,7 +37,7 @@ _COUNTED = frozenset(
         "services.loadbalancers",
     )
 )
-"""Names of quotas that count whole objects."""
+"""Names of the object count quota resources."""
 _QUOTA_NAMES = _COUNTED | {
     "storage",
     *(f"requests.{name}" for name in (CPU, MEMORY, EPHEMERAL_STORAGE, "storage")),

@@ -1,4 +1,4 @@
-"""Syntax that fields of a pod share: ports, paths, addresses, names of variables and keys, signers."""
+"""Syntax checks shared by pod fields: ports, paths, addresses, variable names, config keys and signer names."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from kschedctl.admission.validation.field import Field, Problems, in_range
 from kschedctl.objects.names import dns_label_problems, dns_subdomain_problems, size, too_long
 
 MAX_ID = 2**31 - 1
-"""Highest user and group id."""
+"""The highest valid user or group ID."""
 
 _UNDERSCORED_LABEL = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 _UNDERSCORED = rf"{_UNDERSCORED_LABEL}(\.{_UNDERSCORED_LABEL})*"

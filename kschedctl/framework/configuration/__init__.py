@@ -1,4 +1,4 @@
-"""KubeSchedulerConfiguration: read strictly, merged, validated and expanded as kube-scheduler does it."""
+"""KubeSchedulerConfiguration: strict decoding, merging, validation and expansion, as in kube-scheduler."""
 
 from kschedctl.framework.configuration.args import (
     DefaultPreemptionArgs,

@@ -66,14 +66,14 @@ class DynamicResourcesArgs(PluginArgs, frozen=True):
 
 
 class InterPodAffinityArgs(PluginArgs, frozen=True):
-    """How much hard affinity of existing pods counts in the score."""
+    """The weight of existing pods' required affinity terms in the score."""
 
     hard_pod_affinity_weight: Int32 = 1
     ignore_preferred_terms_of_existing_pods: bool = False
 
 
 class NodeAffinityArgs(PluginArgs, frozen=True):
-    """Node affinity that the profile adds to that of every pod."""
+    """Node affinity that the profile adds to every pod."""
 
     added_affinity: NodeAffinity | None = None
 
@@ -85,7 +85,7 @@ class NodeResourcesBalancedAllocationArgs(PluginArgs, frozen=True):
 
 
 class NodeResourcesFitArgs(PluginArgs, frozen=True):
-    """Resources that the capacity check leaves out, and the scoring strategy."""
+    """The resources that the fit check ignores, and the scoring strategy."""
 
     ignored_resources: tuple[str, ...] = ()
     ignored_resource_groups: tuple[str, ...] = ()
@@ -93,7 +93,7 @@ class NodeResourcesFitArgs(PluginArgs, frozen=True):
 
 
 class PodTopologySpreadArgs(PluginArgs, frozen=True):
-    """Spread constraints of pods that have none of their own."""
+    """Default topology spread constraints for pods that define none."""
 
     default_constraints: tuple[TopologySpreadConstraint, ...] = ()
     defaulting_type: str = SYSTEM_DEFAULTING

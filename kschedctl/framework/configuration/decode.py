@@ -1,4 +1,4 @@
-"""Strict decoding: wrong types, unknown fields and foreign kinds, in the order kube-scheduler finds them."""
+"""Strict decoding. Reports wrong types, unknown fields and unexpected kinds in kube-scheduler's order."""
 
 from __future__ import annotations
 

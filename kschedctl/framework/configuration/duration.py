@@ -1,4 +1,4 @@
-"""Go's durations: `1m30s` as written in a configuration, and as kube-scheduler prints it."""
+"""Go durations such as `1m30s`: parsed from a configuration and printed as kube-scheduler prints them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _PART = re.compile(r"([0-9]*\.?[0-9]*)([^0-9.]*)")
 
 
 class Duration(int):
-    """A span of time in nanoseconds; prints as Go does."""
+    """A duration in nanoseconds, formatted as in Go."""
 
     __slots__ = ()
 

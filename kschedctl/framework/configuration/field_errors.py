@@ -1,4 +1,4 @@
-"""Field errors with their path in front: `<path>: <Kind>[: <value>][: <detail>]`."""
+"""Field errors, prefixed with their path: `<path>: <Kind>[: <value>][: <detail>]`."""
 
 from __future__ import annotations
 

@@ -62,7 +62,7 @@ def load_configuration(
     else:
         config, typed = KubeSchedulerConfiguration(), ()
     config = with_defaults(config)
-    # A configuration without profiles gets one, which has no arguments yet.
+    # A configuration without profiles gets a default profile, which has no arguments yet.
     profiles = [
         _merge(profile, args, version, gates, registry)
         for profile, args in zip(config.profiles, typed or ((),), strict=True)

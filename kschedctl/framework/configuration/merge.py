@@ -21,7 +21,7 @@ class MergedPlugins(Struct, frozen=True):
 
     @property
     def enabled_anywhere(self) -> frozenset[str]:
-        """Every plugin that some set enables: these are created, and get arguments."""
+        """The plugins enabled in any set. These are instantiated and receive arguments."""
         sets = (*self.points.values(), self.multi_point)
         return frozenset(plugin.name for plugin_set in sets for plugin in plugin_set.enabled)
 

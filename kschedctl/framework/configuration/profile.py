@@ -17,7 +17,7 @@ A = TypeVar("A", bound=PluginArgs)
 
 
 class Profile(Struct, frozen=True):
-    """One scheduler of a configuration."""
+    """One scheduling profile of a configuration."""
 
     scheduler_name: str
     percentage_of_nodes_to_score: int | None
@@ -27,11 +27,11 @@ class Profile(Struct, frozen=True):
     score_weights: Mapping[str, int]
     """The weight of every enabled plugin that implements Score, even if it is disabled at that point."""
     placement_weights: Mapping[str, int]
-    """The same for PlacementScore."""
+    """Like `score_weights`, for PlacementScore."""
     plugin_args: Mapping[str, PluginArgs]
-    """Arguments of the plugins that have a type for them, in the order of `pluginConfig`."""
+    """The arguments of plugins that have an arguments type, in `pluginConfig` order."""
     other_args: Mapping[str, object]
-    """Arguments given for any other name; they pass untouched and nothing reads them."""
+    """Arguments given for any other plugin name. They are kept unchanged and never read."""
     percentage_of_placements_to_score: int | None = None
     """Overrides the global value if set, even to 0 (adaptive)."""
 
@@ -68,20 +68,20 @@ class Profile(Struct, frozen=True):
 
 
 class SchedulerConfiguration(Struct, frozen=True):
-    """A whole configuration, valid for one version and its gates."""
+    """A complete configuration, validated for one version and its feature gates."""
 
     version: Version
     gates: FeatureGates
     registry: Registry
-    """The plugins that profiles may name."""
+    """The plugins that profiles may reference."""
     profiles: tuple[Profile, ...]
     parallelism: int
     percentage_of_nodes_to_score: int
-    """0 stands for the adaptive percentage."""
+    """A value of 0 selects the adaptive percentage."""
     pod_initial_backoff_seconds: int
     pod_max_backoff_seconds: int
     extenders: tuple[Extender, ...]
-    """In the order in which they are called: those that are ignorable come last."""
+    """The extenders in call order. Ignorable extenders come last."""
     delay_cache_until_active: bool
     enable_profiling: bool
     enable_contention_profiling: bool
@@ -90,6 +90,6 @@ class SchedulerConfiguration(Struct, frozen=True):
     ignored_plugins: tuple[str, ...] = ()
     """Unknown plugins that were dropped from the profiles at the user's request."""
     origin: str | None = None
-    """The file it comes from, None for the defaults."""
+    """The source file, or None for the default configuration."""
     percentage_of_placements_to_score: int | None = None
-    """None and 0 stand for the adaptive percentage."""
+    """None and 0 select the adaptive percentage."""

@@ -20,7 +20,7 @@ class PluginRef(ConfigObject, frozen=True):
 
 
 class PluginSet(ConfigObject, frozen=True):
-    """What is enabled and disabled at one extension point; `*` disables everything."""
+    """The plugins enabled and disabled at one extension point. `*` disables all plugins."""
 
     enabled: tuple[PluginRef, ...] = ()
     disabled: tuple[PluginRef, ...] = ()
@@ -61,7 +61,7 @@ class PluginConfig(ConfigObject, frozen=True):
 
 
 class KubeSchedulerProfile(ConfigObject, frozen=True):
-    """A profile as written."""
+    """A profile as written in the configuration file."""
 
     scheduler_name: str | None = None
     percentage_of_nodes_to_score: Int32 | None = None
@@ -78,7 +78,7 @@ class ManagedResource(ConfigObject, frozen=True):
 
 
 class TlsConfig(ConfigObject, frozen=True):
-    """How to reach an extender over TLS."""
+    """The TLS settings for connecting to an extender."""
 
     insecure: bool = False
     server_name: str = ""
@@ -130,7 +130,7 @@ class ClientConnection(ConfigObject, frozen=True):
 
 
 class KubeSchedulerConfiguration(ConfigObject, frozen=True):
-    """The whole file."""
+    """The top-level object of a configuration file."""
 
     api_version: str = API_VERSION
     kind: str = KIND

@@ -165,7 +165,7 @@ def _plugin_config(entries: Sequence[ConfiguredArgs], path: str, gates: FeatureG
 
 
 def _common_queue_sort(sets: Sequence[PluginSet]) -> list[str]:
-    """Queue sort must be the same everywhere; the sets are compared before `multiPoint` is expanded."""
+    """Check that all profiles have the same queueSort set. The sets are compared before `multiPoint` is expanded."""
     problems = []
     if len(sets[0].enabled) > 1:
         detail = "only one queue sort plugin can be enabled"

@@ -1,4 +1,4 @@
-"""An entry of the default list of plugins of a version."""
+"""An entry in a version's default plugin list."""
 
 from __future__ import annotations
 

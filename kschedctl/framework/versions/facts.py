@@ -17,9 +17,9 @@ class ImageVolumes(Enum):
 
     IGNORED = auto()
     SUMMED = auto()
-    """Their sizes count, the volumes do not count as containers."""
+    """Image volume sizes are added, but the volumes do not count as containers."""
     COUNTED = auto()
-    """Their sizes count, and each volume counts like a container."""
+    """Image volume sizes are added, and each volume counts as a container."""
 
 
 class GroupCycle(Enum):
@@ -68,38 +68,38 @@ class Facts(Struct, frozen=True):
     node_order_is_random: bool
     """The initial node list is read in hash map order, which changes each time the scheduler starts."""
     taint_reason_names_the_taint: bool
-    """TaintToleration's reason holds key and value of the first untolerated taint."""
+    """TaintToleration's reason includes the key and value of the first untolerated taint."""
     balance_is_relative: bool
-    """NodeResourcesBalancedAllocation scores how the pod changes the balance, not the balance it leaves."""
+    """NodeResourcesBalancedAllocation scores the change in balance, not the resulting balance."""
     image_volumes: ImageVolumes
     in_use_by_whole_pod: bool
     """A bound pod's usage is the maximum of three whole-pod sums instead of a sum of per-container maximums."""
     every_csi_driver_must_be_present: bool
     """With VolumeLimitScaling, any CSIDriver missing from a node blocks it, not only drivers that opt in."""
     portworx_by_annotation: bool
-    """Portworx volumes count for their CSI driver only on nodes whose CSINode says so."""
+    """Portworx volumes count toward their CSI driver's limit only if the node's CSINode marks them as migrated."""
     declared_features_reason_lists_them: bool
     """NodeDeclaredFeatures names the features that a node lacks."""
     declared_features: frozenset[str]
-    """Features that NodeDeclaredFeatures infers from a pod that is to be scheduled."""
+    """The features that NodeDeclaredFeatures infers from the pod being scheduled."""
     known_features: frozenset[str] | None
     """The node features that it recognizes, assuming a sorted list. None means all features, in any order."""
     devices: DeviceRules
     """How devices are allocated."""
     deallocation_is_told: bool
-    """DynamicResources says in PostFilter that there is nothing to deallocate."""
+    """DynamicResources reports in PostFilter that there is nothing to deallocate."""
     preemption_is_told: bool
-    """The event of a pod that preempts names the node and how many victims there are."""
+    """A preemptor's event includes the node name and the number of victims."""
     strategy_needs_its_curve: bool
     """NodeResourcesFitArgs are rejected if `type` and `requestedToCapacityRatio` are inconsistent."""
     overflow_names_the_scores: bool
     """The error for overflowing score weights names the kind of score."""
     binding_timeout_is_known: bool
-    """DynamicResourcesArgs have a bindingTimeout."""
+    """DynamicResourcesArgs has a `bindingTimeout` field."""
     unknown_points: frozenset[str]
-    """Extension points that a configuration of this version does not know."""
+    """Extension points that this version's configuration does not support."""
     terms_keep_their_namespace_selector: bool
-    """A namespace selector of an incoming pod's affinity term matches unknown namespaces by NotIn and DoesNotExist."""
+    """In an incoming pod's affinity terms, NotIn and DoesNotExist namespace selectors match unknown namespaces."""
     every_budget_is_charged: bool
     """A victim counts against all matching PDBs, not only up to the first one that it violates."""
     unstarted_pods_read_the_clock: bool
@@ -134,7 +134,7 @@ class Facts(Struct, frozen=True):
     admission: AdmissionFacts
     """The API server's validation rules and messages."""
     nominated_pods_take_hints: bool
-    """Batching keeps a hint even for a pod that has a nominated node, which is tried instead."""
+    """Batching keeps a hint even for a pod with a nominated node. The nominated node is tried instead of the hint."""
     batches_score_the_last_node_again: bool
     """Batching rescores the last selected node if it is still feasible, instead of discarding the batch."""
     requests: ResizeRules = ResizeRules()

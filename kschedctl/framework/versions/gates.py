@@ -24,7 +24,7 @@ class FeatureGate(Struct, frozen=True):
     default: bool
     stage: Stage
     locked: bool = False
-    """Whether the default cannot be changed."""
+    """Whether the gate is locked to its default."""
     needs: tuple[str, ...] = ()
     """The gates that this one depends on."""
     simulated: bool = True

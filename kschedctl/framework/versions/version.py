@@ -1,4 +1,4 @@
-"""A version of kube-scheduler as a value."""
+"""The value type for a kube-scheduler version."""
 
 from __future__ import annotations
 

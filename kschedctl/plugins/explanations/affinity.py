@@ -131,7 +131,7 @@ class _Place:
 
 
 def _unmet(state: FilterState, places: Sequence[_Place]) -> Iterator[Detail]:
-    """The required affinity terms that a row does not meet."""
+    """Yield a detail for each required affinity term that a row does not satisfy."""
     first = state.self_match and not any(place.counter.counts.any() for place in places)
     for term, place in zip(state.terms.required, places, strict=True):
         if place.code < 0:
@@ -222,7 +222,7 @@ def _elsewhere(term: AffinityTerm, counter: TermCounter, cluster: ClusterState) 
 
 
 def _namespaces_with(term: AffinityTerm, cluster: ClusterState) -> set[str]:
-    """Namespaces with running pods that the label selector of a term matches."""
+    """Return the namespaces with running pods that match a term's label selector."""
     table = cluster.pods
     meant = table.classes.groups.matching(term.selector)
     groups = table.classes.group[table.pod_class[table.node >= 0]]

@@ -14,7 +14,7 @@ from kschedctl.objects.selectors import Selector, SelectorError
 Constraints = Callable[
     [PodRecord, ClusterState], tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]
 ]
-"""The hard constraints that apply to a pod, with what each selects; raises SelectorError."""
+"""A function that returns a pod's hard constraints and their selectors. It may raise SelectorError."""
 
 
 class SpreadHints:

@@ -46,7 +46,7 @@ RESTRICTIONS = (
     Interest(Resource.NODE, Action.ADD),
     Interest(Resource.PERSISTENT_VOLUME_CLAIM, Action.ADD, _named_claim),
 )
-"""VolumeRestrictions."""
+"""The queueing hints for VolumeRestrictions."""
 
 
 def _migration_changes(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
@@ -83,7 +83,7 @@ BINDING = (
     Interest(Resource.CSI_DRIVER, Action.UPDATE, _capacity_ignored),
     Interest(Resource.CSI_STORAGE_CAPACITY, _MADE_OR_CHANGED, _capacity_grows),
 )
-"""VolumeBinding."""
+"""The queueing hints for VolumeBinding."""
 
 
 def _waits_for_consumer(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
@@ -105,7 +105,7 @@ ZONE = (
     Interest(Resource.PERSISTENT_VOLUME_CLAIM, _MADE_OR_CHANGED, _named_claim),
     Interest(Resource.PERSISTENT_VOLUME, _MADE_OR_CHANGED, _zones_change),
 )
-"""VolumeZone."""
+"""The queueing hints for VolumeZone."""
 
 
 def _detaches(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
@@ -140,4 +140,4 @@ LIMITS = (
     Interest(Resource.PERSISTENT_VOLUME_CLAIM, Action.ADD, _own_claim),
     Interest(Resource.VOLUME_ATTACHMENT, Action.DELETE, _attachment_ends),
 )
-"""NodeVolumeLimits."""
+"""The queueing hints for NodeVolumeLimits."""

@@ -32,17 +32,17 @@ class Derived(Struct, frozen=True):
 def ordered_tokens(
     names: Sequence[str], derivations: Mapping[str, Derived], first: int, width: int
 ) -> dict[str, str]:
-    """Return a replacement for each name, sorted as the names are, derived ones derived alike.
+    """Return a replacement for each name, preserving the sort order and how names derive from each other.
 
-    A name that sorts between derived ones continues the replacement of the one before it: `-` sorts before
-    every letter and digit, so it comes before the next. Where order and derivation cannot both be had, order wins
-    for names that begin with what they are made of. PVC names do not take part in the order.
+    A name that sorts between two derived names extends the first one's replacement. Because `-` sorts before
+    every letter and digit, it still precedes the second. If order and derivation conflict, order wins for names
+    that start with the name they derive from. The order of PVC names is not preserved.
 
     Args:
-        names: sorted, each once, with everything that they are made of.
-        derivations: what some of them are made of; none is made of itself.
-        first: number of the first replacement.
-        width: digits of the numbers.
+        names: The sorted, unique names, including every name that they derive from.
+        derivations: The parts of each derived name. No name derives from itself.
+        first: The number of the first replacement.
+        width: The number of digits in each number.
     """
     tokens = _tokens(names, derivations, first, width)
     if _sorted_alike(names, derivations, tokens):
@@ -56,7 +56,7 @@ def _tokens(
 ) -> dict[str, str]:
     tokens: dict[str, str] = {}
     claims = []
-    owner, anchor = "", ""  # what the last derived name is made of in the end, and its replacement
+    owner, anchor = "", ""  # the root owner of the last derived name, and that name's replacement
     for number, name in enumerate(names, start=first):
         derived = derivations.get(name)
         if derived is None or not (derived.is_claim or derived.inner in tokens):
@@ -67,7 +67,7 @@ def _tokens(
         else:
             owner = owner if derived.inner in derivations else derived.inner
             tokens[name] = anchor = f"{tokens[derived.inner]}{derived.suffix}"
-    for name, derived in sorted(claims, key=lambda entry: len(entry[0])):  # the inner name is shorter
+    for name, derived in sorted(claims, key=lambda entry: len(entry[0])):  # shorter inner names first
         tokens[name] = f"{derived.prefix}{tokens[derived.inner]}{derived.suffix}"
     return tokens
 

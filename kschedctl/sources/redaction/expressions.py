@@ -70,7 +70,7 @@ def compares_alone(expression: str) -> bool:
 
 
 def compared_texts(expression: str) -> Iterator[str]:
-    """The texts that attributes are compared with."""
+    """Yield the strings that an expression compares attributes with."""
     for _, text in _compared(expression):
         yield text
 

@@ -233,7 +233,7 @@ def texts_of(type_: type[msgspec.Struct]) -> frozenset[str]:
 
 
 def kept(type_: type[msgspec.Struct]) -> frozenset[str]:
-    """The fields of a type that are known to be harmless."""
+    """Return the fields of a type that are known to be safe to keep."""
     return frozenset((*KEPT.get(type_, ()), *(TOP_LEVEL if issubclass(type_, m.TopLevel) else ())))
 
 

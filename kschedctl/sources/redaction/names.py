@@ -70,25 +70,25 @@ class Names(Protocol):
     """Supplies the replacement for each name. An empty name stays empty."""
 
     def plain(self, sort: Sort, name: str) -> str:
-        """The replacement of a cluster-wide name."""
+        """Return the replacement for a cluster-scoped name."""
 
     def namespace(self, name: str) -> str:
-        """The replacement of a namespace."""
+        """Return the replacement for a namespace."""
 
     def local(self, namespace: str, name: str) -> str:
-        """The replacement of the name of a namespaced object of any kind."""
+        """Return the replacement for the name of a namespaced object of any kind."""
 
     def derived(self, namespace: str, name: str, parts: Derived) -> None:
-        """Say that `name` is made of another local name: `prefix + inner + suffix`."""
+        """Record that `name` is derived from another local name: `prefix + inner + suffix`."""
 
     def compared(self, key: str) -> None:
-        """Say that values of a label are compared as numbers."""
+        """Record that a label's values are compared as numbers."""
 
     def value(self, key: str, value: str) -> str:
-        """The replacement of the value of a label."""
+        """Return the replacement for a label value."""
 
     def image(self, image: str) -> str:
-        """The replacement of an image name."""
+        """Return the replacement for an image name."""
 
     def text(self, text: str) -> str:
         """Replace an arbitrary string, preserving equality and order."""
@@ -97,13 +97,13 @@ class Names(Protocol):
         """Replace a volume handle part by part, because its structure affects scheduling."""
 
     def address(self, address: str) -> str:
-        """The replacement of an address of a node."""
+        """Return the replacement for a node address."""
 
     def selector(self, expression: str) -> str:
         """Replace the compared literals in a device selector."""
 
     def device_text(self, text: str) -> str:
-        """The replacement of a text that selectors may compare with."""
+        """Return the replacement for a string that device selectors may compare with."""
 
 
 class Collected(Struct):
@@ -112,9 +112,9 @@ class Collected(Struct):
     plains: dict[Sort, set[str]] = field(default_factory=lambda: defaultdict(set))
     namespaces: set[str] = field(default_factory=set)
     locals: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
-    """By namespace."""
+    """The names of namespaced objects, by namespace."""
     derivations: dict[tuple[str, str], Derived] = field(default_factory=dict)
-    """`(namespace, name)` -> what it is made of."""
+    """The parts of each derived name, by `(namespace, name)`."""
     compared_keys: set[str] = field(default_factory=set)
     """Labels whose values are compared as numbers."""
     values: set[str] = field(default_factory=set)
@@ -129,31 +129,31 @@ class Collected(Struct):
     """Whether a device selector inspects strings, in which case they cannot be replaced."""
 
     def plain(self, sort: Sort, name: str) -> str:
-        """Note a cluster-wide name."""
+        """Record a cluster-scoped name."""
         self.plains[sort].add(name)
         return name
 
     def namespace(self, name: str) -> str:
-        """Note a namespace."""
+        """Record a namespace."""
         self.namespaces.add(name)
         return name
 
     def local(self, namespace: str, name: str) -> str:
-        """Note the name of a namespaced object."""
+        """Record the name of a namespaced object."""
         self.locals[namespace].add(name)
         return name
 
     def derived(self, namespace: str, name: str, parts: Derived) -> None:
-        """Note what a name is made of, and both of the names."""
+        """Record a derived name, its parts, and the name that it is derived from."""
         self.locals[namespace] |= {name, parts.inner}
         self.derivations.setdefault((namespace, name), parts.with_volume_name(self.text))
 
     def compared(self, key: str) -> None:
-        """Note a label whose values are compared as numbers."""
+        """Record a label whose values are compared as numbers."""
         self.compared_keys.add(key)
 
     def value(self, key: str, value: str) -> str:
-        """Note the value of a label."""
+        """Record a label value."""
         if key in TOPOLOGY_LABELS:
             self.zones |= {zone.strip() for zone in value.split(ZONE_SEPARATOR)}
         else:
@@ -161,45 +161,45 @@ class Collected(Struct):
         return value
 
     def image(self, image: str) -> str:
-        """Note an image."""
+        """Record an image name."""
         repository, tag = split_image(image.strip())
         self.repositories.add(repository)
         self.tags.add(tag)
         return image
 
     def text(self, text: str) -> str:
-        """Note a text."""
+        """Record a free-form string."""
         if text not in _WELL_KNOWN:
             self.texts.add(text)
         return text
 
     def handle(self, handle: str) -> str:
-        """Note the parts of what identifies a volume."""
+        """Record the parts of a volume handle."""
         self.texts |= {_name_in(part) for part in handle.split(_LIST_SEPARATOR)}
         return handle
 
     def address(self, address: str) -> str:
-        """Note an address."""
+        """Record an address."""
         self.addresses.add(address)
         return address
 
     def selector(self, expression: str) -> str:
-        """Note what a selector compares with, and whether it does more than that."""
+        """Record the strings that a selector compares with, and whether it does more than compare them."""
         self.looks_into_texts |= not compares_alone(expression)
         self.device_texts |= set(compared_texts(expression))
         return expression
 
     def device_text(self, text: str) -> str:
-        """Note a text of a device."""
+        """Record a string from a device."""
         self.device_texts.add(text)
         return text
 
 
 class Replacements:
-    """The replacements of collected names.
+    """The replacements for the collected names.
 
     Attributes:
-        originals: replacement -> name, for each that is replaced as a whole.
+        originals: The original name for each replacement, for names that are replaced as a whole.
     """
 
     def __init__(self, collected: Collected) -> None:
@@ -210,7 +210,7 @@ class Replacements:
         self._locals = self._local_names(collected)
         nodes = self._plains.get(Sort.NODE, {})
         parts = {part for zone in collected.zones - nodes.keys() for part in zone.split("-")}
-        # Together, since domains are taken in the order of their names, be they zones or not.
+        # Rank zones and other label values together, since topology domains are processed in name order.
         self._domains = self._ranked("v", parts | collected.values - nodes.keys() - collected.zones)
         self._zones = collected.zones
         self._compared = collected.compared_keys
@@ -222,15 +222,15 @@ class Replacements:
         self._device_texts = self._ranked("w", device_texts - nodes.keys()) | nodes
 
     def plain(self, sort: Sort, name: str) -> str:
-        """The replacement of a cluster-wide name."""
+        """Return the replacement for a cluster-scoped name."""
         return self._plains[sort][name] if name else ""
 
     def namespace(self, name: str) -> str:
-        """The replacement of a namespace."""
+        """Return the replacement for a namespace."""
         return self._namespaces.get(name, name)
 
     def local(self, namespace: str, name: str) -> str:
-        """The replacement of the name of a namespaced object."""
+        """Return the replacement for the name of a namespaced object."""
         return self._locals[namespace, name] if name else ""
 
     def derived(self, namespace: str, name: str, parts: Derived) -> None:
@@ -261,7 +261,7 @@ class Replacements:
         return f"{before}{replaced}{separator}{self._tags.get(tag, tag)}{after}"
 
     def text(self, text: str) -> str:
-        """The replacement of a text."""
+        """Return the replacement for a free-form string."""
         return self._texts.get(text, text)
 
     def handle(self, handle: str) -> str:
@@ -275,7 +275,7 @@ class Replacements:
         return _LIST_SEPARATOR.join(found)
 
     def address(self, address: str) -> str:
-        """The replacement of an address."""
+        """Return the replacement for an address."""
         return self._addresses.get(address, address)
 
     def selector(self, expression: str) -> str:
@@ -283,7 +283,7 @@ class Replacements:
         return with_texts(expression, self.device_text)
 
     def device_text(self, text: str) -> str:
-        """The replacement of a text of a device."""
+        """Return the replacement for a string from a device."""
         return self._device_texts.get(text, text)
 
     def _counted_addresses(self, addresses: set[str]) -> dict[str, str]:
@@ -296,7 +296,7 @@ class Replacements:
         return found
 
     def _zone(self, value: str) -> str:
-        """A zone or region, part by part: a region is the first parts of its zones."""
+        """Replace a zone or region name part by part, so that a region remains a prefix of its zones."""
         zone = value.strip()
         if label_value_problems(zone):
             return value
@@ -312,7 +312,7 @@ class Replacements:
         return ranked
 
     def _ranked_between(self, namespaces: set[str]) -> dict[str, str]:
-        """Replacements in the order of the names, around those that are kept."""
+        """Return replacements that preserve the namespaces' sort order, including relative to unredacted ones."""
         groups: dict[str, list[str]] = defaultdict(list)
         for name in namespaces - {*_NAMESPACES_AFTER, ""}:
             kept = [known for known in _NAMESPACES_AFTER if _list_key(known) < _list_key(name)]
@@ -352,7 +352,7 @@ def _name_in(part: str) -> str:
 
 
 def split_image(image: str) -> tuple[str, str]:
-    """Return repository and tag or digest; a colon before the last slash belongs to a port."""
+    """Split an image name into repository and tag or digest. A colon before the last slash marks a port."""
     repository, at, digest = image.partition("@")
     if at:
         return repository, digest

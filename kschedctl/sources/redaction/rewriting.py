@@ -24,11 +24,11 @@ class Scope(Struct, frozen=True):
 
 
 Rule = Callable[[Any, Scope], Any]
-"""Returns a struct with the names of its own fields replaced; the structs in it have been rewritten."""
+"""A function that replaces the names in a struct's own fields. Its nested structs are already rewritten."""
 
 
 def rewrite(value: _S, scope: Scope, rules: dict[type, Rule]) -> _S:
-    """Return the struct with the rules applied from the inside out."""
+    """Return the struct with the rules applied, innermost structs first."""
     changes: dict[str, Any] = {
         name: _opaque(getattr(value, name), scope) for name in opaque_fields(type(value))
     }
@@ -61,7 +61,7 @@ def _opaque(value: Any, scope: Scope) -> Any:
 
 @cache
 def _nested(type_: type[msgspec.Struct]) -> tuple[str, ...]:
-    """The fields that hold structs or tuples of structs."""
+    """Return the names of the fields that hold structs or tuples of structs."""
     info = inspect.type_info(type_)
     fields = info.fields if isinstance(info, inspect.StructType) else ()
     return tuple(field.name for field in fields if _holds_struct(field.type))

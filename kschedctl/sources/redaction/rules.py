@@ -1,4 +1,4 @@
-"""Which fields hold names, type by type."""
+"""Redaction rules: the fields of each type that contain names."""
 
 from __future__ import annotations
 
@@ -408,4 +408,4 @@ RULES: Final[dict[type, Rule]] = {
         zone_id=label_value(karpenter_labels.ZONE_ID, subnet.zone_id, scope),
     ),
 }
-"""Type -> rule."""
+"""The redaction rule for each type."""

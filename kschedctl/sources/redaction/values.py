@@ -56,7 +56,7 @@ _DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 
 def object_name(kind: str, name: str, scope: Scope) -> str:
-    """The replacement of the name of an object, or of a reference to it."""
+    """Return the replacement for an object's name, or for a reference to it."""
     if kind in KEPT_KINDS or not name:
         return name
     if kind in ("NodePool", "EC2NodeClass"):  # nodes refer to them by label
@@ -76,7 +76,7 @@ def uid(text: str, scope: Scope) -> str:
 
 
 def label_value(key: str, value: str, scope: Scope) -> str:
-    """The replacement of a value of a label."""
+    """Return the replacement for a label value."""
     if key in _KEPT_LABELS or not value:
         return value
     if key in _UID_LABELS:
@@ -89,7 +89,7 @@ def label_value(key: str, value: str, scope: Scope) -> str:
 
 
 def labels(pairs: Mapping[str, str], scope: Scope) -> dict[str, str]:
-    """Labels, or a selector written as labels."""
+    """Replace the values in a label map or an equality-based selector."""
     return {key: label_value(key, value, scope) for key, value in pairs.items()}
 
 

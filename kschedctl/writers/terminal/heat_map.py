@@ -33,7 +33,7 @@ def heat_map_part(found: HeatMap, look: Look, medium: Medium) -> RenderableType:
     margin = max(map(len, [*names, safe_text(found.row_title)]), default=0) + GAP
     columns = _names(found.columns, look)
     texts = [cell.text for row in found.cells for cell in row if cell]
-    width = max(map(len, [*columns, *texts]), default=1) + GAP  # the shade, and the space after it
+    width = max(map(len, [*columns, *texts]), default=1) + GAP  # for the shade and the space after it
     room = max((look.width - margin) // (width + 1), 1)
     values = room >= min(len(columns), _LEAST_COLUMNS)
     lines = [Text(f"{safe_text(found.title)}; columns: {safe_text(found.column_title)}", "dim")]

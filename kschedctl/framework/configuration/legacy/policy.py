@@ -164,7 +164,7 @@ class _Work:
         elif ratio is not None or name in STRATEGIES:
             self._score_by_resources(priority, ratio, where)
         elif name in SCORES:
-            # The weight of EvenPodsSpreadPriority wins over that of priorities by selector.
+            # EvenPodsSpreadPriority's weight overrides the weights of selector-based priorities.
             if name not in BY_SELECTOR or SCORES[name] not in self.scores:
                 self.scores[SCORES[name]] = priority.weight
         elif name in LOST_PRIORITIES:

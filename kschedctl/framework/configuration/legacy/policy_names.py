@@ -21,7 +21,7 @@ FILTERS: Final[Mapping[str, tuple[str, ...]]] = {
     "PodFitsResources": ("NodeResourcesFit",),
     "PodToleratesNodeTaints": ("TaintToleration",),
 }
-"""Predicate -> the plugins that filter by it."""
+"""The Filter plugins that implement each predicate."""
 
 IN_OTHER_WORDS: Final[Mapping[str, tuple[str, str]]] = {
     "CheckNodeCondition": ("TaintToleration", "node conditions are now taints"),
@@ -34,10 +34,10 @@ IN_OTHER_WORDS: Final[Mapping[str, tuple[str, str]]] = {
     "MaxGCEPDVolumeCount": ("NodeVolumeLimits", "it counts such volumes by their CSI driver"),
     "PodToleratesNodeNoExecuteTaints": ("TaintToleration", "it handles all taint effects"),
 }
-"""Predicate -> the plugin that does its work in another way, and how."""
+"""For each predicate without a direct equivalent, the replacement plugin and an explanation."""
 
 ALWAYS: Final = frozenset({"CheckNodeUnschedulable", "PodToleratesNodeTaints"})
-"""Predicates that a Policy could not leave out."""
+"""Predicates that a Policy could not disable."""
 
 DEFAULT_PREDICATES: Final = (
     "CheckNodeUnschedulable",
@@ -62,7 +62,7 @@ SCORES: Final[Mapping[str, str]] = {
     "ServiceSpreadingPriority": "PodTopologySpread",
     "TaintTolerationPriority": "TaintToleration",
 }
-"""Priority -> the plugin that scores by it."""
+"""The Score plugin that implements each priority."""
 
 STRATEGIES: Final[Mapping[str, str]] = {
     "LeastRequestedPriority": "LeastAllocated",
@@ -70,7 +70,7 @@ STRATEGIES: Final[Mapping[str, str]] = {
     "RequestedToCapacityRatio": "RequestedToCapacityRatio",
     "RequestedToCapacityRatioPriority": "RequestedToCapacityRatio",
 }
-"""Priority -> the scoring strategy of NodeResourcesFit."""
+"""The NodeResourcesFit scoring strategy that implements each priority."""
 
 BY_SELECTOR: Final = frozenset({"SelectorSpreadPriority", "ServiceSpreadingPriority"})
 """Priorities that are replaced by the default constraints of PodTopologySpread."""

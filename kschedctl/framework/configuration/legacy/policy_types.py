@@ -46,14 +46,14 @@ class ShapePoint(_PolicyObject, frozen=True):
 
 
 class RatioResource(_PolicyObject, frozen=True):
-    """A resource with its weight; 0 stands for 1."""
+    """A resource and its weight. A weight of 0 means 1."""
 
     name: str = ""
     weight: int = 0
 
 
 class RatioArguments(_PolicyObject, frozen=True):
-    """Scores by how full a node becomes."""
+    """The requestedToCapacityRatio arguments, which score nodes by utilization."""
 
     shape: tuple[ShapePoint, ...] = ()
     resources: tuple[RatioResource, ...] = ()

@@ -17,7 +17,7 @@ _BETA: Final = tuple(f"{GROUP}/{version}" for version in VERSIONS)
 _POLICY: Final = "Policy"
 _POLICY_GROUPS: Final = ("v1", f"{GROUP}/v1")
 _POLICY_KEY: Final = "policy.cfg"
-"""The key under which kube-scheduler found a Policy in a ConfigMap."""
+"""The ConfigMap key from which kube-scheduler read a Policy."""
 
 
 def is_legacy(data: Mapping[str, Any]) -> bool:
