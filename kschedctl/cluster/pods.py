@@ -139,7 +139,7 @@ class PodTable:
 
     def drop_last(self, count: int = 1) -> None:
         """Undo `add` for the last `count` pods, which must be unassigned. Only `ClusterState` may call this."""
-        assert max(self.node[-count:].tolist()) < 0, "a pod is on a node"
+        assert max(self.node[-count:].tolist()) < 0, "cannot drop a pod that is assigned to a node"
         del self.records[-count:]
         self._by_template.keep(len(self.records))
 
@@ -147,7 +147,7 @@ class PodTable:
         """Replace a pod with a version that differs only in status fields that affect no column."""
         before = self.records[pod]
         alike = version.spec is before.pod.spec and version.labels == before.pod.labels
-        assert alike or before.pod_class is self.classes.of(version), "the pod counts otherwise than before"
+        assert alike or before.pod_class is self.classes.of(version), "the pod's class has changed"
         record = self.records[pod] = PodRecord(pod, version, before.pod_class)
         self.restated.append(pod)
         return record

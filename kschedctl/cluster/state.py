@@ -175,7 +175,7 @@ class ClusterState:
 
         The pod is treated as bound immediately, so it also gets the node labels that binding copies.
         """
-        assert self.pods.node[pod] < 0, "the pod is on a node already"
+        assert self.pods.node[pod] < 0, "the pod is already assigned to a node"
         self.drop_nomination(pod)
         before = self.pods.records[pod]
         self._copy_labels(before, row)
@@ -199,8 +199,8 @@ class ClusterState:
         if not copies:
             return
         (row,) = {int(self.pods.node[pod]) for pod in pods}
-        assert row >= 0, "the pods are on no node"
-        assert len(copies) % len(pods) == 0, "the last round is not whole"
+        assert row >= 0, "the pods are not assigned to a node"
+        assert len(copies) % len(pods) == 0, "len(copies) must be a multiple of len(pods)"
         rounds, first = len(copies) // len(pods), len(self.pods)
         classes = [self.pods.records[pod].pod_class for pod in pods] * rounds
         records = self.pods.add_all(copies, classes)
@@ -291,7 +291,7 @@ class ClusterState:
         Pass `for_good=False` for a temporary removal, which skips the `on_removal` callbacks.
         """
         row = int(self.pods.node[pod])
-        assert row >= 0, "the pod is on no node"
+        assert row >= 0, "the pod is not assigned to a node"
         busy = self._ports_busy(pod, row)
         place = self.usage.remove(pod, row)
         self.pods.node[pod] = -1
@@ -331,7 +331,7 @@ class ClusterState:
         those results are ignored.
         """
         before, start = self.present, self.next_start
-        assert not any(self.usage.pods[row] for row in rows), "pods are on a node that is to be lost"
+        assert not any(self.usage.pods[row] for row in rows), "cannot remove a node that still has pods"
         mask = before.mask.copy()
         mask[list(rows)] = False
         self.present = PresentNodes.those_of(mask, np.array(self.nodes.addition), self.nodes.zones)

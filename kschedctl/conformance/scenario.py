@@ -160,5 +160,5 @@ def _scenario(data: Mapping[str, Any]) -> GoldenScenario:
 def _object(item: Mapping[str, Any]) -> TopLevel:
     kind = BY_GVK.get((item["apiVersion"], item["kind"]))
     if kind is None:
-        raise UnsupportedError(f"{item['apiVersion']} {item['kind']} is not a kind that scheduling reads")
+        raise UnsupportedError(f"unsupported kind {item['apiVersion']} {item['kind']}")
     return msgspec.convert(item, kind.type)

@@ -81,7 +81,7 @@ class DeviceSearch:
             return self._attempt.placements if self._request(0, 0) else None
         except RecursionError as error:
             raise UnsupportedError(
-                f"the claims on node {self._node.name} ask for too many devices"
+                f"the claims on node {self._node.name} request too many devices"
             ) from error
 
     def _prepare(self, claim: ClaimAsk) -> None:
@@ -260,7 +260,7 @@ class DeviceSearch:
                 hint="kube-scheduler gives up after the filterTimeout of DynamicResources",
             )
         if position.slice.skips_node_operations and self._acts_on_node():
-            self._attempt.note(ask, position, "is for nodes that declare DRAOptionalNodeOperations")
+            self._attempt.note(ask, position, "requires a node that declares DRAOptionalNodeOperations")
             return False
         return self._attempt.place(ask, position, must=must)
 

@@ -174,8 +174,8 @@ class _Lister:
         self._restarts += 1
         if self._restarts > _MAX_RESTARTS + 1:
             raise ClusterError(
-                f"{self._reader.connection}: the list of {self._kind.plural} expires before it is read",
-                hint="a larger --chunk-size needs fewer requests",
+                f"{self._reader.connection}: the list of {self._kind.plural} keeps expiring before it is complete",
+                hint="increase --chunk-size to send fewer requests",
             )
         text = f"the list of {self._kind.plural} expired and was restarted"
         self._listing = Listing(notes=[Note(code="list-restarted", text=text)], namespace=self._namespace)

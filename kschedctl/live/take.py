@@ -189,7 +189,7 @@ def _nodes_that_appeared(
     notes = []
     if appeared:
         names = names_text(appeared, _NAMED)
-        text = f"pods were bound to nodes that joined meanwhile, so the nodes were read again: {names}"
+        text = f"listed nodes again because pods were bound to nodes that had just joined: {names}"
         notes.append(Note(code="nodes-listed-again", text=text))
     if still:
         text = f"pods are on nodes that no longer exist: {names_text(sorted(still), _NAMED)}"

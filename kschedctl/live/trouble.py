@@ -49,7 +49,7 @@ def impersonation(who: str, as_user: str, message: str) -> ClusterError:
     """Describe a denied impersonation."""
     return ClusterError(
         f"{who}: cannot impersonate {as_user} (403): {message}",
-        hint="your role needs the verb impersonate on these users and groups",
+        hint="your role needs the impersonate verb on these users and groups",
     )
 
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
 
 
-LEFT_OUT: Final = "left out without a reason"
+LEFT_OUT: Final = "filtered out, no reason given"
 """The reason reported for a node that an extender omits from its response."""
 
 

@@ -9,7 +9,7 @@ def error_of_made_up(decision: Decision) -> str:
     """Return the error message for a decision that selected a nonexistent node."""
     node = str(decision.selected_node)
     return (
-        f'extender "{decision.made_up[node]}" sent back a node "{node}" that the cluster does not have; '
+        f'extender "{decision.made_up[node]}" returned node "{node}", which is not in the cluster; '
         "kube-scheduler would bind the pod to it, where it cannot run"
     )
 

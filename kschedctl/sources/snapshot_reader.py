@@ -101,7 +101,7 @@ def _check_time(taken_at: str) -> None:
 def _check_version(text: memoryview | bytes | msgspec.Raw) -> None:
     version = _envelope.decode(text).api_version
     if version != API_VERSION:
-        message = f"this is a snapshot of version {version}, and only {API_VERSION} can be read"
+        message = f"unsupported snapshot version {version}; expected {API_VERSION}"
         raise ShapeError([Mismatch(("apiVersion",), message)])
 
 

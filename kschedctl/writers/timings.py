@@ -73,11 +73,11 @@ def metrics_text(timings: Timings) -> str:
         *_histogram(_PLUGIN, "Duration of one plugin call, across all nodes.", plugins),
         *_histogram(_POINT, "Duration of all plugins at an extension point in one attempt.", points),
         *_histogram(_ATTEMPT, "Duration of one scheduling attempt.", attempts),
-        *_head(_ATTEMPTS, "Attempts to schedule a pod.", "counter"),
+        *_head(_ATTEMPTS, "Number of attempts to schedule pods.", "counter"),
         *(f"{_ATTEMPTS}{_labels(labels)} {series.count}" for labels, series in _sorted(attempts)),
     ]
     if timings.pending:
-        lines += _head(_PENDING, "Pods that are left in a queue at the end.", "gauge")
+        lines += _head(_PENDING, "Number of pods still pending at the end, by queue.", "gauge")
         lines += [
             f"{_PENDING}{_labels({'queue': queue})} {count}" for queue, count in timings.pending.items()
         ]

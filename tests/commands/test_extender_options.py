@@ -71,7 +71,7 @@ def test_an_extender_is_a_reason(explain, server):
     reasons = [(reason["plugin"], reason["text"], reason["nodes"]) for reason in answer["reasons"]]
     assert reasons == [
         (server.url, "no license", ["n1"]),
-        (server.url, "left out without a reason", ["n3"]),
+        (server.url, "filtered out, no reason given", ["n3"]),
     ]
     statuses = {one["name"]: one["status"] for one in answer["nodes"]}
     assert statuses["n1"] == {"plugin": "", "code": "Unschedulable", "reasons": ["no license"]}
@@ -93,7 +93,7 @@ def test_forms_for_people_name_the_extender(explain, server, form):
     done = explain("--allow-extenders", "-o", form)
     assert done.code == 1
     assert "no license" in done.out
-    assert "left out without a reason" in done.out
+    assert "filtered out, no reason given" in done.out
 
 
 def test_a_recording_answers_offline(explain, server, tmp_path):

@@ -194,7 +194,7 @@ def test_a_pod_is_not_placed_on_a_node_that_is_made_up():
     refused = place(decision)
     assert (refused.code, decision.takes_made_up) == (Code.ERROR, True)
     assert refused.message == (
-        f'extender "{URL}" sent back a node "n9" that the cluster does not have; '
+        f'extender "{URL}" returned node "n9", which is not in the cluster; '
         "kube-scheduler would bind the pod to it, where it cannot run"
     )
 

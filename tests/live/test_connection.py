@@ -164,7 +164,7 @@ class TestImpersonation:
         connection = connect(str(kubeconfig), as_user="jane", as_groups=("dev",))
         with pytest.raises(ClusterError, match=r"cannot impersonate jane, dev \(403\): users") as caught:
             take_snapshot(connection, NOW)
-        assert "verb impersonate" in caught.value.hint
+        assert "impersonate verb" in caught.value.hint
 
     def test_whoever_is_impersonated_may_lack_rights_of_another_kind(self, kubeconfig, server):
         server.always("/api/v1/nodes", status(403, "Forbidden", 'User "jane" cannot list resource "nodes"'))

@@ -165,7 +165,9 @@ class TestExpiredPages:
         first = first_pods_page(server)
         expired = status(410, "Expired", "The provided continue parameter is too old")
         server.plan(PODS, first, expired, first, expired, first, expired)
-        with pytest.raises(ClusterError, match="the list of pods expires before it is read") as caught:
+        with pytest.raises(
+            ClusterError, match="the list of pods keeps expiring before it is complete"
+        ) as caught:
             take(admin)
         assert "--chunk-size" in caught.value.hint
 

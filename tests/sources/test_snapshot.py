@@ -161,7 +161,7 @@ def test_the_schema_in_the_package_is_fresh(golden):
 BROKEN = {
     "another version": (
         lambda d: d.update(apiVersion="kschedctl.dev/v9"),
-        "apiVersion: this is a snapshot of version kschedctl.dev/v9, and only kschedctl.dev/v1alpha1 can be",
+        "apiVersion: unsupported snapshot version kschedctl.dev/v9; expected kschedctl.dev/v1alpha1",
     ),
     "no such template": (lambda d: d["pods"][1].update(template=7), "pods[1].template: pod template"),
     "negative template": (lambda d: d["pods"][1].update(template=-1), "pods[1].template: pod template"),

@@ -78,7 +78,7 @@ def _top(title: str) -> str:
         id="filter",
         type="search",
         placeholder="Filter by node, reason or workload",
-        aria_label="Show only rows and nodes with these words",
+        aria_label="Filter rows and nodes by keyword",
     )
     save = element("button", "Save JSON", type="button", id="save", title="Download this report as JSON")
     tools = element("div", filter_, save, class_="tools", role="search", hidden="")
