@@ -44,6 +44,7 @@ class Column(Struct, frozen=True):
         alarming: Highlight nonzero values.
         plain: Omit the title when rows are printed as a list.
         verbatim: Keep the title's case because it is a name from the input.
+        detail: Leave the column to `-o wide` if names would have to be truncated otherwise.
     """
 
     title: str
@@ -55,6 +56,7 @@ class Column(Struct, frozen=True):
     alarming: bool = False
     plain: bool = False
     verbatim: bool = False
+    detail: bool = False
 
     @property
     def heading(self) -> str:

@@ -122,7 +122,7 @@ def _waves(report: Drain) -> Table:
         Column("wave", CellKind.NUMBER, merged=True),
         Column("workload", CellKind.NAME_CUT),
         Column("pods", CellKind.NUMBER),
-        Column("from", CellKind.NAMES),
+        Column("from", CellKind.NAMES, detail=True),
         Column("to", CellKind.NAMES),
         *([Column("delayed by PDB", CellKind.NAME_CUT)] if waited else []),
     ]

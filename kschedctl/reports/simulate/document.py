@@ -163,7 +163,7 @@ def _evictions(evictions: Sequence[EvictedVictim]) -> Table:
         Column("preempted", CellKind.NAME_CUT),
         Column("priority", CellKind.NUMBER, optional=True),
         Column("node", CellKind.NAMES),
-        Column("by", CellKind.NAME_CUT),
+        Column("by", CellKind.NAME_CUT, detail=True),
         Column("moves to", CellKind.NAMES),
     ]
 

@@ -10,7 +10,6 @@ from kschedctl.reports.document import Block, Only
 from kschedctl.reports.medium import BRIEF, FULL, UNLIMITED, Medium
 from kschedctl.reports.rooms.fragmentation_blocks import fragmentation_blocks
 from kschedctl.reports.rooms.histogram import room_blocks
-from kschedctl.reports.rooms.model import NodeRoom
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad, Simulation
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Share, Table
@@ -29,15 +28,15 @@ _ALWAYS_SHOWN: Final = ("cpu", "memory")
 
 
 def load_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation) -> Iterator[Block]:
-    """Yield utilization before and after. Only values that changed get a bar."""
+    """Yield utilization before and after. If nothing changed, there are no bars."""
     used = [r for r in report.load if r.resource in _ALWAYS_SHOWN or (r.after and r.after.requested)]
     if not used:
         return
     told = sentences.not_counted(report.not_counted)
-    yield _totals(used, [told] if told else [])
+    still = not any(map(_changed, used))
+    yield _totals(used, [told] if told else [], drawn=not still)
     main = [r for r in used if r.resource in _ALWAYS_SHOWN]
     grouped = [r for r in used if r.resource in _ALWAYS_SHOWN or "/" in r.resource]  # extended resources
-    still = not any(map(_changed, used))
     closed = {node.name: node.after for node in report.not_counted if node.after}
     for media, shown in ((BRIEF, [] if still else grouped), (FULL, used)):
         for title, groups in (("zone", [r.zones for r in shown]), ("node pool", [r.pools for r in shown])):
@@ -47,9 +46,7 @@ def load_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation
     yield from fragmentation_blocks(report.fragmentation)
     for media, shown, most in ((_PICTURED, [] if still else main, _FULLEST), (_WIDE, used, None)):
         if any(r.fullest for r in shown):
-            yield Only(
-                media, partial(_fullest, shown, closed, {room.name: room for room in report.rooms}, most)
-            )
+            yield Only(media, partial(_fullest, shown, closed, most))
 
 
 def _changed(load: ResourceLoad) -> bool:
@@ -57,7 +54,7 @@ def _changed(load: ResourceLoad) -> bool:
     return before is None or after is None or before.share != after.share
 
 
-def _totals(load: Sequence[ResourceLoad], notes: Sequence[str]) -> Table:
+def _totals(load: Sequence[ResourceLoad], notes: Sequence[str], *, drawn: bool) -> Table:
     columns = [
         Column("resource", CellKind.NAME),
         Column("before", CellKind.SHARE),
@@ -66,7 +63,7 @@ def _totals(load: Sequence[ResourceLoad], notes: Sequence[str]) -> Table:
     ]
     rows = []
     for r in load:
-        shares = [_share(one, drawn=_changed(r)) for one in (r.before, r.after)]
+        shares = [_share(one, drawn=drawn) for one in (r.before, r.after)]
         rows.append(Row([r.resource, *shares, sentences.amounts(r.resource, r.after)]))
     return Table(columns, rows, limits=UNLIMITED, notes=notes)
 
@@ -86,10 +83,7 @@ def _change(change: LoadChange | None) -> str:
     return f"{sentences.percent(before)} -> {'none' if gone else sentences.percent(after)}"
 
 
-def _fullest(
-    load: Sequence[ResourceLoad], closed: Mapping[str, str], rooms: Mapping[str, NodeRoom], most: int | None
-) -> Table:
-    """Tabulate the fullest nodes. Only nodes that changed get a bar."""
+def _fullest(load: Sequence[ResourceLoad], closed: Mapping[str, str], most: int | None) -> Table:
     columns = [
         Column("resource", CellKind.NAME, merged=True),
         Column("requested", CellKind.SHARE),
@@ -98,9 +92,7 @@ def _fullest(
     rows = []
     for r in load:
         for node in r.fullest[:most]:
-            room = rooms.get(node.node)
-            changed = room is None or room.share_before(r.resource) != room.share(r.resource)
-            share = _share(Load(requested=round(node.share * 1000), allocatable=1000), drawn=changed)
+            share = _share(Load(requested=round(node.share * 1000), allocatable=1000))
             suffix = f" ({closed[node.node]})" if node.node in closed else ""
             rows.append(Row([r.resource, share, NodeNames([(node.node, suffix)])]))
     return Table(columns, rows, limits=UNLIMITED)

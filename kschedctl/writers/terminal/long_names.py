@@ -28,6 +28,11 @@ def node_cells(cells: Sequence[Cell], room: int, look: Look, *, wide: bool = Fal
     return [", ".join(names) if wide else fitted(names, room) for names in shown]
 
 
+def first_width(cell: Cell) -> int:
+    """Return the width of the first node and the count of the others."""
+    return len("".join(cell[0]) + _more(cell, wide=False)) if cell else 0
+
+
 def fitted(names: Sequence[str], width: int) -> str:
     """List as many names as fit and count the rest: `n1, n2, n3 +41`."""
     line = ", ".join(names)

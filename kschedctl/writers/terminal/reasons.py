@@ -93,12 +93,13 @@ class _Widths(Struct, frozen=True):
         title = upper_case(reasons.title)
         width = min(max(len(title), *(row.indent + len(row.text) for row in rows)), self.reason)
         room = self.room - width
-        cells = node_cells([[(name, "") for name in row.nodes] for row in rows], room, look, wide=wide)
-        counts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
-        names = [
-            cell if len(", ".join(row.nodes)) <= room else _summary(row.nodes, reasons) or cell
-            for row, cell in zip(rows, cells, strict=True)
+        summaries = [
+            () if len(", ".join(row.nodes)) <= room else _summary(row.nodes, reasons) for row in rows
         ]
+        named = [() if summary else row.nodes for row, summary in zip(rows, summaries, strict=True)]
+        cells = node_cells([[(name, "") for name in nodes] for nodes in named], room, look, wide=wide)
+        counts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
+        names = [summary or cell for summary, cell in zip(summaries, cells, strict=True)]
         return in_columns(
             [
                 Lane(

@@ -18,12 +18,15 @@ from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import Look
 from kschedctl.writers.headings import upper_case
 from kschedctl.writers.terminal.columns import GAP, Lane, in_columns
-from kschedctl.writers.terminal.long_names import fitted, node_cells, short_names
+from kschedctl.writers.terminal.long_names import first_width, fitted, node_cells, short_names
 from kschedctl.writers.terminal.wrapping import pieces
 
 _NONE: Final = "<none>"
 _BAR: Final = 10
 _LEAST: Final = 12
+_READABLE_TEXT: Final = 36
+_READABLE_NODE: Final = 20
+"""Longer node names, such as GKE's, are still easy to tell apart when truncated to this width."""
 _WEIGHTS: Final = {CellKind.TEXT: 2, CellKind.NAME_CUT: 2, CellKind.NAMES: 1}
 """The column kinds that can shrink, and their share of the spare width."""
 
@@ -32,6 +35,8 @@ def table_part(table: Table, look: Look, medium: Medium) -> RenderableType:
     """Render a table, or a list if the columns cannot fit without breaking names."""
     rows = list(table.rows[: table.limits.get(medium)])
     columns, dropped = _shown(_filled(table.columns, rows), look.width, wide=medium is Medium.WIDE)
+    omitted = [] if medium is Medium.WIDE else _details_to_omit(columns, look.width)
+    columns = [column for column in columns if column not in omitted]
     widths = _widths(columns, look.width)
     if widths is None:
         drawn = _listed(columns, rows, look)
@@ -39,6 +44,7 @@ def table_part(table: Table, look: Look, medium: Medium) -> RenderableType:
         drawn = _drawn(columns, widths, rows, look, wide=medium is Medium.WIDE)
     same = ", ".join(f"{one.column.name} {one.texts[0]}" for one in dropped if not one.zero)
     below = [*([f"Same in all rows: {same}"] if same else []), *table.notes]
+    below += [f"For the {column.title} column, see -o wide" for column in omitted]
     if left := len(table.rows) - len(rows):
         below.append(left_out(left, table.noun, medium))
     return Group(drawn, *(Text(safe_text(line), "dim") for line in below))
@@ -96,6 +102,16 @@ class _Filled(Struct, frozen=True):
         picture = _BAR + GAP if self.pictured else 0
         return max(len(self.title), picture + max(map(len, self.texts), default=0))
 
+    @property
+    def untruncated(self) -> int:
+        """The minimum width at which no name is truncated. Text may wrap, and a list may name only one node."""
+        if self.column.kind is CellKind.NAMES:
+            first = (first_width(_entries(cell)) or len(_NONE) for cell in self.cells)
+            return min(self.natural, max([len(self.title), *first]))
+        if self.column.kind is CellKind.TEXT:
+            return min(self.natural, max(self.least(broken=False), _READABLE_TEXT))
+        return self.natural
+
     def least(self, *, broken: bool) -> int:
         """Return the minimum width. `broken` allows words to break at separators."""
         if self.column.kind not in _WEIGHTS:
@@ -145,6 +161,16 @@ def _shown(columns: Sequence[_Filled], width: int, *, wide: bool) -> tuple[list[
     return shown, dropped
 
 
+def _details_to_omit(columns: Sequence[_Filled], width: int) -> list[_Filled]:
+    readable = [
+        min(column.untruncated, _READABLE_NODE)
+        if column.column.kind is CellKind.NAMES
+        else column.untruncated
+        for column in columns
+    ]
+    return [] if _needed(readable) <= width else [column for column in columns if column.column.detail]
+
+
 def _needed(widths: Sequence[int]) -> int:
     return sum(widths) + GAP * (len(widths) - 1)
 
@@ -155,8 +181,11 @@ def _widths(columns: Sequence[_Filled], width: int) -> list[int] | None:
     if _needed(natural) <= width:
         return natural
     weights = [_WEIGHTS.get(one.column.kind, 0) for one in columns]
-    for broken in (False, True):
-        floors = [one.least(broken=broken) for one in columns]
+    for floors in (
+        [column.untruncated for column in columns],
+        [column.least(broken=False) for column in columns],
+        [column.least(broken=True) for column in columns],
+    ):
         if _needed(floors) <= width:
             return _shared(natural, floors, weights, width - GAP * (len(columns) - 1))
     return None
@@ -199,12 +228,8 @@ def _fitted(
     columns: Sequence[_Filled], widths: Sequence[int], rows: Sequence[Row], look: Look, *, wide: bool
 ) -> list[Sequence[str]]:
     """Shorten names to fit, using the same form for a node in all node lists."""
-    lists = [at for at, one in enumerate(columns) if one.column.kind is CellKind.NAMES]
-    pooled = [_entries(cell) for at in lists for cell in columns[at].cells]
-    # Only columns that had to shrink limit the names. A column may also be narrow because its content is short.
-    shrunk = [widths[at] for at in lists if widths[at] < columns[at].natural]
-    room = min(shrunk, default=look.width)
-    names = iter(node_cells(pooled, room, look, wide=wide))
+    lists = [(c, width) for c, width in zip(columns, widths, strict=True) if c.column.kind is CellKind.NAMES]
+    names = iter(_node_lists(lists, look, wide=wide))
     texts: list[Sequence[str]] = []
     for one, width in zip(columns, widths, strict=True):
         match one.column.kind:
@@ -215,6 +240,16 @@ def _fitted(
             case _:
                 texts.append(one.texts)
     return texts
+
+
+def _node_lists(columns: Sequence[tuple[_Filled, int]], look: Look, *, wide: bool) -> list[str]:
+    """Format the cells of the node columns, one column after the other."""
+    cells = [(_entries(cell), width) for column, width in columns for cell in column.cells]
+    if not wide and all(width >= column.untruncated for column, width in columns):
+        return [fitted(list(map("".join, entries)), width) for entries, width in cells]
+    # Only columns that had to shrink limit the names. A column may also be narrow because its content is short.
+    limit = min((width for column, width in columns if width < column.natural), default=look.width)
+    return node_cells([entries for entries, _ in cells], limit, look, wide=wide)
 
 
 def _entries(cell: Cell) -> Sequence[tuple[str, str]]:

@@ -30,16 +30,12 @@ def shares(row):
     return [cell for cell in row.cells if isinstance(cell, Share)]
 
 
-def test_a_picture_stands_only_where_something_changed(report):
-    first, *rest = report.load
-    still = replace(report, load=[replace(first, after=first.before), *rest])
-    totals = shown(still, Medium.TABLE)[0]
+@pytest.mark.parametrize(("unchanged", "drawn"), [(0, True), (1, True), (3, False)])
+def test_all_rows_have_bars_if_any_changed(report, unchanged, drawn):
+    load = [replace(row, after=row.before) for row in report.load[:unchanged]] + report.load[unchanged:]
+    totals = shown(replace(report, load=load), Medium.TABLE)[0]
 
-    assert [[share.drawn for share in shares(row)] for row in totals.rows] == [
-        [False, False],
-        [True, True],
-        [True, True],
-    ]
+    assert [[share.drawn for share in shares(row)] for row in totals.rows] == [[drawn, drawn]] * 3
 
 
 def test_wide_screens_have_all_resources_and_more_nodes(report):
@@ -54,16 +50,10 @@ def test_wide_screens_have_all_resources_and_more_nodes(report):
         assert len(nodes.rows) == fullest
 
 
-def test_the_fullest_are_drawn_where_they_have_changed(report):
-    rooms = [replace(room, before=room.after) if room.name == "w1" else room for room in report.rooms]
-    changed = {room.name for room in rooms if room.before != room.after}
-    assert changed < {room.name for room in rooms}
+def test_fullest_nodes_have_bars_even_if_unchanged(report):
+    rooms = [replace(room, before=room.after) for room in report.rooms]
     nodes = shown(replace(report, rooms=rooms), Medium.WIDE)[-1]
-    drawn = {str(row.cells[2]) for row in nodes.rows if row.cells[1].drawn}
-    assert "w1" not in drawn
-    assert drawn <= changed
-    without = shown(replace(report, rooms=[]), Medium.WIDE)[-1]
-    assert all(row.cells[1].drawn for row in without.rows)
+    assert {row.cells[1].drawn for row in nodes.rows} == {True}
 
 
 def test_wide_screens_count_nodes_by_what_is_free(report):
