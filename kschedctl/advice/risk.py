@@ -43,7 +43,10 @@ EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
     "label-node": (Risk.TRADE_OFF, "other pods will rely on the label, so it must be true"),
     "min-count": (Risk.TRADE_OFF, "the group can start with fewer pods"),
     "topology-key": (Risk.TRADE_OFF, "the pods may be farther apart"),
-    "profile": (Risk.TRADE_OFF, "that profile's placement rules apply"),
+    "profile": (
+        Risk.TRADE_OFF,
+        "the current profile's placement rules no longer apply, so check why it has them",
+    ),
     "claim": (Risk.TRADE_OFF, "the PVC binds to that volume"),
     "storage-class": (Risk.TRADE_OFF, "performance and price may differ"),
     "volume-limit": (Risk.DISRUPTIVE, "volumes fail to attach unless the instance type supports it"),

@@ -146,7 +146,9 @@ class WorkloadProver:
                 "Set maxSurge: 0 and maxUnavailable: 1",
                 (ObjectPatch(target, operations),),
                 command=kubectl.patch(target, operations),
-                note="its only replica is down during rollouts" if self._replicas == 1 else "",
+                note="its only replica is down during rollouts, which causes an outage"
+                if self._replicas == 1
+                else f"1 of {self._replicas} replicas is down during rollouts",
             )
 
     def _change_stops_all_pods(self) -> bool:

@@ -120,7 +120,7 @@ def request_text(
         users = {
             user: None for device, user in trace.blocked_by if user != device and device in refusal.devices
         }
-        used_by = f" (taken by {named(list(users))}, already allocated)" if users else ""
+        used_by = f" (the rest is allocated to {named(list(users))})" if users else ""
         sentences.append(f"Cannot use {_refusal(refusal, named, in_use)}{used_by}")
     return ". ".join(sentences)
 

@@ -29,7 +29,7 @@ from kschedctl.reports.caveats.attach_limits import attach_limits_caveat
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
-from kschedctl.reports.simulate.build import explainer
+from kschedctl.reports.simulate.inspection import Inspector
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
@@ -115,7 +115,7 @@ def plan(
     )
     head = head_of(cluster, release)
     options = replace(cluster.options, every_failure=False, score_single=False)
-    fleet = cheapest_fleet(cluster.session, options, wish, explainer(head, every_failure=True), observer)
+    fleet = cheapest_fleet(cluster.session, options, wish, Inspector(nodes=False).inspect, observer)
     if cluster.autoscales and question.headroom and fleet.found.world.scale_up.nodes:
         fleet.found.world.scale_up.assume(["--headroom is not kept on the nodes that an autoscaler adds"])
     if file.partial and not fleet.possible:

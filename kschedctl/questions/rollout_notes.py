@@ -30,11 +30,17 @@ def rollout_notes(
     cluster: Cluster, options: SchedulingOptions, plan: Plan, found: SimulationResult
 ) -> list[str]:
     """Return notes on the result `found` of simulating `plan`."""
+    return [*spread_notes(cluster, options, plan, found), *surge_steps(cluster, options, plan, found)]
+
+
+def spread_notes(
+    cluster: Cluster, options: SchedulingOptions, plan: Plan, found: SimulationResult
+) -> list[str]:
+    """Describe the rollouts that end unevenly spread, or that could."""
     spreads = spreads_at_end(found.session, found.tasks, found.rollouts)
     return [
         *_of_spread(cluster, options, plan, found, [one for one in spreads if one.broken]),
         *_of_both_revisions(found, spreads),
-        *_of_surge(cluster, options, plan, found),
     ]
 
 
@@ -104,7 +110,9 @@ def _of_both_revisions(found: SimulationResult, spreads: Sequence[SpreadAtEnd]) 
             )
 
 
-def _of_surge(cluster: Cluster, options: SchedulingOptions, plan: Plan, found: SimulationResult) -> list[str]:
+def surge_steps(
+    cluster: Cluster, options: SchedulingOptions, plan: Plan, found: SimulationResult
+) -> list[str]:
     """Suggest a strategy for Deployments that their own old pods block, unless a fix already does."""
     fixed = {
         task.workload
@@ -121,7 +129,7 @@ def _of_surge(cluster: Cluster, options: SchedulingOptions, plan: Plan, found: S
     downtime = {
         key_of(new): "its only replica stops first, which causes an outage"
         if replicas_of(new) == 1
-        else "one replica is down at a time"
+        else f"1 of {replicas_of(new)} replicas is down at a time"
         for new, old in zip(manifests, plan.manifests, strict=True)
         if new is not old and isinstance(new, Deployment)
     }

@@ -19,6 +19,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.scale_up.build import with_counted_nodes, with_scale_up
 from kschedctl.reports.scale_up.fixes import AutoscalerFixes, without_new_nodes
+from kschedctl.reports.suggest.build import for_one_of_several
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Outcome
@@ -154,8 +155,6 @@ class PodScaleUp:
         raised = _raised_limits(self._settings, self._outcome, self._rerun)
         fixes = AutoscalerFixes(None if self._counted else self._outcome, *raised)
         return [
-            fix
-            if fix in others
-            else replace(fix, remaining=None, consequence=f"{fix.consequence}; verified for one pod only")
+            fix if fix in others else for_one_of_several(fix)
             for fix in fixes.merge(others, lambda task: task.name == self._name)
         ]

@@ -30,7 +30,7 @@ from kschedctl.questions.heads import (
 )
 from kschedctl.questions.inspectors import add_suggestions, inspector
 from kschedctl.questions.manifests import read_manifests
-from kschedctl.questions.rollout_notes import rollout_notes
+from kschedctl.questions.rollout_notes import spread_notes, surge_steps
 from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.model import Caveat
@@ -148,8 +148,10 @@ def run_question(
         report = with_autoscaler_advice(
             report, found, cluster.session, lambda loaded: run_plan(loaded, options, plan)
         )
-    advice = rollout_notes(cluster, options, plan, found) if found.rollouts else []
-    return SimulationRun(found, replace(report, notes=[*report.notes, *advice]) if advice else report)
+    if found.rollouts:
+        notes, steps = spread_notes(cluster, options, plan, found), surge_steps(cluster, options, plan, found)
+        report = replace(report, notes=[*report.notes, *notes, *steps], next_steps=steps)
+    return SimulationRun(found, report)
 
 
 def run_of(cluster: Cluster, question: SimulationQuestion, release: Release) -> SimulationResult:

@@ -36,7 +36,6 @@ ADVICE_BY_RULE: Final = MappingProxyType(
 """Next steps for failed gate expectations."""
 
 SURGE_ADVICE: Final = "Set maxSurge: 0 and maxUnavailable: 1 to complete the rollout"
-"""A simulation's note that has this text is shown as a next step."""
 QUOTA_ADVICE: Final = (
     "Raise the ResourceQuota to what is used plus what the blocked pods request, or change the pods' requests and "
     "limits to satisfy it (kubectl describe resourcequota -A shows its usage)"

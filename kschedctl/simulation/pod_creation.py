@@ -151,7 +151,8 @@ class PodCreation:
         """Remarks on workloads that a quota delayed but did not block."""
         blocked = {task.workload for tasks in self._over_quota.values() for task in tasks}
         return [
-            f"{workload}: a pod was created only after another one terminated; it waited for {reason}"
+            f"{workload} is delayed, not blocked, by {reason}. New pods are created as other pods terminate; "
+            "raise the quota only if that wait matters"
             for workload, reason in self._delayed.items()
             if workload not in blocked
         ]

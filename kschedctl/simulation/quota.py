@@ -7,7 +7,7 @@ from functools import cached_property
 
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.quota import counts, demanded, shortage, use_of_all
+from kschedctl.admission.quota import QuotaShortage, counts, demanded, shortage, use_of_all
 from kschedctl.cluster.object_ledger import ObjectLedger, ObjectRejection
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -16,6 +16,7 @@ from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.quantity import ZERO, Quantity, parse
 
 _Usage = dict[str, Quantity]
+ExceededLimit = tuple[ResourceQuota, QuotaShortage]
 
 
 class QuotaLedger:
@@ -94,6 +95,23 @@ class QuotaLedger:
                 return f"ResourceQuota {quota.full_name} ({short.name}: {used} of {limit} used, {requested} requested)"
         return ""
 
+    def exceeded(self, pods: Sequence[tuple[AdmittedPod, int]]) -> list[ExceededLimit]:
+        """Return every limit that creating each pod the given number of times would exceed."""
+        limits = []
+        for namespace in sorted({pod.namespace for pod, _ in pods}):
+            for quota in self.of(namespace):
+                uses = [
+                    (use_of_all(quota, [pod]), count) for pod, count in pods if pod.namespace == namespace
+                ]
+                for name, used in self.used(quota).items():
+                    hard, wanted = (
+                        parse(quota.spec.hard[name]),
+                        sum((_times(u[name], n) for u, n in uses), ZERO),
+                    )
+                    if wanted != ZERO and used + wanted > hard:
+                        limits.append((quota, QuotaShortage(name, hard, used, wanted)))
+        return limits
+
     def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> ObjectRejection | None:
         """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
         return self.objects.admit(pod, self.of(pod.namespace), context)
@@ -116,3 +134,10 @@ class QuotaLedger:
         for record in self._loaded:
             pods.setdefault(record.namespace, []).append(record.pod)
         return dict(pods)
+
+
+def _times(quantity: Quantity, count: int) -> Quantity:
+    """Multiply by doubling, because addition keeps the quantity's decimal or binary units."""
+    if count < 2:
+        return quantity if count else ZERO
+    return _times(quantity + quantity, count // 2) + _times(quantity, count % 2)

@@ -55,12 +55,12 @@ NEVER = {
             "to allow other nodes. It requests no nvidia.com/gpu",
         ),
         ([], pod("p", memory="512Mi"), "Check the unit: 512Mi is more than 512M"),
-        ([spread("a", "n1"), spread("b", "n2")], spread("p"), "fewer nodes than its minDomains"),
+        ([spread("a", "n1"), spread("b", "n2")], spread("p"), "minDomains requires more nodes than exist"),
         ([spread("a", "n1")], spread("p"), "too unevenly across nodes"),
         (
             [NEVER, pod("pause", "n1", cpu="4", priority=-10)],
             pod("p", cpu="1", priorityClassName="never"),
-            "cannot evict default/pause, although that pod has a lower priority. If it is a placeholder",
+            "preemptionPolicy: Never keeps it from evicting the lower-priority pod default/pause",
         ),
         ([exclusive("first", "n1")], exclusive("second"), "Exclusive placement: each group of pods"),
         (

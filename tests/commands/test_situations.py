@@ -31,10 +31,14 @@ _EXPLAINED = {
     "16-preempt-pdb-reprieved-victim": [
         "fits on worker1 only by preempting default/high",
         "Pod high has no controller and is not recreated",
-        "To avoid the eviction, do this before the pod is created",
+        "To avoid the eviction, before the pod is created, add 1 node",
         "picks worker1, evicting default/high (priority 1000)",
     ],
-    "18-preempt-policy-never-overprovision": ["preemptionPolicy: Never", "Add 1 node like n1"],
+    "18-preempt-policy-never-overprovision": [
+        "preemptionPolicy: Never",
+        "is a placeholder",
+        "add 1 node like n1",
+    ],
     "20-preempt-latest-start-is-daemonset": [
         "DaemonSet pod probe-ds-x stays pending",
         "Possible on n1, evicting default/probe-ds-x (priority 0)",

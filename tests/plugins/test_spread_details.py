@@ -45,7 +45,7 @@ def test_a_node_says_its_count_the_minimum_and_the_skew() -> None:
     decision = decided(constraint())
 
     assert texts(decision, "n1") == [
-        f"Topology spread over {ZONE} exceeds maxSkew 1: a has 3 pods matching app=web, minimum 1 (c), skew "
+        f"Topology spread over {ZONE} exceeds maxSkew 1: a has 3 pods matching app=web, compared with 1 in c, skew "
         "would be 3"
     ]
     assert texts(decision, "n6") == [f"Missing node label {ZONE}, required by topology spread"]
@@ -66,7 +66,7 @@ def test_a_pod_that_does_not_match_its_selector_adds_nothing() -> None:
     decision = decided(constraint(), labels={"app": "other"})
 
     assert texts(decision, "n1") == [
-        f"Topology spread over {ZONE} exceeds maxSkew 1: a has 3 pods matching app=web, minimum 1 (c), this "
+        f"Topology spread over {ZONE} exceeds maxSkew 1: a has 3 pods matching app=web, compared with 1 in c, this "
         "pod is not counted, but skew is already 2"
     ]
     assert "this pod does not match the selector and adds nothing" in only(decision).notes[0]
@@ -99,9 +99,12 @@ def test_too_few_domains() -> None:
 
     assert (
         only(decision).notes[0]
-        == "The spread minimum is treated as 0: 3 domains, minDomains 4; this pod adds 1."
+        == "Missing domains count as empty (minDomains is 4, but nodes exist in 3); this pod adds 1."
     )
-    assert "minimum treated as 0 (3 domains, minDomains 4), skew would be 2" in texts(decision, "n5")[0]
+    assert (
+        "0 in a missing domain (minDomains is 4, but nodes exist in 3), skew would be 2"
+        in texts(decision, "n5")[0]
+    )
 
 
 TAINTED = node("n7", "d", taints=("dedicated=gpu:NoSchedule",))

@@ -15,7 +15,11 @@ FIXTURES = Path(__file__).parents[2] / "fixtures"
     ("pod", "nodes", "note"),
     [
         ("spread-zones/hard", {"n5"}, "The emptiest domain has 1 matching pod (c); this pod adds 1."),
-        ("spread-zones/min-domains", set(), "The spread minimum is treated as 0: 3 domains, minDomains 4"),
+        (
+            "spread-zones/min-domains",
+            set(),
+            "Missing domains count as empty (minDomains is 4, but nodes exist in 3)",
+        ),
         (
             "spread-zones/soft",
             {"n1", "n2", "n3", "n4", "n5", "n6"},

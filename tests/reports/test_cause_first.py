@@ -108,7 +108,7 @@ def test_a_quota_and_its_fix_precede_every_table(report, command):
     out = report(command, *manifests, objects=[QUOTA]).stdout
 
     summary = " ".join(re.split(r"\n +[A-Z]{3,}  ", out)[0].split())
-    assert summary.index("ResourceQuota default/team") < summary.index("Raise the ResourceQuota")
+    assert summary.index("ResourceQuota default/team") < summary.lower().index("raise ")
 
 
 @pytest.mark.parametrize("output", ["table", "markdown", "html", "github", "junit", "sarif"])

@@ -126,6 +126,6 @@ def _labels(situation: Situation, rejecting: list[HardCounts], rows: Ints) -> It
             # Only the user knows the node's real domain, so there is no command.
             others = ", and the other unlabeled nodes with theirs" if len(lacking) > 1 else ""
             text = f"Label {node.name} with its {constraint.key}{others}"
-            note = f"verified with {value}" if len(values) else f"verified with {node.name} only"
+            note = f"simulated with {value}" if len(values) else f"simulated for {node.name} only"
             note = f"spreading will rely on these labels; {note}"
             yield replace(labelled(node, row, {constraint.key: value}), text=text, command="", note=note)

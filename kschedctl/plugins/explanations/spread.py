@@ -81,15 +81,14 @@ def _pods(count: int, constraint: SpreadConstraint) -> str:
 
 def _least(hard: HardCounts, least: int) -> str:
     if (few := _too_few(hard)) is not None:
-        return f"minimum treated as 0 ({few})"
-    holders = _holders(hard, least)
-    return f"minimum {least} ({holders})" if holders else f"minimum {least}"
+        return f"compared with 0 in a missing domain ({few})"
+    return f"compared with {least} in {_holders(hard, least) or 'the emptiest domain'}"
 
 
 def _minimum_note(hard: HardCounts, barred: Mask) -> str:
     """Name the emptiest domain, and say if the pod cannot use it (a common inclusion policy mistake)."""
     if (few := _too_few(hard)) is not None:
-        return f"The spread minimum is treated as 0: {few}"
+        return f"Missing domains count as empty ({few})"
     least = hard.minimum
     codes = hard.constraint.column.codes
     holders = hard.eligible & np.append(hard.counts == least, False)[codes]
@@ -100,7 +99,7 @@ def _minimum_note(hard: HardCounts, barred: Mask) -> str:
 def _too_few(hard: HardCounts) -> str | None:
     """Explain a minimum of 0 that is forced by minDomains."""
     domains, wanted = int(hard.present.sum()), max(hard.constraint.min_domains, 1)
-    return f"{plural(domains, 'domain')}, minDomains {wanted}" if domains < wanted else None
+    return f"minDomains is {wanted}, but nodes exist in {domains}" if domains < wanted else None
 
 
 def _holders(hard: HardCounts, least: int) -> str:

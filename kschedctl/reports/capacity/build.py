@@ -8,6 +8,7 @@ from kschedctl.reports.capacity.model import AskedPod, Capacity, DaemonsFirst, N
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation, ReasonGroup
 from kschedctl.reports.explain.reasons import group_reasons
+from kschedctl.reports.quota_increases import quota_increases
 from kschedctl.reports.rooms.build import rooms_of
 from kschedctl.reports.rooms.fragmentation import fragmentation_of
 from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
@@ -45,6 +46,7 @@ def capacity_report(
         blocking=None if blocking is None else str(blocking.key),
         message=filling.message,
         blocked_by_quota=filling.blocked_by_quota,
+        quota_increases=quota_increases(found.exceeded),
         reasons=reasons_of(found),
         nodes=_nodes(question, found),
         daemons=[

@@ -70,7 +70,8 @@ def _blocks(report: Capacity) -> Iterator[Block]:
     if report.reasons:
         yield Reasons.plain("why no more fit", report.reasons, len(report.nodes))
     elif report.message:
-        yield FactList.of([("next pod", report.message)])
+        counted = ", counting the pods that fit" if report.sets and report.blocked_by_quota else ""
+        yield FactList.of([("next pod", report.message + counted)])
     if report.target and report.target.reasons:
         yield Reasons.plain(f"with {plural(report.target.tried, 'more node')}", report.target.reasons)
     yield FactList.of(sentences.notes(report))

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
@@ -89,6 +90,10 @@ class Capacity(ReportObject, frozen=True, kw_only=True):
     ]
     message: Annotated[str, doc("Why the next pod is not scheduled or created.")]
     blocked_by_quota: Annotated[bool, doc("Whether a ResourceQuota ended the count.")] = False
+    quota_increases: Annotated[
+        list[QuotaIncrease],
+        doc("The ResourceQuota limits that are too low for the target, or else for one set."),
+    ] = []
     reasons: Annotated[list[ReasonGroup], doc("Why nodes reject the next pod, most common first.")]
     nodes: Annotated[list[NodeCapacity], doc("Every node, sorted by how many pods fit, descending.")]
     daemons: Annotated[

@@ -7,7 +7,7 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.head import cluster_facts
-from kschedctl.reports.next_steps import QUOTA_ADVICE
+from kschedctl.reports.quota_increases import quota_advice
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.suggest.unverified import next_steps
 
@@ -18,15 +18,10 @@ MOST_NAMED: Final = 4
 def verdict(report: Capacity) -> str:
     """Summarize the result in one sentence."""
     nodes = sum(node.total > 0 for node in report.nodes)
-    where = f"on {nodes} of {plural(len(report.nodes), 'node')}"
-    what = what_fits(report)
+    where = f"on {f'{nodes} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
+    what, where = what_fits(report), "within the ResourceQuota" if report.blocked_by_quota else where
     if not report.sets:
-        limit = (
-            "within the ResourceQuota"
-            if report.blocked_by_quota
-            else f"on {plural(len(report.nodes), 'node')}"
-        )
-        text = f"No more {what} fit {limit}"
+        text = f"No more {what} fit {where}"
     elif report.limit is not None:
         text = f"At least {report.sets} more {what} fit {where}"
     else:
@@ -76,7 +71,9 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
     missing = report.target is not None and report.target.missing > 0
     if report.blocked_by_quota and (missing or not report.sets):
-        rows.append(("next step", QUOTA_ADVICE))
+        rows.append(
+            ("next step", f"{quota_advice(report.quota_increases)}. Then check whether the nodes suffice")
+        )
     elif missing and report.target and not report.target.shapes:
         rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
     elif not report.sets and report.target is None:

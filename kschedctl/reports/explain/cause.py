@@ -32,8 +32,8 @@ _CLAUSES: Final[Mapping[str, str]] = {
     CauseCode.POD_ANTI_AFFINITY: "anti-affinity to a pod {together} rules out {nodes}",
     CauseCode.EXISTING_POD_ANTI_AFFINITY: "the anti-affinity of another pod {together} rules out {nodes}",
     CauseCode.SPREAD_SKEW: "one more pod on {any} would spread the replicas too unevenly across {domain}",
-    CauseCode.SPREAD_MIN_DOMAINS: "the spread constraint finds fewer {domain} than its minDomains, "
-    "which limits each to maxSkew replicas",
+    CauseCode.SPREAD_MIN_DOMAINS: "the spread constraint's minDomains requires more {domain} than exist, "
+    "and until they do, the existing ones take no more replicas",
     CauseCode.SPREAD_LABEL: "the label that the spread constraint uses is missing on {nodes}",
     CauseCode.PVC_UNUSABLE: "one of the pod's PVCs is missing or not ready for use",
     CauseCode.VOLUME_NOT_FOUND: "the PersistentVolume of one of the pod's PVCs is missing",

@@ -46,18 +46,19 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
         rows.append(("hint", report.advice))
     if report.preemption is not None and (complete or _preemption_matters(report.preemption)):
         rows.append(("preemption", sentences.preemption(report.preemption)))
-        rows += [("", text) for text in sentences.not_preempted(report)]
         rows += [("", text) for text in sentences.preemption_remarks(report.preemption)]
         rows += [
             ("" if i else "effect", text)
             for i, text in enumerate(sentences.preemption_effects(report.preemption))
         ]
     rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
+    problems = [c for c in report.cluster.caveats if report.scheduled and caveat_steps([c])]
+    rows += [("caveat", caveat.message) for caveat in problems]
     rows += _actions(report)
     if report.queue is not None and (complete or report.outcome != "Unschedulable"):
         rows.append(("queue", report.queue.text))
     rows += pod_notes(report.pod, report.cluster, complete=complete, in_group=report.group is not None)
-    rows += [("caveat", caveat.message) for caveat in report.cluster.caveats]
+    rows += [("caveat", caveat.message) for caveat in report.cluster.caveats if caveat not in problems]
     return rows
 
 
@@ -70,8 +71,8 @@ def _actions(report: Explanation) -> list[tuple[str, str]]:
             if not fix.preempts and all(change.kind not in _STILL_EVICTING for change in fix.changes)
         ]
         when = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
-        if rows := [("", text) for _, text in fits_if(sparing[:_SUGGESTIONS])]:
-            return [("next step", f"To avoid the eviction, do this before {when}:"), *rows]
+        if rows := list(introduced(fits_if(sparing[:_SUGGESTIONS]), f"To avoid the eviction, before {when}")):
+            return rows
     fixes, steps = report.suggestions[:_SUGGESTIONS], [("next step", text) for text in _next_steps(report)]
     return [
         *steps,
@@ -90,6 +91,12 @@ def _next_steps(report: Explanation) -> list[str]:
         return []
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
         return [ADVICE_BY_OUTCOME[report.outcome]]
+    holder = sentences.not_preempted(report)
+    if holder is not None and holder.priority < 0:  # the convention for overprovisioning
+        return [
+            f"If {holder.pod} is a placeholder that reserves capacity, give {report.pod.full_name} "
+            "a PriorityClass with preemptionPolicy: PreemptLowerPriority"
+        ]
     rejected = report.outcome == "Unschedulable" and not report.feasible
     return (
         list(

@@ -14,6 +14,7 @@ from kschedctl.reports.explain.group_sentences import verdict_of_member
 from kschedctl.reports.explain.model import (
     Explanation,
     FaultReport,
+    Holder,
     NodeReport,
     PreemptionReport,
     Victim,
@@ -52,7 +53,12 @@ def cause(report: Explanation) -> str:
         return f"kschedctl has no configuration for that scheduler ({report.message})"
     if report.outcome != "Unschedulable" or report.feasible or report.predecessors or report.group:
         return ""
-    return "" if not_judged(report.cluster) else cause_text(report.reasons)
+    text = "" if not_judged(report.cluster) else cause_text(report.reasons)
+    if text and (holder := not_preempted(report)):
+        return f"{text}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {holder.pod}"
+    if text and any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):
+        return f"{text}, until terminating pods are gone"
+    return text
 
 
 def _victims(result: PreemptionReport) -> list[Victim]:
@@ -132,21 +138,13 @@ def tie(report: Explanation) -> str | None:
     return f"{report.selected_node} is {taken} (--tie-break {ties.rule}); kube-scheduler may pick another"
 
 
-def not_preempted(report: Explanation) -> list[str]:
-    """Name a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
+def not_preempted(report: Explanation) -> Holder | None:
+    """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
     if report.preemption is None or report.preemption.message != NEVER:
-        return []
+        return None
     running = (holder for holder in report.holders if not (holder.terminating or holder.stays))
     lowest = min(running, key=lambda holder: holder.priority, default=None)
-    if lowest is None or lowest.priority >= (report.pod.priority or 0):
-        return []
-    text = f"So it cannot evict {lowest.pod}, although that pod has a lower priority"
-    if lowest.priority < 0:  # the convention for overprovisioning
-        text += (
-            f". If it is a placeholder that reserves capacity, give {report.pod.full_name} "
-            "a PriorityClass with preemptionPolicy: PreemptLowerPriority"
-        )
-    return [text]
+    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None
 
 
 def preemption(found: PreemptionReport) -> str:

@@ -13,7 +13,7 @@ from kschedctl.reports.model import SourcePlace
 from kschedctl.reports.next_steps import ADVICE_BY_RULE, FAILURE_COMMAND
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
-from kschedctl.reports.simulate.causes import fixes
+from kschedctl.reports.simulate.causes import fixes, stuck_rollouts
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
 
@@ -30,7 +30,7 @@ def verdict(report: Gate) -> str:
 
 
 def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
-    """Return labeled rows: the simulation's fixes for what failed, then the pods that were already pending."""
+    """Return labeled rows: the causes and fixes of what failed, then the pods that were already pending."""
     if scenario.simulation is None:
         return []
     findings = scenario.findings
@@ -40,6 +40,7 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
     steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
     rows = list(fixes(scenario.simulation, workloads)) if findings else []
     return [
+        *stuck_rollouts(scenario.simulation, workloads if findings else ()),
         *scale_up_facts(scenario.simulation.cluster),
         *_autoscaling_outlook(scenario),
         *(row for row in rows if row[0] != "note"),

@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.least import least_of
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
+from kschedctl.reports.quota_increases import increases_for
 from kschedctl.reports.rooms.build import rooms_of
 from kschedctl.reports.rooms.fragmentation import fragmentation_of
 from kschedctl.reports.simulate.build import (
@@ -67,6 +68,9 @@ def plan_report(
         blocker=fleet.blocker,
         fail_mode=wish.fail_mode.value,
         not_created=not_created_groups(fleet.lacking),
+        quota_increases=increases_for(found.relevant, found.session.quotas),
+        pending_without=pending_groups(() if fleet.not_survived else fleet.shortfall),
+        failed_without=list(fleet.not_survived),
         homeless=pending_groups(fleet.homeless),
         pending=pending_groups(task for task in fleet.lacking if task.name not in homeless),
         workloads=workload_placements(found.relevant, {}),

@@ -16,12 +16,12 @@ from kschedctl.reports.key_figures import plan_key_figures
 from kschedctl.reports.least import above_least, least_text
 from kschedctl.reports.money import money
 from kschedctl.reports.next_steps import FAILURE_ADVICE
-from kschedctl.reports.node_names import failure_phrase
+from kschedctl.reports.node_names import failure_phrase, nodes_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan
 from kschedctl.reports.rooms.grid import room_figures
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import listed
-from kschedctl.reports.simulate.causes import pending_reasons, quota_fixes
+from kschedctl.reports.simulate.causes import common_causes, pending_reasons, quota_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.load import load_blocks
 from kschedctl.reports.simulate.model import PendingGroup
@@ -113,7 +113,9 @@ def _lead(report: NodePlan) -> Iterator[str]:
 
 
 def _blocks(report: NodePlan) -> Iterator[Block]:
-    yield FactList.of([*not_created(report.not_created), *quota_fixes(report.not_created)])
+    yield FactList.of(
+        [*not_created(report.not_created), *quota_fixes(report.not_created, report.quota_increases)]
+    )
     if unfit := [group for group in report.homeless if not group.already_pending]:
         yield Reasons("pods that fit no node type", [_concerned(group) for group in unfit])
     yield from pending_reasons(
@@ -129,6 +131,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     if report.failed:
         yield FactList.of([("next step", FAILURE_ADVICE)])
     if report.nodes:
+        yield FactList.of(_why_nodes_are_needed(report) if report.possible else ())
         yield _table(report)
     yield FactList.of(
         [*cluster_facts(report.cluster, only_cause=_only_already_pending(report)), *_facts(report)]
@@ -138,6 +141,15 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     yield from load_blocks(
         replace(report, rooms=[room for room in report.rooms if room.name not in unusable])
     )
+
+
+def _why_nodes_are_needed(report: NodePlan) -> Iterator[tuple[str, str]]:
+    if report.failed_without:
+        lost = failure_phrase(report.failed_without, report.rooms)
+        yield "cause", f"Without new nodes, the loss of {lost} leaves pods unscheduled"
+    elif count := sum(group.count for group in report.pending_without):
+        yield "cause", f"Without new nodes, {plural(count, 'pod')} cannot be scheduled"
+        yield from (("", text) for _, text in common_causes(report.pending_without, ", see -o json"))
 
 
 def _catalog_advice(report: NodePlan, unfit: Iterable[PendingGroup]) -> str:
@@ -200,11 +212,11 @@ def _facts(report: NodePlan) -> Iterator[tuple[str, str]]:
     if report.headroom:
         yield "headroom", f"{', '.join(report.headroom)} stays free on every node"
     if report.nodes:
-        yield "order", "DaemonSet pods first, then by priority, then manifest order"
+        yield "order", "Pods were scheduled by priority and manifest order, DaemonSet pods first"
     if report.unusable_nodes:
         yield (
             "excluded",
-            f"Utilization omits {plural(len(report.unusable_nodes), 'node')} that these pods cannot use",
+            f"Utilization omits {nodes_phrase(report.unusable_nodes)}, which these pods cannot use",
         )
     end = "" if report.all_tried else "; stopped at the --trials limit, so a better one may exist"
     yield "search", f"{plural(report.trials, 'node combination')} simulated{end}"

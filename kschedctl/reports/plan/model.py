@@ -8,6 +8,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.model import (
@@ -71,6 +72,11 @@ class NodePlan(ReportObject, frozen=True, kw_only=True):
     ] = ""
     fail_mode: Annotated[Literal["gone", "unreachable"], doc("What happens to failed nodes.")] = "gone"
     not_created: Annotated[list[NotCreatedGroup], doc("Pods that a quota or another pod blocks.")] = []
+    quota_increases: Annotated[
+        list[QuotaIncrease], doc("The ResourceQuota limits that are too low for those pods.")
+    ] = []
+    pending_without: Annotated[list[PendingGroup], doc("Pods that stay pending without new nodes.")] = []
+    failed_without: Annotated[list[str], doc("The first nodes or zones whose failure needs new nodes.")] = []
     failed: Annotated[list[str], doc("The first nodes or zones whose failure leaves pods unscheduled.")]
     homeless: Annotated[
         list[PendingGroup], doc("Pods that fit no existing node and no node type, with reasons.")

@@ -12,6 +12,7 @@ from kschedctl.reports.explain.build import ReportHead, explanation_of
 from kschedctl.reports.explain.model import Explanation, NodeReport, OutcomeName, ReasonGroup
 from kschedctl.reports.explain.reasons import group_reasons
 from kschedctl.reports.model import SourcePlace
+from kschedctl.reports.quota_increases import increases_for
 from kschedctl.reports.rooms.build import rooms_of
 from kschedctl.reports.rooms.fragmentation import fragmentation_of
 from kschedctl.reports.simulate.allocation import allocation_samples
@@ -105,6 +106,7 @@ def simulation_report(
         groups=groups_of_pods(tasks, found.session.cluster, found.group_messages),
         pending=pending_groups(tasks),
         not_created=not_created_groups(tasks),
+        quota_increases=increases_for(tasks, found.session.quotas),
         refused=refused_groups(tasks),
         not_judged=list(not_judged),
         evictions=[evicted_victim(eviction) for eviction in found.evictions],

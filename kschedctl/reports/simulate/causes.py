@@ -11,7 +11,7 @@ from kschedctl.reports.document import Block, Concerned, FactList, Only, Reasons
 from kschedctl.reports.explain.cause import cause_text
 from kschedctl.reports.explain.reasons import eligible_first
 from kschedctl.reports.medium import DEFAULT, NOT_DEFAULT
-from kschedctl.reports.next_steps import QUOTA_ADVICE, SURGE_ADVICE
+from kschedctl.reports.quota_increases import QuotaIncrease, quota_advice
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.groups import group_fixes
@@ -27,21 +27,27 @@ from kschedctl.reports.suggest.unverified import (
 
 _MAX_GROUPS_WITH_FIXES: Final = 5
 _MAX_CAUSES: Final = 3
+_BY_OLD_PODS: Final = " until an old pod is removed, but the update strategy waits for the new pod first"
 _SEVERAL_NODE_COUNTS: Final = (
     "Each node count is for that workload alone, so plan for their sum. To search for the cheapest total, run "
     "kschedctl plan with the same inputs and --catalogue FILE"
 )
 
 
-def blockers(report: Simulation) -> Iterator[tuple[str, str]]:
-    """Yield the causes outside the scheduler: stuck rollouts, uncreated or rejected pods, stranded victims."""
+def stuck_rollouts(report: Simulation, workloads: Collection[str] | None = None) -> Iterator[tuple[str, str]]:
+    """Yield how far each stuck rollout got, and why. A gate passes the `workloads` that its findings are about."""
     for rollout in report.rollouts:
-        if rollout.stuck:
+        if rollout.stuck and (workloads is None or rollout.workload in workloads):
             progress = f"{rollout.updated} updated, {rollout.old} old"
             yield (
                 "rollout",
                 f"{rollout.workload} is {sentences.rollout_state(report)} ({progress}): {_why_stuck(rollout, report)}",
             )
+
+
+def blockers(report: Simulation) -> Iterator[tuple[str, str]]:
+    """Yield the causes outside the scheduler: stuck rollouts, uncreated or rejected pods, stranded victims."""
+    yield from stuck_rollouts(report)
     yield from sentences.not_created(report.not_created)
     yield from sentences.refused(report.refused)
     pending = {group.workload for group in report.pending if group.outcome == "Unschedulable"}
@@ -60,7 +66,7 @@ def _why_stuck(rollout: Rollout, report: Simulation) -> str:
             if pod.outcome == "Unschedulable":
                 own = (fix for g in report.pending if g.workload == pod.workload for fix in g.suggestions)
                 by_old_pods = any([change.kind for change in fix.changes] == ["rollout"] for fix in own)
-                return f"new pod {pod.name} is unschedulable{' while the old pods still run' if by_old_pods else ''}"
+                return f"new pod {pod.name} is unschedulable{_BY_OLD_PODS if by_old_pods else ''}"
             if pod.outcome == "NotCreated":
                 return f"new pod {pod.name} cannot be created"
     return rollout.stuck
@@ -81,16 +87,20 @@ def pending_reasons(pending: Sequence[PendingGroup]) -> Iterator[Block]:
 def _causes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
     """Sum up the most common causes, unless each group has only one reason in the table."""
     groups = [group for group in pending if not group.already_pending] or pending
-    if all(len(group.reasons) < 2 for group in groups):
-        return
+    if any(len(group.reasons) > 1 for group in groups):
+        yield from common_causes(groups)
+
+
+def common_causes(groups: Sequence[PendingGroup], more: str = " below") -> Iterator[tuple[str, str]]:
+    """Yield the most common causes with their workloads. `more` says where to find the others."""
     by_cause: dict[str, dict[str, None]] = {}
     for group in groups:
         if text := cause_text(group.reasons, with_cordons=False):  # usually the simulated drain's own
             by_cause.setdefault(text, {})[group.workload] = None
     for text, workloads in sorted(by_cause.items(), key=lambda item: -len(item[1]))[:_MAX_CAUSES]:
         yield "cause", f"{listed(list(workloads), 2)}: {text}"
-    if (more := len(by_cause) - _MAX_CAUSES) > 0:
-        yield "cause", f"{plural(more, 'more cause')} below"
+    if (count := len(by_cause) - _MAX_CAUSES) > 0:
+        yield "cause", plural(count, "more cause") + more
 
 
 def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -> Reasons:
@@ -141,10 +151,12 @@ def pending_fixes(pending: Sequence[PendingGroup]) -> Iterator[tuple[str, str]]:
         yield "", _SEVERAL_NODE_COUNTS
 
 
-def quota_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, str]]:
+def quota_fixes(
+    groups: Sequence[NotCreatedGroup], increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False
+) -> Iterator[tuple[str, str]]:
     """Yield the next step if a ResourceQuota or another admission plugin blocks any of the pods."""
     if any(group.blocked_by_quota for group in groups):
-        yield "next step", QUOTA_ADVICE
+        yield "next step", quota_advice(increases, in_rollout=in_rollout)
     yield from admission_fixes(groups)
 
 
@@ -164,12 +176,14 @@ def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]
 
 def fixes(report: Simulation, workloads: Collection[str] | None = None) -> Iterator[tuple[str, str]]:
     """Yield a simulation's fixes and notes. A gate passes the `workloads` that its findings are about."""
-    yield from quota_fixes([g for g in report.not_created if workloads is None or g.workload in workloads])
+    not_created = [g for g in report.not_created if workloads is None or g.workload in workloads]
+    in_rollout = not {r.workload for r in report.rollouts}.isdisjoint(group.workload for group in not_created)
+    yield from quota_fixes(not_created, report.quota_increases, in_rollout=in_rollout)
     yield from rejection_fixes([g for g in report.refused if workloads is None or g.workload in workloads])
-    yield from (("next step", note) for note in report.notes if SURGE_ADVICE in note)
+    yield from (("next step", step) for step in report.next_steps)
     yield from group_fixes(report.groups)
     yield from pending_fixes([group for group in report.pending if _includes_any(group, workloads, report)])
-    yield from (("note", note) for note in report.notes if SURGE_ADVICE not in note)
+    yield from (("note", note) for note in report.notes if note not in report.next_steps)
 
 
 def _includes_any(group: PendingGroup, workloads: Collection[str] | None, report: Simulation) -> bool:

@@ -16,6 +16,7 @@ from kschedctl.reports.model import (
     SourcePlace,
     doc,
 )
+from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.allocation import AllocationSample
@@ -330,6 +331,9 @@ class Simulation(ReportObject, frozen=True, kw_only=True):
     ] = []
     pending: Annotated[list[PendingGroup], doc("Pending pods and their reasons.")]
     not_created: Annotated[list[NotCreatedGroup], doc("Pods that cannot be created, and what blocks them.")]
+    quota_increases: Annotated[
+        list[QuotaIncrease], doc("The ResourceQuota limits that are too low for those pods.")
+    ] = []
     refused: Annotated[list[RefusedGroup], doc("Pods that a kubelet rejects.")] = []
     not_judged: Annotated[
         list[str],
@@ -353,6 +357,7 @@ class Simulation(ReportObject, frozen=True, kw_only=True):
     queue: Annotated[QueueReport | None, doc("Queue statistics. Null without --queue replay.")] = None
     timeline: Annotated[list[TimelineEvent] | None, doc("Events in order. Null without --timeline.")] = None
     notes: Annotated[list[str], doc("Remarks on the changes and rollouts.")]
+    next_steps: Annotated[list[str], doc("The notes that say how to complete a stuck rollout.")] = []
 
     @property
     def left(self) -> int:

@@ -56,6 +56,7 @@ def suggestion_reports(found: Sequence[Suggestion], home: PodHome) -> list[Sugge
             risk=str(one.risk),
             consequence="; ".join(dict.fromkeys(filter(None, _consequences(one, home)))),
             remaining=one.proof.remaining,
+            one_pod_only=_is_for_one_pod(one.proof, home),
             change_in=(home.owner or home.source) if _edits_workload(one) else "",
         )
         for one in found
@@ -74,8 +75,8 @@ def object_fix_report(
 
 
 def for_one_of_several(fix: SuggestionReport) -> SuggestionReport:
-    """Mark the fix of a pod without a controller that is reported together with equivalent pods."""
-    return replace(fix, remaining=None, consequence=f"{fix.consequence}; {_ONE_POD}")
+    """Mark a fix that was verified for one pod, although it is reported for several."""
+    return replace(fix, remaining=None, one_pod_only=True, consequence=f"{fix.consequence}; {_ONE_POD}")
 
 
 def _edits_workload(fix: Suggestion) -> bool:
@@ -106,8 +107,12 @@ def _consequences(fix: Suggestion, home: PodHome) -> Iterator[str]:
     if proof.remaining:
         state = f"waiting for {proof.waits_for}" if proof.waits_for else "unscheduled"
         yield f"leaves {plural(proof.remaining, 'replica')} {state}"
-    elif proof.remaining is None and (home.target.kind != "Pod" or home.owner):
+    elif _is_for_one_pod(proof, home):
         yield _ONE_POD
+
+
+def _is_for_one_pod(proof: Proof, home: PodHome) -> bool:
+    return proof.remaining is None and (home.target.kind != "Pod" or bool(home.owner))
 
 
 def _move(move: Displacement) -> MoveReport:

@@ -76,6 +76,9 @@ class SuggestionReport(ReportObject, frozen=True, kw_only=True):
     remaining: Annotated[
         int | None, doc("How many replicas stay unscheduled, or null if only one pod was verified.")
     ] = None
+    one_pod_only: Annotated[
+        bool, doc("Whether other replicas may exist that the fix was not verified for.")
+    ] = False
     change_in: Annotated[
         str, doc("The owner, Helm release or GitOps source in which the change belongs, if any.")
     ] = ""

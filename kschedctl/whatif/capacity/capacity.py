@@ -21,6 +21,7 @@ from kschedctl.simulation.bulk.filling import Filling, Supply, fill
 from kschedctl.simulation.bulk.pod_limit import pods_for_all
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import is_scheduled_with_others
+from kschedctl.simulation.quota import ExceededLimit
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -90,6 +91,8 @@ class CapacityResult(Struct, frozen=True):
     """The API objects after the changes, without the counted pods."""
     no_node: Sequence[Task] = ()
     """The next pod, if no autoscaler adds a node for it."""
+    exceeded: Sequence[ExceededLimit] = ()
+    """The quota limits that are too low for the target, or for one set if there is no target."""
 
 
 class MissingNodes(Struct, frozen=True):
@@ -197,6 +200,8 @@ class RepeatedFilling:
         grows = session.autoscaling.enabled and session.has_autoscaler
         growth = ClusterGrowth(world, session, supplies, question.headroom, question.target)
         limit = question.limit if question.past_room or grows else _max_sets(session, question)
+        sets = question.target or 1
+        exceeded = session.quotas.exceeded([(s.model or s.records[0].pod, s.share * sets) for s in supplies])
         filling = fill(session, supplies, limit, inspect, growth.grow if grows else None)
         if grows and filling.blocking is None:
             limit = filling.sets
@@ -206,7 +211,9 @@ class RepeatedFilling:
                 placed, total = first[task.workload]
                 first[task.workload] = placed + task.placed, total + 1
         after = Utilization.of(session.cluster)
-        return CapacityResult(filling, limit, session, before, after, left_out, first, world, growth.blocked)
+        return CapacityResult(
+            filling, limit, session, before, after, left_out, first, world, growth.blocked, exceeded
+        )
 
 
 def _max_sets(session: Session, question: FillingQuestion) -> int:

@@ -94,7 +94,7 @@ def cheapest_fleet(
         loaded: The cluster. It is not modified.
         options: The scheduler options.
         wish: The requirements.
-        inspect: Called with the decisions for pods that remain unschedulable.
+        inspect: Called with the decisions for pods that are unschedulable without new nodes, or with the best mix.
         observer: Receives progress updates.
 
     Raises:
@@ -102,11 +102,19 @@ def cheapest_fleet(
             any mix worked.
         InputError: An object is invalid.
     """
-    return _MixSearch(loaded, options, wish, observer).run(inspect)
+    return _MixSearch(loaded, options, wish, observer, inspect).run()
 
 
 class _MixSearch:
-    def __init__(self, loaded: Session, options: SchedulingOptions, wish: Wish, observer: Observer) -> None:
+    def __init__(
+        self,
+        loaded: Session,
+        options: SchedulingOptions,
+        wish: Wish,
+        observer: Observer,
+        inspect: Inspect | None,
+    ) -> None:
+        self._inspect = inspect
         self._loaded, self._options, self._wish, self._observer = loaded, options, wish, observer
         self._patience = max(wish.most_trials // 16, _PATIENCE)
         self._headroom = [KeepFree(wish.headroom)] if wish.headroom else []
@@ -115,7 +123,7 @@ class _MixSearch:
         zones = [zone_of(node.metadata.labels) for node in self._sample.nodes]
         self._zone_names, self._zones = np.unique(zones, return_inverse=True)
         self._best: Ints = np.zeros(len(zones), np.int64)
-        first, self._result = self._simulate(self._best)
+        first, self._result = self._simulate(self._best, inspect)
         self._trials = {self._best.tobytes(): first}
         self._failed = [self._best]
         # Whether a pod is preempted depends on the mix, so replacements are not part of the demand.
@@ -153,7 +161,7 @@ class _MixSearch:
         )
         return np.asarray((size / size.max(initial=1) + foreign) / 2)
 
-    def run(self, inspect: Inspect | None) -> Fleet:
+    def run(self) -> Fleet:
         bounds = [bound for bound in (least_by_patterns(self._problem), least_cost(self._problem)) if bound]
         bound, finished = max((bound.cost for bound in bounds if not self._autoscales), default=None), True
         try:
@@ -167,8 +175,9 @@ class _MixSearch:
                 f"the search stopped after {plural(len(self._trials), 'trial')} without a plan, but one may exist",
                 hint="Run plan with a higher --trials limit.",
             )
-        if trial.unscheduled and not trial.failed and inspect is not None:
-            trial, result = self._simulate(self._best, inspect)
+        if trial.unscheduled and not trial.failed and self._inspect is not None and self._best.any():
+            trial, result = self._simulate(self._best, self._inspect)
+        first = self._trial(np.zeros_like(self._best))
         return Fleet(
             columns=self._sample.columns,
             mix=tuple(self._best.tolist()),
@@ -183,6 +192,8 @@ class _MixSearch:
             trials=len(self._trials),
             all_tried=finished,
             unusable=self._sample.unusable_nodes(trial.pods),
+            shortfall=first.unscheduled,
+            not_survived=first.failed,
         )
 
     def _search(self, solution: Ints, bound: float) -> None:

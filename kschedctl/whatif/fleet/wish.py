@@ -60,6 +60,8 @@ class Fleet(Struct, frozen=True):
         all_tried: Whether the search finished within its limit.
         blocker: A stuck rollout, or a failure that could not be simulated.
         unusable: The existing nodes that none of the pods could use.
+        shortfall: The pods left unscheduled without new nodes.
+        not_survived: The nodes or zones whose failure leaves them unscheduled. Empty if no failure is needed.
     """
 
     columns: Sequence[ShapeColumn]
@@ -74,6 +76,8 @@ class Fleet(Struct, frozen=True):
     all_tried: bool
     blocker: str = ""
     unusable: Sequence[str] = ()
+    shortfall: Sequence[Task] = ()
+    not_survived: tuple[str, ...] = ()
 
     @property
     def possible(self) -> bool:

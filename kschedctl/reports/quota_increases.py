@@ -1,0 +1,52 @@
+"""The ResourceQuota limits that blocked pods need, and the next step that names them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+from typing import TYPE_CHECKING, Annotated
+
+from kschedctl.reports.model import ReportObject, doc
+from kschedctl.reports.next_steps import QUOTA_ADVICE
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.quota import ExceededLimit, QuotaLedger
+    from kschedctl.simulation.task import Task
+
+
+class QuotaIncrease(ReportObject, frozen=True):
+    """A ResourceQuota limit that is too low for the pods that cannot be created."""
+
+    quota: Annotated[str, doc("namespace/name of the ResourceQuota.")]
+    resource: Annotated[str, doc("The key in its spec.hard.")]
+    hard: Annotated[str, doc("The current limit.")]
+    needed: Annotated[str, doc("Its usage plus that of those pods. Later steps of a rollout can need more.")]
+
+
+def quota_increases(limits: Iterable[ExceededLimit]) -> list[QuotaIncrease]:
+    """Report the limits with exact quantities, because a rounded one might not be enough."""
+    return [
+        QuotaIncrease(quota.full_name, limit.name, str(limit.allowed), str(limit.used + limit.wanted))
+        for quota, limit in limits
+    ]
+
+
+def increases_for(tasks: Sequence[Task], quotas: QuotaLedger) -> list[QuotaIncrease]:
+    """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
+    blocked = {task.workload for task in tasks if task.blocked_by_quota}
+    waiting = (task for task in tasks if task.waits_for and task.workload in blocked)
+    pods = [(task.record.pod, 1 + task.counted) for task in waiting if task.record is not None]
+    return quota_increases(quotas.exceeded(pods))
+
+
+def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:
+    """Return the next step. It is general if the limits are unknown, as for a quota on PVCs."""
+    if not increases:
+        return QUOTA_ADVICE
+    quotas = [
+        f"ResourceQuota {quota} to at least "
+        + " and ".join(f"{limit.resource}: {limit.needed} (now {limit.hard})" for limit in limits)
+        for quota, limits in groupby(increases, lambda increase: increase.quota)
+    ]
+    later = ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
+    return f"Ask the quota's owner to raise {', and '.join(quotas)}, or change the pods to use less{later}"
