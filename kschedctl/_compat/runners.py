@@ -207,10 +207,10 @@ def run(world: World, runner: Runner) -> list[WorkloadRollout]:
     simulator.make_loop, simulator.reporting = runner._simulator.make_loop, runner._simulator.reporting
     runner._simulator = simulator
     # The session was built from the changed objects, including the pods that are only requested.
-    terminating, watch.objects, watch.pods, watch.terminating = watch.terminating, {}, [], []
+    terminating, watch.objects, watch.pods, watch.terminating = watch.terminating, {}, [], {}
     existing = [r for r in session.loaded_pods if (r.namespace, r.name) not in world.requested]
     session.quotas = QuotaLedger(session.cluster, existing)
-    for pod in filter(None, [world.pod(pod_key(pod)) for pod, _ in terminating]):
+    for pod in filter(None, map(world.pod, terminating)):
         world.evict_pod(pod)
     runner.submit(task for task in pending_tasks(session, world) if task.was_pending)
     runner.settle()

@@ -41,12 +41,12 @@ def take_superfluous(world: World, workload: Workload) -> None:
     if isinstance(workload, StatefulSet):
         ordinals = ordinals_of(workload)
         for pod in world.pods_of(workload):
-            if ordinal_of(pod.name) not in ordinals and not pod.is_terminating:
+            if ordinal_of(pod.name) not in ordinals and world.is_active(pod):
                 world.remove(pod)
         return
     if isinstance(workload, DaemonSet):
         return
-    pods = [p for p in world.pods_of(workload) if not p.is_terminating]
+    pods = list(filter(world.is_active, world.pods_of(workload)))
     in_order = job_deletion_order if isinstance(workload, Job) else replica_deletion_order
     for pod in in_order(pods)[: max(len(pods) - _desired_count(workload, len(pods)), 0)]:
         world.remove(pod)

@@ -29,7 +29,6 @@ from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.scheduler.loop import Reporting, SchedulerLoop
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.simulation.world import World
 
@@ -78,7 +77,7 @@ class Simulator:
         for controller in controllers:
             controller.reconcile(world)
         # The scheduler loop starts the grace periods, so it must first see those pods running.
-        running = {pod_key(pod): pod for pod, _ in world.watch.terminating}
+        running = {key: pod for key, (pod, _) in world.watch.terminating.items()}
         session = loaded.with_objects(
             [*world.objects_except(world.requested | running), *running.values()], options
         )
@@ -150,6 +149,7 @@ class Simulator:
         for _ in range(limit):
             for controller in controllers:
                 controller.reconcile(self.world)
+            self.world.watch.created.sort(key=_arrival_order)
             self.loop.run_until_idle()
             # Other controllers treat a pod that is pending now as stuck, so new nodes come first.
             if self.informer.creation.on_idle() or self._node_autoscalers.on_idle(self.world):

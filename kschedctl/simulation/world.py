@@ -79,7 +79,7 @@ class Watch(Struct):
     objects: dict[tuple[type[TopLevel], Key], TopLevel | None] = field(default_factory=dict)
     pods: list[tuple[Pod | None, Pod | None, PodRecord | None]] = field(default_factory=list)
     created: list[Task] = field(default_factory=list)
-    terminating: list[tuple[Pod, int | None]] = field(default_factory=list)
+    terminating: dict[Key, tuple[Pod, int | None]] = field(default_factory=dict)
     bound: list[Task] = field(default_factory=list)
 
 
@@ -154,6 +154,8 @@ class World(Store):
         fork = copy(self)
         fork._reset()
         fork.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
+        fork.watch.terminating = dict(self.watch.terminating)
+        fork._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
         fork.journal, fork.requested = self.session.cluster.journal, dict(self.requested)
         return fork
 
@@ -300,7 +302,12 @@ class World(Store):
             deletion = Deletion(pod, None if key in self.retiring else origin, self.task_of.get(key))
             if origin is PodOrigin.DISPLACED and not pod.is_terminating and pod.metadata.controller is None:
                 self.lost.append(pod)
+        elif deletion.replacement is None:  # the pod or its controller may have changed while it terminated
+            deletion.pod = replace(deletion.pod, spec=pod.spec)
+            deletion.origin = origin and deletion.origin
         gone = shutdown is Shutdown.IMMEDIATE or not pod.spec.node_name or key in self.requested
+        if shutdown is Shutdown.GRACEFUL and not gone and pod.metadata.deletion_timestamp == _TERMINATING:
+            return deletion
         if gone:
             self._remove(key, pod)
         else:
@@ -309,7 +316,7 @@ class World(Store):
             marked = replace(pod, metadata=replace(pod.metadata, deletion_timestamp=stamp))
             (self._update if shutdown is Shutdown.STUCK else self._write)(Pod, key, marked)
             if shutdown is Shutdown.GRACEFUL:
-                self.watch.terminating.append((pod, grace))
+                self.watch.terminating[key] = pod, grace
         if (task := self.task_of.pop(key, None)) is not None:
             task.node, task.outcome, task.message = None, Outcome.UNSCHEDULABLE, "evicted and not recreated"
             if deletion.origin is None or (origin is PodOrigin.DISPLACED and pod.metadata.controller is None):
@@ -327,6 +334,11 @@ class World(Store):
     def delete_pod(self, pod: Pod, shutdown: Shutdown = Shutdown.IMMEDIATE) -> None:
         """Delete a pod that its controller no longer wants."""
         self.evict_pod(pod, shutdown, None)
+
+    def is_active(self, pod: Pod) -> bool:
+        """Return whether a pod counts as a replica: it is not terminating, or is replaced once it is gone."""
+        deletion = self._deletions.get(pod_key(pod)) if pod.is_terminating else None
+        return not pod.is_terminating or bool(deletion and deletion.origin and deletion.replacement is None)
 
     def finish_pod(self, pod: Pod) -> None:
         """Remove a pod that has reached its end time. Its task keeps its result."""
@@ -370,6 +382,7 @@ class World(Store):
         self._update(Pod, key, None)
         self.requested.pop(key, None)
         self._deletions.pop(key, None)
+        self.watch.terminating.pop(key, None)
         self.retiring.discard(key)
         spec = pod.spec
         has_volumes = spec.volumes and any(v.ephemeral or v.persistent_volume_claim for v in spec.volumes)

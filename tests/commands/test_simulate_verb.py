@@ -77,7 +77,7 @@ def test_changes_are_applied_in_the_order_in_which_they_are_given(run):
 
     assert there["changes"] == ["drain w6", "cordon w1", "uncordon w1"]
     assert "w6" not in [pod["node"] for pod in swapped["pods"]]
-    assert "w6" in [pod["node"] for pod in back["pods"]]
+    assert [[node["name"] for node in report["notCounted"]] for report in (swapped, back)] == [["w6"], []]
 
 
 def test_a_release_from_stdin(run):

@@ -318,6 +318,8 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
     (scenario,) = report["scenarios"]
     pods = scenario["simulation"]["pods"]
     state = world.state
+    for name in [name for name, pod in state.pods.items() if pod.terminating]:
+        state.take(name)  # a gate has no timeline, and drained pods are gone at its end
     for one in scenario["simulation"]["evictions"]:
         if one["pod"] in state.pods:
             state.take(one["pod"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from .objects import Data, Node, Pod, selects, tolerates
 from .state import State
@@ -88,6 +89,8 @@ class World:
                 self.displaced.append(pod)
             elif not daemon:
                 self.lost.append(pod)
+            if pod.node not in gone:
+                self.state.put(pod.full_name, replace(pod, terminating=True))
         elif pod.node is None:
             self.waiting[pod.full_name] = pod
         else:

@@ -203,12 +203,13 @@ def test_preemption_tree_follows_victims(report):
 def test_compare_charts_nodes_that_gain_and_lose_pods(report):
     shop = ("fixtures/release-shop/manifests", "-c", SHOP)
     bars, grid = compare_figures(report(SideBySide, "compare", *shop, "--drain", "w1"))
-    assert bars.bars == [("now", [12, 1]), ("changed", [5, 6])]
+    assert bars.bars == [("now", [12, 1]), ("changed", [11, 3])]
     groups = {group.label: (group.good, dict(group.nodes)) for group in grid.groups}
-    assert list(groups["loses pods"][1]) == ["w1", "w3", "w5"]
+    assert list(groups["loses pods"][1]) == ["w1"]
     good, nodes = groups["gains and loses"]
     assert good
-    assert "shop/db-0; loses " in nodes["w2"]
+    assert nodes["w2"].startswith("gains shop/search-1, ")
+    assert "; loses shop/web-" in nodes["w2"]
 
 
 def test_a_comparison_of_equals_has_no_nodes(report):

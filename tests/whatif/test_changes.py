@@ -84,7 +84,7 @@ def test_what_becomes_of_pods(change, moved, lost, left):
 
     assert [task.pod.name for task in world.tasks] == moved
     assert sorted(p.name for p in world.lost) == lost
-    assert [p.name for p in world.pods if p.spec.node_name == "n1"] == left
+    assert [p.name for p in world.pods if p.spec.node_name == "n1" and not p.is_terminating] == left
 
 
 def test_a_drained_node_takes_no_pods():

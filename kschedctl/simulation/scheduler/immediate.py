@@ -10,7 +10,6 @@ from kschedctl.scheduling.effects import settle_nomination
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.placement import CycleResult, nominated_candidate, run_cycle
 from kschedctl.simulation.scheduler.loop import Reporting, SchedulerLoop
-from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.task import Task
 from kschedctl.simulation.world import Shutdown, World
 
@@ -44,8 +43,8 @@ class ImmediateLoop(SchedulerLoop):
         """Schedule until a pass changes nothing."""
         world = self._world
         while world.watch.terminating:
-            terminating, world.watch.terminating = world.watch.terminating, []
-            for pod in filter(None, (world.pod(pod_key(pod)) for pod, _ in terminating)):
+            terminating, world.watch.terminating = world.watch.terminating, {}
+            for pod in filter(None, map(world.pod, terminating)):
                 world.evict_pod(pod)
         self._sync()
         self._preempt_for_resizes()

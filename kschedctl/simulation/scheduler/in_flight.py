@@ -98,8 +98,8 @@ class InFlightLoop(SchedulerLoop):
     def _sync(self) -> None:
         world, informer = self._world, self._informer
         while world.watch.terminating:
-            terminating, world.watch.terminating = world.watch.terminating, []
-            for pod, grace in terminating:
+            terminating, world.watch.terminating = world.watch.terminating, {}
+            for pod, grace in terminating.values():
                 if (record := informer.record_of(pod)) is not None:
                     self._run.adopt(record)
                     self._run.api.delete_pod(record.full_name, grace)

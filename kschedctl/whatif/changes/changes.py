@@ -28,7 +28,7 @@ from kschedctl.simulation.apply import delete_workload, release
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
-from kschedctl.simulation.nodes import add_nodes, evict_intolerant, fail_domain, remove_nodes
+from kschedctl.simulation.nodes import add_nodes, evict_intolerant, fail_domain, remove_nodes, shutdown_of
 from kschedctl.simulation.replicas import scale
 from kschedctl.simulation.world import Shutdown, World
 from kschedctl.sources.auxiliary import auxiliary_problems
@@ -45,7 +45,6 @@ from kschedctl.whatif.changes.targets import (
 from kschedctl.workloads import WORKLOADS
 from kschedctl.workloads.controllers import is_daemon, is_static
 from kschedctl.workloads.replicated import with_changed_template
-from kschedctl.workloads.succession import is_replaced_once_gone
 from kschedctl.workloads.workload import Workload, WorkloadKey, key_of
 
 
@@ -97,13 +96,8 @@ class DrainNodes(Change):
             for budget in (blocking := budgets.request_eviction(pod)):
                 permanent = len(blocking) > 1 or not is_healthy(pod)
                 world.bypassed[budget.name] = permanent or world.bypassed.get(budget.name, False)
-        limited = {quota.namespace for quota in world.all(ResourceQuota)}
         for pod in pods:
-            # A terminating pod still uses quota, which decides the order in which replacements are created.
-            overlaps = pod.namespace in limited and not (
-                pod.is_terminating or is_replaced_once_gone(pod, world.find)
-            )
-            world.evict_pod(pod, Shutdown.GRACEFUL if overlaps else Shutdown.IMMEDIATE)
+            world.evict_pod(pod, Shutdown.IMMEDIATE if pod.is_terminating else shutdown_of(world, pod))
 
 
 @dataclass(frozen=True, slots=True)

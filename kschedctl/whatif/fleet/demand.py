@@ -105,7 +105,7 @@ class SampleCluster:
             final.apply(world)
             final.apply(bare)
         self._session = Simulator.start(world, loaded, options, pending=False).session
-        self._leaving.update(pod_key(pod) for pod, _ in world.watch.terminating)
+        self._leaving.update(world.watch.terminating)
         self._cluster = cluster = self._session.cluster
         cluster.set_nodes([*cluster.nodes_by_addition(), *bare.nodes])
         self._rows = np.array([cluster.nodes.row_of[name] for name in names], np.int64)

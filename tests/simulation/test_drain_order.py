@@ -1,0 +1,85 @@
+"""`drain` and `simulate --drain` create replacement pods at the same time and in the same order."""
+
+import pytest
+
+import kschedctl
+from tests.mutation.clusters import running
+from tests.whatif.builders import controlled, node, pod, replica, workload
+
+UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
+
+
+def stateful(name, on, **fields):
+    return pod(name, on, owner=controlled("StatefulSet", name.rpartition("-")[0]), **fields)
+
+
+def placements(ask, target, objects):
+    drain_code, drain = ask(f"drain {target} -c c.json", c=objects)
+    simulate_code, simulation = ask(f"simulate --drain {target} -c c.json")
+    assert drain_code == simulate_code
+    assert {p["name"]: p["placedOn"] for p in drain["pods"]} == {
+        p["name"]: p["node"] for p in simulation["pods"]
+    }
+    return drain_code, {p["name"]: p["node"] for p in simulation["pods"]}
+
+
+def test_stateful_set_pod_is_recreated_after_the_others(ask):
+    nodes = [node("old", "z1", cpu="8"), node("a", "z2", cpu="4"), node("b", "z3", cpu="3")]
+    pods = [stateful("db-0", "old", cpu="4"), replica("web-0", "old", cpu="1")]
+    assert placements(ask, "old", [*nodes, *pods]) == (1, {"db-0": None, "web-0": "a"})
+
+
+@pytest.mark.parametrize(("first", "second"), [("old-1", "old-2"), ("old-2", "old-1")])
+def test_order_does_not_depend_on_the_drained_node(ask, first, second):
+    nodes = [node(name, "z1", cpu="8") for name in (first, second)]
+    nodes += [node("a", "z2", cpu="4"), node("b", "z3", cpu="3")]
+    pods = [replica("api-0", first, "api-abc", cpu="4"), replica("web-0", second, cpu="1")]
+    result = placements(ask, "topology.kubernetes.io/zone=z1", [*nodes, *pods])
+    assert result == (0, {"api-0": "a", "web-0": "b"})
+
+
+def test_stateful_set_pod_on_an_unreachable_node_is_not_replaced(ask):
+    lost = node("old", "z1", cpu="8") | {"spec": {"taints": [UNREACHABLE]}}
+    assert placements(ask, "old", [lost, node("a", "z2"), stateful("db-0", "old")]) == (1, {"db-0": None})
+
+
+@pytest.mark.parametrize(
+    ("change", "priorities"),
+    [
+        ("", {"db-1": 0}),
+        ("--scale sts/db=1", {}),
+        ("--scale sts/db=3", {"db-1": 0, "db-2": 0}),
+        ("--delete sts/db", {}),
+        ("--delete pod/db-1", {"db-1": 0}),
+        ("--remove-node old", {"db-1": 0}),
+        ("--priority sts/db=7", {"db-1": 7}),
+        ("--priority pod/db-1=7", {"db-1": 7}),
+    ],
+)
+def test_later_change_applies_to_the_replacement(ask, change, priorities):
+    cluster = [node("old", "z1"), node("a", "z2", cpu="8"), workload("StatefulSet", "db", 2)]
+    cluster += [stateful("db-0", "a", labels={"app": "db"}), stateful("db-1", "old", labels={"app": "db"})]
+    code, report = ask(f"simulate --drain old {change} --detail -c c.json", c=cluster)
+    assert code == 0
+    assert {p["name"]: p["detail"]["pod"]["priority"] for p in report["pods"]} == priorities
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+def test_rollout_does_not_restart_the_grace_period(ask, kind):
+    old = workload(kind, "web", 2)
+    pods = [stateful(f"web-{i}", on, labels={"app": "web"}) for i, on in enumerate(("a", "old"))]
+    cluster = [node("old", "z1"), node("a", "z2", cpu="8")]
+    cluster += running(["a", "old"]) if kind == "Deployment" else [old, *pods]
+    release = [workload(kind, "web", 2, cpu="2")]
+    code, report = ask("simulate -f r.json --drain old -c c.json", c=cluster, r=release)
+    assert (code, report["rollouts"][0]["updated"]) == (0, 2)
+    assert report["seconds"] <= 90
+
+
+def test_transaction_finishes_the_drain_after_a_nested_fork(ask):
+    ask("simulate -c c.json", c=[node("old", "z1"), node("a", "z2"), stateful("db-0", "old")])
+    with kschedctl.Cluster.load("c.json").transaction() as transaction:
+        transaction.apply(kschedctl.DrainNodes("old"))
+        with transaction.fork() as nested:
+            assert [answer.node for answer in nested.settle()] == ["a"]
+        assert [answer.node for answer in transaction.settle()] == ["a"]
