@@ -42,9 +42,11 @@ def pytest_configure(config):
 
 def pytest_addoption(parser):
     parser.addoption(
-        "--regenerate", action="store_true", help="write stored outputs and schemas anew instead of comparing"
+        "--regenerate", action="store_true", help="rewrite stored outputs and schemas instead of comparing"
     )
-    parser.addoption("--worlds", type=int, help="random worlds in which what is known of equal pods is tried")
+    parser.addoption(
+        "--worlds", type=int, help="number of random clusters for the tests of equivalent-pod caches"
+    )
     parser.addoption("--full", action="store_true", help="run the slow seeded tests at their full size")
 
 

@@ -20,7 +20,7 @@ class Risk(IntEnum):
 
 EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
     "wait": (Risk.SAFE, "no change is needed"),
-    "autoscale": (Risk.SAFE, "happens automatically; use --autoscale to count them"),
+    "autoscale": (Risk.SAFE, "happens automatically; pass --autoscale to accept new nodes in the verdict"),
     "pool-limit": (Risk.TRADE_OFF, "adds cost"),
     "uncordon": (Risk.TRADE_OFF, "opens it to all pods, so first find out why it is cordoned"),
     "node-repair": (Risk.SAFE, "the taint is removed once that is resolved"),

@@ -34,7 +34,7 @@ class ClaimSentence(Struct, frozen=True):
 
 
 class FoundDevices(Struct, frozen=True):
-    """The devices of one request on a node."""
+    """The devices that a node provides for one request."""
 
     request: str
     devices: str
@@ -120,8 +120,11 @@ def request_text(
         users = {
             user: None for device, user in trace.blocked_by if user != device and device in refusal.devices
         }
-        used_by = f" (the rest is allocated to {named(list(users))})" if users else ""
-        sentences.append(f"Cannot use {_refusal(refusal, named, in_use)}{used_by}")
+        if users:  # only shared counters let one device block another
+            overlap = f"part of the same hardware is already allocated as {named(list(users))}"
+            sentences.append(f"Cannot use {named(refusal.devices)}: {overlap} ({refusal.reason})")
+        else:
+            sentences.append(f"Cannot use {_refusal(refusal, named, in_use)}")
     return ". ".join(sentences)
 
 
@@ -135,8 +138,9 @@ def _refusal(
 
 
 def _wanted(ask: Ask) -> str:
-    number = "all matching devices" if ask.all_devices else _count(ask.count)
-    return f"{number} of class {ask.class_name}"
+    if ask.all_devices:
+        return f"all devices of class {ask.class_name} that its selectors match"
+    return f"{_count(ask.count)} of class {ask.class_name}"
 
 
 def _count(number: int) -> str:

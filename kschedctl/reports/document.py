@@ -50,6 +50,13 @@ class Headline(Struct, frozen=True):
     tone: Tone
     text: str
     short: str = ""
+    is_qualified: bool = False
+    """Whether the text mentions a caveat that limits it."""
+
+    @property
+    def mark(self) -> Tone:
+        """The tone to show. A check mark would contradict a qualified success."""
+        return Tone.MIXED if self.is_qualified and self.tone is Tone.YES else self.tone
 
 
 class KeyFigure(Struct, frozen=True):

@@ -50,20 +50,23 @@ class Budget(Struct, eq=False):
             disruptions_allowed=self.allowed,
         )
 
+    @property
+    def needs_scale(self) -> bool:
+        """Whether its rule takes the pod count from the scale subresource of the pods' owners."""
+        spec = self.source.spec
+        return spec.max_unavailable is not None or isinstance(spec.min_available, str)
+
     def state(self) -> str:
         """Explain why it allows no disruption."""
         spec = self.source.spec
         if spec.max_unavailable is None and spec.min_available is None:
             return "it sets neither minAvailable nor maxUnavailable"
-        if not self.expected:
-            return (
-                "it cannot count its pods (expectedPods: 0); maxUnavailable and percentages need "
-                "owners with a scale subresource"
-            )
-        if self.healthy > self.desired:
-            return "its status reports disruptionsAllowed: 0"
         rule = f"minAvailable {spec.min_available}"
         rule = rule if spec.max_unavailable is None else f"maxUnavailable {spec.max_unavailable}"
+        if not self.expected:
+            return f"it cannot count its pods (expectedPods: 0), so it cannot apply {rule}"
+        if self.healthy > self.desired:
+            return "its status reports disruptionsAllowed: 0"
         state = f"{self.healthy} of {self.expected} pods healthy, {self.desired} needed by {rule}"
         return f"{state}, which never allows an eviction" if self.desired >= self.expected else state
 

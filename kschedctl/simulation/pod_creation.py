@@ -11,6 +11,7 @@ from kschedctl.admission.readmission import readmit
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.kubelet import is_retried
@@ -41,6 +42,8 @@ class PodCreation:
         self.schedulable: list[Task] = []
         self._over_quota: dict[str, list[Task]] = {}
         self._delayed: dict[WorkloadKey, str] = {}
+        self._freed_by: dict[str, dict[WorkloadKey, None]] = {}
+        """For each namespace, the workloads whose pods terminated while others waited for quota."""
         self._rejected: list[Task] = []
         self._out_of_turn: dict[Key, Task] = {}
         self._replicas: dict[WorkloadKey, deque[Key]] = {}
@@ -58,6 +61,8 @@ class PodCreation:
                 quotas.charge(admit(new))
             if new is None:
                 quotas.objects.release(pod)
+                if pod.namespace in self._over_quota:
+                    self._freed_by.setdefault(pod.namespace, {})[self._world.workload_of(pod)] = None
         self._forget_replicas(pod)
         return [*self._over_quota.pop(pod.namespace, ()), *self.next_replica(pod)]
 
@@ -151,11 +156,17 @@ class PodCreation:
         """Remarks on workloads that a quota delayed but did not block."""
         blocked = {task.workload for tasks in self._over_quota.values() for task in tasks}
         return [
-            f"{workload} is delayed, not blocked, by {reason}. New pods are created as other pods terminate; "
-            "raise the quota only if that wait matters"
+            f"{workload} is delayed, but not blocked, by {reason}: {self._quota_wait(workload)}"
             for workload, reason in self._delayed.items()
             if workload not in blocked
         ]
+
+    def _quota_wait(self, workload: WorkloadKey) -> str:
+        owners = list(self._freed_by.get(workload.namespace, ()))
+        if owners == [workload]:
+            return "new pods wait until its own old pods have terminated. No action is needed"
+        pods = f"pods of {names_text(list(map(str, owners)))} have terminated" if owners else "quota is free"
+        return f"new pods wait until {pods}. Raise the quota to avoid the wait"
 
     def _earlier_replica(self, pod: Pod) -> str:
         """Name the pod that must become ready first under `podManagementPolicy: OrderedReady`, if any."""

@@ -67,7 +67,7 @@ def _blocks(document: ReportDocument, look: Look) -> Iterator[str]:
     found = document.verdict
     level = "" if document.about_all and found.tone is Tone.PLAIN else "## " if document.about_all else "### "
     text = found.short if look.quiet and found.short else found.text
-    yield f"{level}{_MARKS[found.tone]}{escaped(text)}"
+    yield f"{level}{_MARKS[found.mark]}{escaped(text)}"
     if look.quiet:
         return
     yield from map(escaped, document.lead)

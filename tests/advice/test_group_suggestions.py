@@ -111,7 +111,7 @@ def test_a_gate_of_a_member():
     pods = members("g", 2)
     pods[1]["spec"]["schedulingGates"] = [{"name": "quota"}]
     assert _texts([node("n1"), group("g", 2, version="1.37")], pods) == [
-        "Have the responsible controller remove scheduling gate quota"
+        "Wait for a controller to remove scheduling gate quota"
     ]
 
 

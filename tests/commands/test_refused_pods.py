@@ -116,7 +116,7 @@ def test_a_quota_demands_what_containers_do_not_say(asked, effects):
         pytest.param(
             {"maxSurge": 1, "maxUnavailable": 1},
             0,
-            "is delayed, not blocked, by ResourceQuota default/q",
+            "is delayed, but not blocked, by ResourceQuota default/q",
             id="a surge that comes later",
         ),
         pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "steps: 2 updated", id="no surge"),

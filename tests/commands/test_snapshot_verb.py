@@ -166,7 +166,10 @@ class TestInfo:
     @pytest.mark.parametrize(
         ("content", "message"),
         [
-            (b'{"apiVersion": "kschedctl.dev/v7", "kind": "ClusterSnapshot"}', "only kschedctl.dev/v1alpha1"),
+            (
+                b'{"apiVersion": "kschedctl.dev/v7", "kind": "ClusterSnapshot"}',
+                "expected kschedctl.dev/v1alpha1",
+            ),
             (b'{"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Clust', "the JSON is truncated"),
             (b"\x1f\x8b\x08\x00", "the gzip data is truncated"),
         ],

@@ -228,6 +228,14 @@ def test_always_allow_unready_pods(cluster):
     assert "AlwaysAllow" in run_drain_fix(cluster, "pdb")
 
 
+def test_absolute_rule_for_pods_without_a_replica_count(cluster):
+    cluster.add_nodes("a1")
+    job = web("Job", m.pod_spec(500))
+    job["spec"]["parallelism"] = 2
+    cluster.apply(job, m.pdb("web", maxUnavailable=1))
+    assert "minAvailable" in run_drain_fix(cluster, "pdb")
+
+
 def test_other_profile(cluster):
     cluster.add_nodes("a1")
     cluster.apply(web("DaemonSet", m.pod_spec(500, schedulerName="batch")))

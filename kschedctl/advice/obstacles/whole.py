@@ -52,8 +52,13 @@ def gates(situation: Situation) -> Iterator[Measure]:
     """Remove the pod's scheduling gates."""
     listed = situation.spec.scheduling_gates
     if listed:
-        text = f"Have the responsible controller remove scheduling gate {' and '.join(gate.name for gate in listed)}"
-        yield Measure("gate", text, (PodPatch((remove("spec", "schedulingGates"),)),))
+        text = f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in listed)}"
+        domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in listed))
+        note = (
+            "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
+            f"controller for {domains}; do not remove the gate by hand"
+        )
+        yield Measure("gate", text, (PodPatch((remove("spec", "schedulingGates"),)),), note=note)
 
 
 def winning(document: Any, node: Node, rivals: Sequence[Node]) -> Iterator[Measures]:

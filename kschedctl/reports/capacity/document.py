@@ -8,12 +8,11 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity, NodeCapacity
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     Block,
     Context,
     FactList,
-    Headline,
     Only,
     Reasons,
     ReportDocument,
@@ -50,8 +49,8 @@ def document(report: Capacity, context: Context) -> ReportDocument:
     """Lay out one report."""
     enough = report.sets > 0 and not (report.target and report.target.missing)
     layout = ReportDocument(
-        Headline(
-            Tone.YES if enough else Tone.NO, qualified(sentences.verdict(report), report.cluster.caveats)
+        qualified_headline(
+            Tone.YES if enough else Tone.NO, sentences.verdict(report), report.cluster.caveats
         ),
         head=head(report, context.now),
         nodes=report.rooms,

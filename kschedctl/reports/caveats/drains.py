@@ -19,12 +19,12 @@ from kschedctl.whatif.simulate import SimulationResult
 def bypassed_budget_caveats(world: World) -> Iterator[Caveat]:
     """Name the PDBs that would block a drain which was simulated as a change, without waiting for them."""
     budgets = DisruptionBudgets(world).named(world.bypassed) if world.bypassed else []
-    if names := sorted(
-        budget.name for budget in budgets if world.bypassed[budget.name] or not budget.allowed
-    ):
+    if blocking := [budget for budget in budgets if world.bypassed[budget.name] or not budget.allowed]:
+        names = names_text(sorted(budget.name for budget in blocking))
+        why = f" ({blocking[0].state()})" if len(blocking) == 1 and not blocking[0].allowed else ""
         message = (
-            f"PodDisruptionBudget {names_text(names)} would block this drain, but the pods were evicted regardless; "
-            "run kschedctl drain for details"
+            f"PodDisruptionBudget {names} would block this drain{why}, so kubectl drain would not finish. "
+            "--drain ignores PDBs and only checks that the pods fit; for fixes, run kschedctl drain"
         )
         yield Caveat(code="drain-blocked-by-pdb", message=message, may_change_answer=True)
 

@@ -6,7 +6,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from kschedctl.reports.caveats.custom_resources import FIELDS_IGNORED, KINDS_NOT_EVALUATED
+from kschedctl.reports.document import Headline
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.tone import Tone
 
 _QUALIFIERS: Final = {
     "apply-rejected": "but the API server would reject an object",
@@ -23,6 +25,12 @@ _QUALIFIERS: Final = {
     KINDS_NOT_EVALUATED: "some custom resources not counted",
     FIELDS_IGNORED: "some custom resource fields ignored",
 }
+
+
+def qualified_headline(tone: Tone, verdict: str, caveats: Iterable[Caveat]) -> Headline:
+    """Return a headline that mentions the caveats that limit it."""
+    text = qualified(verdict, caveats)
+    return Headline(tone, text, is_qualified=text != verdict)
 
 
 def qualified(verdict: str, caveats: Iterable[Caveat]) -> str:

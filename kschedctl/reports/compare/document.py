@@ -10,11 +10,11 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.compare.build import ABSENT, pairs
 from kschedctl.reports.compare.figures import figures
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
-from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
+from kschedctl.reports.document import Block, Context, FactList, ReportDocument
 from kschedctl.reports.head import cluster_facts
 from kschedctl.reports.key_figures import compare_key_figures
 from kschedctl.reports.medium import Medium
@@ -51,7 +51,7 @@ def document(report: SideBySide, context: Context) -> ReportDocument:
     worse = any(moved.nodes[0] is not None and moved.nodes[1] is None for moved in report.moved)
     tone = Tone.YES if report.same else Tone.NO if worse else Tone.MIXED
     return ReportDocument(
-        Headline(tone, qualified(_verdict(report), report.cluster.caveats)),
+        qualified_headline(tone, _verdict(report), report.cluster.caveats),
         head=_head(report),
         changes=report.changes,
         nodes=[

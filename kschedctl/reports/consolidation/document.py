@@ -8,9 +8,9 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import amount_text
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode
-from kschedctl.reports.document import Block, Context, FactList, Headline, Only, Reasons, ReportDocument
+from kschedctl.reports.document import Block, Context, FactList, Only, Reasons, ReportDocument
 from kschedctl.reports.figures import Figure
 from kschedctl.reports.head import cluster_facts, head
 from kschedctl.reports.key_figures import consolidation_key_figures
@@ -45,8 +45,8 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
 def document(report: Consolidation, context: Context) -> ReportDocument:
     """Lay out one report."""
     return ReportDocument(
-        Headline(
-            Tone.YES if report.possible else Tone.NO, qualified(_verdict(report), report.cluster.caveats)
+        qualified_headline(
+            Tone.YES if report.possible else Tone.NO, _verdict(report), report.cluster.caveats
         ),
         lead=list(_lead(report)),
         head=head(report, context.now),

@@ -85,6 +85,13 @@ def _pod(drained: Drained) -> DrainedPod:
 
 def _held(deadlock: Deadlock, held: Sequence[Drained]) -> HeldByBudget:
     why = f"allows no disruption: {deadlock.state}"
+    budget, owner = (
+        next(b for b in held[0].waited_for if b.name == deadlock.budget),
+        held[0].pod.metadata.controller,
+    )
+    if budget.needs_scale and not budget.expected:
+        source = f"their owner, {owner.kind} {owner.name}, reports none" if owner else "they have no owner"
+        why += f". That rule needs the pods' replica count (scale subresource), but {source}"
     if unready := [drained.pod.name for drained in held if not is_ready(drained.pod)]:
         why += f". {names_text(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected"
     return HeldByBudget(
@@ -107,7 +114,7 @@ def _next_step(deadlock: Deadlock, blocking: Sequence[Budget]) -> str:
     if spec.min_available is None and spec.max_unavailable is None:
         return f"Ask the owner of {pdb} to set minAvailable or maxUnavailable"
     if not budget.expected:
-        return f"Check the events of {pdb}. If its pods' owner cannot be scaled, use an integer minAvailable"
+        return f"Ask the owner of {pdb} to check its events, and to set minAvailable to a number of pods"
     if budget.healthy > budget.desired:
         return f"Check the status of {pdb} for recent evictions, then try again"
     if budget.healthy < budget.expected:

@@ -10,8 +10,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.reports.caveats.headlines import qualified
-from kschedctl.reports.document import Block, Context, FactList, Headline, Only, ReportDocument
+from kschedctl.reports.caveats.headlines import qualified_headline
+from kschedctl.reports.document import Block, Context, FactList, Only, ReportDocument
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.figures import figures
 from kschedctl.reports.drain.model import Drain, DrainedPod
@@ -51,9 +51,8 @@ def names(reports: Iterable[Drain]) -> Iterator[str]:
 def document(report: Drain, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        Headline(
-            Tone.YES if report.possible else Tone.NO,
-            qualified(sentences.verdict(report), report.cluster.caveats),
+        qualified_headline(
+            Tone.YES if report.possible else Tone.NO, sentences.verdict(report), report.cluster.caveats
         ),
         head=head(report, context.now),
         nodes=report.rooms,

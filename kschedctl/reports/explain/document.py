@@ -15,7 +15,7 @@ from kschedctl.objects.units import amount_text
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.again import ask_again
 from kschedctl.reports.caveats.groups import JUDGED_ALONE
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.caveats.made_up import practical_outcome
 from kschedctl.reports.document import (
     Block,
@@ -116,9 +116,8 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
             told.append(group)
     registry, cause = context.registry or IN_TREE, sentences.cause(report)
     layout = ReportDocument(
-        Headline(
-            _TONES.get(practical_outcome(report), Tone.NO),
-            qualified(sentences.verdict(report), report.cluster.caveats),
+        qualified_headline(
+            _TONES.get(practical_outcome(report), Tone.NO), sentences.verdict(report), report.cluster.caveats
         ),
         lead=[sentences.points(report)] if report.scheduled else [f"Cause: {cause}"] * bool(cause),
         head=head(report, context.now),

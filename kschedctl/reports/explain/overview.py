@@ -9,8 +9,8 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.reports.again import ask_again
-from kschedctl.reports.caveats.headlines import qualified
-from kschedctl.reports.document import Headline, ReportDocument
+from kschedctl.reports.caveats.headlines import qualified_headline
+from kschedctl.reports.document import ReportDocument
 from kschedctl.reports.medium import SHORT
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.preempt.model import OutcomeName
@@ -94,7 +94,7 @@ def overview_document(overview: Overview, headline: str, cluster: ClusterSummary
     columns = [Column(_REASONS), Column("count", CellKind.NUMBER), Column("pods")]
     rows = [Row([reason.text, reason.pods, reason.who]) for reason in reasons]
     return ReportDocument(
-        Headline(Tone.NO if reasons else Tone.YES, qualified(headline, cluster.caveats)),
+        qualified_headline(Tone.NO if reasons else Tone.YES, headline, cluster.caveats),
         lead=[_NOTE, ask_again("simulate", cluster)],
         blocks=[Table(columns, rows, noun="reason", limits=SHORT)] if reasons else [],
         about_all=True,

@@ -218,18 +218,12 @@ def _no_help(found: PreemptionReport) -> str:
         nodes = [failure.node for failure in still if tuple(failure.reasons) == reasons]
         verb = "fails" if len(nodes) == 1 else "fail"
         parts.append(
-            f"{nodes_phrase(nodes)} {verb} even without {without} ({', '.join(map(_still, reasons))})"
+            f"kube-scheduler tests {nodes_phrase(nodes)} with all lower-priority pods removed at once, "
+            "including the pod that the affinity needs"
+            if reasons == (REASON_AFFINITY,)
+            else f"{nodes_phrase(nodes)} {verb} even without {without} ({', '.join(reasons)})"
         )
     return "; ".join(parts)
-
-
-def _still(reason: str) -> str:
-    """Return kube-scheduler's reason, spelling out the case in which eviction breaks pod affinity."""
-    return (
-        "preemption tests a node with all of them removed, including the pod that the affinity needs"
-        if reason == REASON_AFFINITY
-        else reason
-    )
 
 
 def gaps(report: Explanation) -> list[str]:

@@ -115,15 +115,15 @@ def _assumed_requests(decision: Decision) -> Iterator[str]:
             f"{_together(a.tolist())} on {decision.names[int(r)]}" for a, r in zip(assumed, rows, strict=True)
         ]
         yield (
-            "Containers without requests decided this choice. Scoring counts each as 0.1 cpu and 200Mi: "
-            f"{', '.join(told)}"
+            "Containers that already run without requests decided this choice. kube-scheduler scores each as if "
+            f"it requested 0.1 cpu and 200Mi, which adds {', but '.join(told)}. Set their requests if that is wrong"
         )
 
 
 def _together(amounts: list[int]) -> str:
     cpu, memory = amounts
     parts = [f"{amount_text('cpu', cpu)} cpu"] * bool(cpu) + [amount_text("memory", memory)] * bool(memory)
-    return " and ".join(parts) or "none"
+    return " and ".join(parts) or "nothing"
 
 
 def _images(decision: Decision) -> Iterator[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     CAVEAT,
     Block,
@@ -39,7 +39,7 @@ def document(report: Gate) -> ReportDocument:
     """Lay out one report."""
     caveats = [caveat for scenario in report.scenarios for caveat in scenario.caveats]
     return ReportDocument(
-        Headline(Tone.YES if report.passed else Tone.NO, qualified(sentences.verdict(report), caveats)),
+        qualified_headline(Tone.YES if report.passed else Tone.NO, sentences.verdict(report), caveats),
         head=_head(report),
         nodes=[NamedNode(name) for name in sorted({name for s in report.scenarios for name in s.nodes})],
         key_figures=gate_key_figures(report),

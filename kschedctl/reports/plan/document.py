@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.caveats.headlines import qualified
-from kschedctl.reports.document import Block, Concerned, Context, FactList, Headline, Reasons, ReportDocument
+from kschedctl.reports.caveats.headlines import qualified_headline
+from kschedctl.reports.document import Block, Concerned, Context, FactList, Reasons, ReportDocument
 from kschedctl.reports.figures import Figure
 from kschedctl.reports.head import cluster_facts, head
 from kschedctl.reports.key_figures import plan_key_figures
@@ -46,9 +46,10 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 def document(report: NodePlan, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        Headline(
+        qualified_headline(
             Tone.YES if report.possible else Tone.NO,
-            qualified(_verdict(report) + _preempted(report), report.cluster.caveats),
+            _verdict(report) + _preempted(report),
+            report.cluster.caveats,
         ),
         lead=list(_lead(report)),
         head=head(report, context.now),

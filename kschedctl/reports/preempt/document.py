@@ -9,14 +9,13 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.preemption.choice import CRITERIA
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.caveats.made_up import practical_outcome
 from kschedctl.reports.document import (
     Block,
     Context,
     Fact,
     FactList,
-    Headline,
     Only,
     Reasons,
     ReportDocument,
@@ -59,9 +58,8 @@ def document(report: Preemption, context: Context, told: list[GroupReport] | Non
     if told is not None and report.group is not None and not again:
         told.append(report.group)
     layout = ReportDocument(
-        Headline(
-            _TONES.get(practical_outcome(report), Tone.NO),
-            qualified(sentences.verdict(report), report.cluster.caveats),
+        qualified_headline(
+            _TONES.get(practical_outcome(report), Tone.NO), sentences.verdict(report), report.cluster.caveats
         ),
         head=head(report, context.now),
         changes=report.cluster.changes,

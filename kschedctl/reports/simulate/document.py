@@ -9,12 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     Block,
     Context,
     FactList,
-    Headline,
     Only,
     ReportDocument,
     capped_facts,
@@ -64,8 +63,8 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
 def document(report: Simulation, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        Headline(
-            Tone.YES if report.fits else Tone.NO, qualified(sentences.verdict(report), report.cluster.caveats)
+        qualified_headline(
+            Tone.YES if report.fits else Tone.NO, sentences.verdict(report), report.cluster.caveats
         ),
         head=head(report, context.now),
         nodes=report.rooms,

@@ -14,6 +14,7 @@ from kschedctl.advice.json_patch import Operation, add, document_of, patched, re
 from kschedctl.advice.measure import Measure, ObjectPatch, Reference
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.autoscaling import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.objects.int_or_percent import scaled as scaled_value
 from kschedctl.objects.meta import TopLevel
 from kschedctl.reports.suggest.build import object_fix_report
 from kschedctl.reports.suggest.model import SuggestionReport
@@ -59,6 +60,8 @@ def pdb_fixes(plan: DrainPlan, options: DrainOptions) -> list[SuggestionReport]:
 
 def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> list[list[_Candidate]]:
     """Return lists of candidates. The first verified one of each list is suggested."""
+    if budget.needs_scale and not budget.expected:
+        return [list(_absolute_rule(world, budget))]
     pdb, relaxed, scaled = budget.source, [], []
     if isinstance(workload, Deployment) and not _is_singleton(workload):
         scaled = list(_scaled_up(world, workload, max(1, budget.desired - budget.healthy + 1)))
@@ -71,14 +74,30 @@ def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> li
     if budget.healthy >= budget.expected:
         return [[*scaled, *relaxed]]
     text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
-    note = "pods can be evicted while they are unready, and only then"
+    note = "unready pods can always be evicted; ready pods stay protected"
     policy = _Candidate("pdb", text, pdb, [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note)
     # The policy alone would leave a PDB that blocks the next drain.
     note = (
-        "one replica can be down at a time, counting unready ones, so also find out why they are unready. "
+        "one replica can be down at a time. An unready pod counts as that one, so find out why it is unready. "
         "This unblocks later drains too"
     )
     return [[msgspec.structs.replace(candidate, note=note) for candidate in relaxed], [policy, *scaled]]
+
+
+def _absolute_rule(world: World, budget: Budget) -> Iterator[_Candidate]:
+    """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
+    pdb, spec = budget.source, budget.source.spec
+    pods = world.candidates(pdb.namespace, budget.selector).values()
+    count = sum(budget.covers(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
+    if spec.max_unavailable is None:
+        minimum, operations = scaled_value(spec.min_available or 0, count, up=True), []
+    else:
+        minimum = count - scaled_value(spec.max_unavailable, count, up=True)
+        operations = [remove("spec", "maxUnavailable")]
+    if 0 < minimum < count:  # 0 would remove the protection
+        text = f"Change PDB {budget.name} to minAvailable: {minimum}{' instead of maxUnavailable' * bool(operations)}"
+        note = f"this is the same rule for its {count} pods, so update it when their number changes"
+        yield _Candidate("pdb", text, pdb, [*operations, add(minimum, "spec", "minAvailable")], note)
 
 
 def _is_singleton(deployment: Deployment) -> bool:

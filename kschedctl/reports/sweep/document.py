@@ -8,12 +8,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.phrases import and_more, names_text, plural
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     Block,
     Context,
     FactList,
-    Headline,
     HeatCell,
     HeatMap,
     Only,
@@ -55,7 +54,7 @@ def names(reports: Iterable[SweepReport]) -> Iterator[str]:
 def document(report: SweepReport, context: Context) -> ReportDocument:
     """Lay out one report."""
     return ReportDocument(
-        Headline(_tone(report), qualified(_verdict(report), report.cluster.caveats)),
+        qualified_headline(_tone(report), _verdict(report), report.cluster.caveats),
         lead=[report.description] if report.description else [],
         head=head(report, context.now),
         key_figures=sweep_key_figures(report),

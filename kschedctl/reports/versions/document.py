@@ -10,7 +10,7 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.caveats.headlines import qualified
+from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.sentences import fault
@@ -159,8 +159,8 @@ def _of_many(report: SimulationVersions) -> ReportDocument:
         ]
         blocks.append(Table(columns, rows, noun="pod", limits=_MOST))
     return ReportDocument(
-        Headline(
-            _tone(everything, same=report.same), qualified(_many_sentence(report), report.cluster.caveats)
+        qualified_headline(
+            _tone(everything, same=report.same), _many_sentence(report), report.cluster.caveats
         ),
         head=_head(report.versions, report.cluster),
         blocks=[

@@ -15,7 +15,7 @@ from kschedctl.writers.html.figures.figure import figure
 def quiet_article(document: ReportDocument) -> Markup:
     """Render only the verdict."""
     verdict = document.verdict
-    return element("article", element("h1", mark(verdict.tone), verdict.short or verdict.text))
+    return element("article", element("h1", mark(verdict.mark), verdict.short or verdict.text))
 
 
 def article(document: ReportDocument, charts: Sequence[Figure], *, linked: bool) -> Markup:
@@ -50,7 +50,7 @@ def _summary(blocks: Sequence[Shown]) -> Iterator[Markup]:
 
 
 def _header(document: ReportDocument) -> Iterator[Markup]:
-    yield element("h1", mark(document.verdict.tone), document.verdict.text)
+    yield element("h1", mark(document.verdict.mark), document.verdict.text)
     yield from (element("p", line) for line in document.lead)
     yield from map(facts, document.about)
     omitted = f"node names omit {document.node_suffix}" if document.node_suffix else ""

@@ -85,7 +85,7 @@ def _verdict(document: ReportDocument, *, quiet: bool = False) -> Text:
     text = safe_text(found.short if quiet and found.short else found.text)
     if found.tone is Tone.PLAIN:
         return Text(text, "" if document.about_all else "bold")
-    return Text.assemble(_MARKS[found.tone], " ", (text, "bold"))
+    return Text.assemble(_MARKS[found.mark], " ", (text, "bold"))
 
 
 def _parts(document: ReportDocument, look: Look, medium: Medium, told: set[str]) -> Iterator[RenderableType]:

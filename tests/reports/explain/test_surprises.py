@@ -189,6 +189,7 @@ def test_what_scores_assume_of_containers_without_requests():
     idle = [pod(f"idle-{i}", "n1") for i in range(10)]
     (told,) = _told([node("n1"), node("n2"), *idle], pod("new", cpu="1", memory="1Gi"))
     assert told == (
-        "Containers without requests decided this choice. Scoring counts each as 0.1 cpu and 200Mi: none "
-        "on n2, 1 cpu and 2Gi on n1"
+        "Containers that already run without requests decided this choice. kube-scheduler scores each as if it "
+        "requested 0.1 cpu and 200Mi, which adds nothing on n2, but 1 cpu and 2Gi on n1. "
+        "Set their requests if that is wrong"
     )

@@ -1,0 +1,41 @@
+"""A PDB whose rule needs a replica count that its pods' owner does not report."""
+
+import pytest
+
+from tests.consistency import cli
+from tests.mutation.clusters import manifest
+from tests.whatif.builders import controlled, node, pod
+
+WEB = {"app": "web"}
+
+
+def drain(ask, count, **rule):
+    pods = [pod(f"w{i}", "a", labels=WEB, owner=controlled("Job", "batch")) for i in range(count)]
+    pdb = manifest("policy/v1", "PodDisruptionBudget", selector={"matchLabels": WEB}, **rule)
+    return ask("drain a -c c.json", c=[node("a", "z1"), node("b", "z2"), *pods, pdb])
+
+
+@pytest.mark.parametrize(
+    ("count", "rule", "minimum"),
+    [(3, {"maxUnavailable": 1}, 2), (4, {"maxUnavailable": "50%"}, 2), (4, {"minAvailable": "60%"}, 3)],
+)
+def test_fix_keeps_the_same_protection(ask, count, rule, minimum):
+    code, report = drain(ask, count, **rule)
+    assert code == 1
+    assert "their owner, Job batch, reports none" in report["deadlocks"][0]["why"]
+    assert f"minAvailable: {minimum}" in report["suggestions"][0]["text"]
+    assert drain(ask, count, minAvailable=minimum)[0] == 0
+
+
+@pytest.mark.parametrize(("count", "rule"), [(1, {"maxUnavailable": 1}), (2, {"minAvailable": "100%"})])
+def test_no_fix_removes_or_weakens_the_protection(ask, count, rule):
+    code, report = drain(ask, count, **rule)
+    assert (code, report["suggestions"]) == (1, [])
+
+
+def test_simulated_drain_has_no_check_mark(ask):
+    drain(ask, 3, maxUnavailable=1)
+    result = cli.run("simulate", "--drain", "a", "-c", "c.json")
+    assert result.passed
+    assert result.stdout.startswith("! All 3 pods scheduled (but a PDB would block the drain)")
+    assert "cannot apply maxUnavailable 1" in " ".join(result.stdout.split())
