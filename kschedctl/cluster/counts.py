@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_MOST: Final = 64 * MIB
+_MOST: Final = 128 * MIB
 _AMOUNT_BYTES: Final = 64
 _FEW: Final = 16
 """The maximum number of pod classes that a count tracks through per-class logs."""

@@ -42,7 +42,8 @@ from kschedctl.scheduling.shared_results import SharedResults
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_MOST = 64 * MIB
+_MOST = 192 * MIB
+"""Enough for 2,000 templates on 5,000 nodes. Actual use is lower, because each entry also counts shared arrays."""
 
 
 class _Asked(Struct):
