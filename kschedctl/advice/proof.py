@@ -44,6 +44,7 @@ class Displacement(Struct, frozen=True):
         target: Its replacement's node, if any.
         first: Whether the fix also works if the replacement is scheduled first.
         returns: Whether its controller replaces it.
+        new_node: The node that an autoscaler adds for the replacement, if there is no `target` and new nodes count.
     """
 
     pod: str
@@ -51,6 +52,7 @@ class Displacement(Struct, frozen=True):
     target: str | None
     first: bool
     returns: bool
+    new_node: str | None = None
 
 
 class Proof(Struct, frozen=True):
@@ -136,7 +138,10 @@ class Prover:
             proof = self._place(pod, preempting=preempting)
             if proof is None or not evicted:
                 return proof
-            targets = _replacement_nodes(pod_first, evicted)
+            targets = with_new_nodes = _replacement_nodes(pod_first, evicted)
+            if self.session.autoscaling.enabled and not all(targets):
+                pod_first.world.autoscaling = self.session.autoscaling
+                with_new_nodes = _replacement_nodes(pod_first, evicted)
         with fork.fork() as pod_last:
             earlier = _replacement_nodes(pod_last, evicted)
             first = self._place(pod, preempting=False) is not None
@@ -146,9 +151,14 @@ class Prover:
             targets = earlier
         moves = tuple(
             Displacement(
-                deletion.pod.full_name, deletion.pod.spec.node_name, target, first, departure.returns
+                deletion.pod.full_name,
+                deletion.pod.spec.node_name,
+                target,
+                first,
+                departure.returns,
+                None if target else new_node,
             )
-            for (departure, deletion), target in zip(evicted, targets, strict=True)
+            for (departure, deletion), target, new_node in zip(evicted, targets, with_new_nodes, strict=True)
         )
         return replace(proof, moves=moves)
 

@@ -95,7 +95,8 @@ def _consequences(fix: Suggestion, home: PodHome) -> Iterator[str]:
         if isinstance(edit, Departure)
     }
     for move in (move for move in proof.moves if move.pod in evicted):
-        outcome = f"restarts on {move.target}" if move.target else "stays pending"
+        outcome = "is down until the autoscaler adds a node" if move.new_node else "stays pending"
+        outcome = f"restarts on {move.target}" if move.target else outcome
         yield f"{move.pod.rpartition('/')[2]} {outcome if move.returns else 'is not recreated'}"
     if proof.victims:
         yield f"preempts {names_text(proof.victims, 2)}"
@@ -117,7 +118,11 @@ def _is_for_one_pod(proof: Proof, home: PodHome) -> bool:
 
 def _move(move: Displacement) -> MoveReport:
     return MoveReport(
-        pod=move.pod, source=move.source, returns=move.returns, target=move.target, may_come_first=move.first
+        pod=move.pod,
+        source=move.source,
+        returns=move.returns,
+        target=move.target or move.new_node,
+        may_come_first=move.first,
     )
 
 
