@@ -106,7 +106,7 @@ def _of_both_revisions(found: SimulationResult, spreads: Sequence[SpreadAtEnd]) 
                 f"{one.workload}: its spread over {one.key} also counts old pods, so a "
                 f"rollout can end uneven. This one ends with {', '.join(map(str, one.counts))} "
                 f"(skew {one.skew}, maxSkew "
-                f"{one.max_skew}). Set matchLabelKeys: [{HASH_LABEL}] to count each revision separately"
+                f"{one.max_skew}). No change is needed now; to prevent it, set matchLabelKeys: [{HASH_LABEL}]"
             )
 
 

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable, Sequence
+from shlex import quote
 from types import MappingProxyType
 from typing import Final
 
+from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.caveats.quotas import REFUSED_BY_QUOTA
 from kschedctl.reports.model import Caveat
 
-FAILURE_COMMAND: Final = (
-    "For verified fixes, use the same inputs and --fail-mode with: "
-    "kschedctl simulate --fail-domain topology.kubernetes.io/zone=ZONE (or kubernetes.io/hostname=NODE)"
-)
 FAILURE_ADVICE: Final = (
-    "Check the spare capacity, spread constraints and volumes of the pods that cannot be rescheduled. "
-    + FAILURE_COMMAND
+    "Check the spare capacity, spread constraints and volumes of the pods that cannot be rescheduled"
 )
 
 ADVICE_BY_RULE: Final = MappingProxyType(
@@ -48,6 +45,16 @@ _ADVICE_BY_CAVEAT: Final = {
     "(kubectl create --dry-run=server -o yaml -f FILE), and that suitable nodes have its labels",
     "scheduler-differs": "Pass the cluster's KubeSchedulerConfiguration with --scheduler-config FILE",
 }
+
+
+def failure_command(failed: Sequence[str], zones: Container[str | None], fail_mode: str) -> str:
+    """Say how to simulate one failure of nodes, or of those names that are `zones`, to get its fixes."""
+    options = [
+        f"--fail-domain {quote(f'{ZONE}={name}')}" if name in zones else f"--remove-node {quote(name)}"
+        for name in failed
+    ]
+    options += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
+    return f"To see verified fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(options)}"
 
 
 def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:

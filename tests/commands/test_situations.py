@@ -31,7 +31,7 @@ _EXPLAINED = {
     "16-preempt-pdb-reprieved-victim": [
         "fits on worker1 only by preempting default/high",
         "Pod high has no controller and is not recreated",
-        "To avoid the eviction, before the pod is created, add 1 node",
+        "None if the eviction is acceptable. Otherwise, before the pod is created, add 1 node",
         "picks worker1, evicting default/high (priority 1000)",
     ],
     "18-preempt-policy-never-overprovision": [
@@ -44,7 +44,7 @@ _EXPLAINED = {
         "Possible on n1, evicting default/probe-ds-x (priority 0)",
     ],
     "22-request-larger-than-node-unresolvable": [
-        "individually, 1 only by preemption",
+        "individually without preemption, and 1 with it",
         "the largest node has 16 allocatable",
     ],
     "24-added-affinity-vs-daemonset": ["The scheduler profile's addedAffinity requires"],
@@ -130,7 +130,7 @@ _OTHERS = {
         [
             "steps: 5 updated",
             "also counts old pods, so a rollout can end uneven",
-            "This one ends with 2, 2, 1 (skew 1, maxSkew 1). Set matchLabelKeys: [pod-template-hash]",
+            "This one ends with 2, 2, 1 (skew 1, maxSkew 1). No change is needed now; to prevent it, set matchLabelKeys: [pod-template-hash]",
         ],
     ),
     "25-pods-that-name-their-node": (

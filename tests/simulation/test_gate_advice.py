@@ -80,3 +80,15 @@ def test_manifests_that_no_scenario_uses_are_a_caveat(ask, arguments, unused):
 def test_surge_is_not_advised_on_a_platform_without_the_setting(ask):
     ask(GATE, s=scenario(UPGRADABLE), c=[*nodes(EKS), *FULL])
     assert "Next step: EKS has no maxSurge setting" in printed(GATE)
+
+
+@pytest.mark.parametrize("mode", ["gone", "unreachable"])
+@pytest.mark.parametrize("unit", ["nodes", "zones"])
+def test_printed_options_reproduce_the_failure(ask, unit, mode):
+    _, report = ask(GATE, s=scenario({"survives": {unit: 1}}, failMode=mode), c=[*nodes(), *FULL])
+    (step,) = report["scenarios"][0]["expectations"][0]["nextSteps"]
+    assert step in printed(GATE)
+    code, simulation = ask(f"simulate -c c.json {step.rpartition(' with ')[2]}")
+    assert code == 1
+    assert simulation["pending"][0]["suggestions"]
+    assert ("--fail-mode unreachable" in step) == (mode == "unreachable")

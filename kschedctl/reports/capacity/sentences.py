@@ -55,7 +55,7 @@ def target(found: Target) -> str:
     """Say whether the target is met, or how many nodes it needs."""
     if not found.missing:
         return f"the target of {found.wanted} is met"
-    missing = f"{found.missing} short of the target of {found.wanted}"
+    missing = f"{found.missing} short of the target of {found.wanted} more"
     if not found.shapes:
         return missing
     shapes = listed(found.shapes)

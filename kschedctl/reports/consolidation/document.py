@@ -17,7 +17,7 @@ from kschedctl.reports.key_figures import consolidation_key_figures
 from kschedctl.reports.least import above_least, least_text
 from kschedctl.reports.medium import Medium
 from kschedctl.reports.money import money
-from kschedctl.reports.next_steps import FAILURE_ADVICE
+from kschedctl.reports.next_steps import FAILURE_ADVICE, failure_command
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.rooms.grid import room_figures
 from kschedctl.reports.sentences import listed
@@ -102,7 +102,8 @@ def _lead(report: Consolidation) -> Iterator[str]:
 def _blocks(report: Consolidation) -> Iterator[Block]:
     yield FactList.of([*not_created(report.not_created), *quota_fixes(report.not_created)])
     if report.failed:
-        yield FactList.of([("next step", FAILURE_ADVICE)])
+        command = failure_command(report.failed, {room.zone for room in report.rooms}, report.fail_mode)
+        yield FactList.of([("next step", FAILURE_ADVICE), ("", command)])
     if report.nodes:
         yield Only(_NARROW, lambda: _table(report, wide=False))
         yield Only(frozenset(Medium) - _NARROW, lambda: _table(report, wide=True))

@@ -69,7 +69,7 @@ def _blocks(report: Drain) -> Iterator[Block]:
     yield Only(BRIEF, lambda: FactList.of([*upgrade, *sentences.blockers(report, brief=True)]))
     yield Only(FULL, lambda: FactList.of([*upgrade, *sentences.blockers(report)]))
     yield from group_blocks(report.groups)
-    yield from pending_reasons(report.pending)
+    yield from pending_reasons(report.pending, {entry.pod for entry in report.waits_for_removal})
     yield FactList.of([*upgrade_outlook(report.upgrade), *drain_fixes(report)])
     yield FactList.of(sentences.notes(report))
     if report.scale_down:

@@ -133,7 +133,7 @@ def blockers(report: Drain, *, brief: bool = False) -> Iterator[tuple[str, str]]
     if waiting := report.waits_for_removal:
         keys = " and ".join(dict.fromkeys(key for entry in waiting for key in entry.topology_keys))
         nodes, are = ("node", "is") if len(report.nodes) == 1 else ("nodes", "are")
-        until, warning = f" until the drained {nodes} {are} deleted", ""
+        until, warning = f" until the drained {nodes} {are} deleted or uncordoned", ""
         if report.deadlocks or unmanaged:
             until, warning = "", " Do not delete a node that still runs blocked pods."
         text = (

@@ -76,7 +76,7 @@ def documents(reports: Iterable[Explanation], context: Context) -> Iterator[Repo
     if count > 1:
         command = ask_again(" -f ".join(["simulate", *map(quote, files)]), cluster)
         note = f"Each pod{' or pod group' if groups else ''} was evaluated alone. To schedule them together:"
-        more = f", {preempting} only by preemption" if preempting else ""
+        more = f" without preemption, and {preempting} with it" if preempting else ""
         yield ReportDocument(
             Headline(Tone.PLAIN, tally(scheduled, pods) + more), lead=[note, command], about_all=True
         )

@@ -111,12 +111,18 @@ def _assumed_requests(decision: Decision) -> Iterator[str]:
     points = sign * float(shares[1] - shares[0]) * MAX_SCORE * column.weight
     lead = int(phase.totals[chosen] - phase.totals[rival])
     if 0 < lead < points + column.weight:  # scores are cut to whole numbers
-        told = [
-            f"{_together(a.tolist())} on {decision.names[int(r)]}" for a, r in zip(assumed, rows, strict=True)
+        fuller = int(shares.argmax())
+        pods, classes = decision.cluster.pods, decision.cluster.pods.classes
+        names = [
+            pods.records[pod].full_name
+            for pod in usage.pods[rows[fuller]]
+            if (classes.non_zero[pods.pod_class[pod]] > classes.requests[pods.pod_class[pod], _ASSUMED]).any()
         ]
         yield (
-            "Containers that already run without requests decided this choice. kube-scheduler scores each as if "
-            f"it requested 0.1 cpu and 200Mi, which adds {', but '.join(told)}. Set their requests if that is wrong"
+            f"{decision.names[int(rows[fuller])]} scores as fuller than kubectl describe node shows, which decided "
+            f"this choice. It runs containers without requests (in {names_text(sorted(names), 2)}), and "
+            f"kube-scheduler counts each as 0.1 cpu and 200Mi: {_together(assumed[fuller].tolist())} in total. "
+            "This is normal and needs no action"
         )
 
 

@@ -15,6 +15,7 @@ from kschedctl.objects.units import amount_text
 from kschedctl.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.reports.explain.silent_scores import silent_scores
 from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.volumes.claims import claim_uses
 
 _MOST: Final = 3
 _ALIKE: Final = 0.8
@@ -82,11 +83,20 @@ def _spread(decision: Decision) -> Iterator[str]:
 
 
 def _attachments(decision: Decision) -> Iterator[str]:
-    """Note that the selected node has no CSINode and therefore no attach limit."""
-    objects, node = decision.cluster.objects, decision.selected_node
-    claims = any(v.persistent_volume_claim for v in decision.pod.pod.spec.volumes)
-    if claims and node and objects.all(CsiNode) and objects.find(CsiNode, node) is None:
+    """Note why an attach limit does not stop the pod: the node has no CSINode, or already has the volume."""
+    cluster, node, row = decision.cluster, decision.selected_node, decision.selected
+    claims = {use.key for use in claim_uses(decision.pod.pod)}
+    if not (claims and node and cluster.objects.all(CsiNode)) or row is None:
+        return
+    if (csi_node := cluster.objects.find(CsiNode, node)) is None or row >= cluster.nodes.count:
         yield f"{node} has no CSINode; assuming it has no volume attach limit"
+        return
+    records = (cluster.pods.records[pod] for pod in cluster.usage.pods[row])
+    users = {use.key: record.full_name for record in records for use in claim_uses(record.pod)}
+    limits = (driver.allocatable.count for driver in csi_node.spec.drivers if driver.allocatable)
+    if any(limit is not None and len(users) >= limit for limit in limits):
+        for claim in sorted(claims & users.keys())[:1]:
+            yield f"{node} needs no new attachment for PVC {claim.name}, because {users[claim]} already uses it there"
 
 
 def _not_allocatable(decision: Decision) -> Iterator[str]:

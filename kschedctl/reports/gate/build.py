@@ -12,6 +12,7 @@ from kschedctl.reports.caveats.allowed import allowed_by
 from kschedctl.reports.gate.deciding import Deciding, deciding_field, told
 from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SchedulerSummary, SourcePlace
+from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.suggest.unverified import failed_domain_step, next_steps
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -72,8 +73,14 @@ def _expectation(scenario: Scenario, check: Check, release: Release) -> Expectat
         passed=check.passed,
         source=own,
         findings=[_finding(finding, check, own, release) for finding in check.findings],
-        next_steps=list(check.next_steps),
+        next_steps=[*check.next_steps, *_failure_commands(scenario, check)],
     )
+
+
+def _failure_commands(scenario: Scenario, check: Check) -> list[str]:
+    failed = check.findings[0].failed if check.findings else ()
+    zones = failed if check.field == ("survives", "zones") else ()
+    return [failure_command(failed, zones, scenario.expectations.fail_mode.value)] if failed else []
 
 
 def _finding(finding: Finding, check: Check, own: SourcePlace, release: Release) -> GateFinding:

@@ -49,7 +49,9 @@ class Expectation(ReportObject, frozen=True):
     passed: Annotated[bool, doc("Whether it is met.")]
     source: Annotated[SourcePlace, doc("Its location in the scenario file.")]
     findings: Annotated[list[GateFinding], doc("Why it failed. Empty if it passed.")]
-    next_steps: Annotated[list[str], doc("What to do about the first few blocked drains.")] = []
+    next_steps: Annotated[
+        list[str], doc("What to do about the first few blocked drains, or the first failure.")
+    ] = []
 
 
 class ScenarioResult(ReportObject, frozen=True):

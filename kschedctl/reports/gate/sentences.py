@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.again import ask_again
 from kschedctl.reports.drain.document import drain_fixes
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.head import already_pending_facts
-from kschedctl.reports.model import SourcePlace
-from kschedctl.reports.next_steps import ADVICE_BY_RULE, FAILURE_COMMAND
+from kschedctl.reports.model import ClusterSummary, SourcePlace
+from kschedctl.reports.next_steps import ADVICE_BY_RULE
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes, stuck_rollouts
@@ -46,14 +47,24 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
         *(row for row in rows if row[0] != "note"),
         *(("next step", text) for text in steps),
         *(row for row in rows if row[0] == "note"),
-        *already_pending_facts(scenario.simulation.cluster, only_cause=only_cause),
+        *(
+            (label, _ignored(text, scenario.simulation.cluster) if scenario.passed else text)
+            for label, text in already_pending_facts(scenario.simulation.cluster, only_cause=only_cause)
+        ),
     ]
+
+
+def _ignored(pods: str, cluster: ClusterSummary) -> str:
+    return (
+        f"{pods}, which the scenario neither caused nor requires to be scheduled. "
+        f"To see the cause, run: {ask_again('explain', cluster)}"
+    )
 
 
 def _next_steps(expectation: Expectation) -> list[str]:
     """Return advice for the rules that the simulation's own fixes do not cover."""
-    if expectation.rule == "survives" and (step := expectation.findings[0].next_step):
-        return [step, FAILURE_COMMAND]
+    if expectation.rule == "survives":
+        return [expectation.findings[0].next_step or ADVICE_BY_RULE["survives"], *expectation.next_steps]
     if expectation.next_steps and len(expectation.findings) == 1:
         return expectation.next_steps
     return [*expectation.next_steps, *filter(None, [ADVICE_BY_RULE.get(expectation.rule)])]

@@ -15,7 +15,7 @@ from kschedctl.reports.head import cluster_facts, head
 from kschedctl.reports.key_figures import plan_key_figures
 from kschedctl.reports.least import above_least, least_text
 from kschedctl.reports.money import money
-from kschedctl.reports.next_steps import FAILURE_ADVICE
+from kschedctl.reports.next_steps import FAILURE_ADVICE, failure_command
 from kschedctl.reports.node_names import failure_phrase, nodes_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan
 from kschedctl.reports.rooms.grid import room_figures
@@ -130,7 +130,8 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
             ]
         )
     if report.failed:
-        yield FactList.of([("next step", FAILURE_ADVICE)])
+        command = failure_command(report.failed, {room.zone for room in report.rooms}, report.fail_mode)
+        yield FactList.of([("next step", FAILURE_ADVICE), ("", command)])
     if report.nodes:
         yield FactList.of(_why_nodes_are_needed(report) if report.possible else ())
         yield _table(report)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence, Set
 from functools import partial
 from typing import Final
 
@@ -72,9 +72,12 @@ def _why_stuck(rollout: Rollout, report: Simulation) -> str:
     return rollout.stuck
 
 
-def pending_reasons(pending: Sequence[PendingGroup]) -> Iterator[Block]:
-    """Yield the reasons tables. Pods that were pending before any change get their own."""
-    yield FactList.of(_causes(pending))
+def pending_reasons(pending: Sequence[PendingGroup], explained: Set[str] = frozenset()) -> Iterator[Block]:
+    """Yield the causes, except for the pods that are already `explained`, and then the reasons tables.
+
+    Pods that were pending before any change get their own table.
+    """
+    yield FactList.of(_causes([group for group in pending if not explained >= set(group.pods)]))
     for already_pending, title in (
         (False, "pending pods and reasons"),
         (True, "already pending pods and reasons"),

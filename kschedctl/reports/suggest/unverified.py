@@ -47,7 +47,8 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.NODE_NAME: "Check that spec.nodeName names an existing node",
     CauseCode.NODE_SELECTOR: _NO_POOL,
     CauseCode.NODE_AFFINITY: _NO_POOL,
-    CauseCode.PROFILE_NODE_AFFINITY: "Check the pod's schedulerName against the profile's addedAffinity",
+    CauseCode.PROFILE_NODE_AFFINITY: "If the pod's schedulerName is right, change its node selection to the nodes "
+    "that the profile's addedAffinity allows",
     CauseCode.NODE_FEATURE: "Upgrade or configure a node's kubelet to support {key}",
     CauseCode.HOST_PORT: "Check whether both pods need host port {key}. If so, they need separate nodes",
     CauseCode.POD_AFFINITY: "Check that the pods that the affinity selects run on nodes that this pod can use",
@@ -146,10 +147,9 @@ def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionRep
 def fallback_clause(reasons: Sequence[ReasonGroup]) -> str:
     """Return the words that introduce an alternative to the next step."""
     main = _main_reason(reasons)
-    too_large = (
-        main is not None and main[0].too_large and main[0].cause.code == CauseCode.INSUFFICIENT_RESOURCE
-    )
-    return "Otherwise" if too_large else FALLBACK
+    code = main[0].cause.code if main else None
+    too_large = main is not None and main[0].too_large and code == CauseCode.INSUFFICIENT_RESOURCE
+    return "Otherwise" if too_large or code == CauseCode.PROFILE_NODE_AFFINITY else FALLBACK
 
 
 def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
@@ -192,4 +192,6 @@ def _release_advice(cause: Cause, holders: Sequence[DeviceHolder]) -> str:
 
 def _is_last_resort(fix: SuggestionReport) -> bool:
     kinds = {change.kind for change in fix.changes}
-    return fix.risk == "disruptive" or (fix.risk != "safe" and kinds <= {"request", "pod-limit", "new-node"})
+    return fix.risk == "disruptive" or (
+        fix.risk != "safe" and kinds <= {"request", "pod-limit", "new-node", "profile"}
+    )

@@ -34,18 +34,19 @@ class Rule(StrEnum):
 
 
 class Finding(Struct, frozen=True):
-    """Something that is not as expected.
+    """A violation of an expectation.
 
     Attributes:
-        message: what is wrong, in a sentence.
-        workload: the workload it is about, None where it is about the whole.
-        about: the object in whose manifest it stands; None: its workload, or that of the expectation.
-        field: the field of that object, else of the workload, that decides.
-        place: where it stands, where that is known.
-        task: one of the pods that it is about, of which the report tells more.
+        message: What is wrong, in a sentence.
+        workload: The affected workload, or None if there is no single one.
+        about: The object whose manifest is responsible. None means the workload, or else the expectation.
+        field: The responsible field of that object.
+        place: The responsible line, if it is known.
+        task: One of the affected pods, whose reasons the report shows.
         already_pending: Whether only pods that were pending before any change cause it.
         drained: The nodes of the first drain that it blocks.
         other_drains: Whether it blocks other drains too.
+        failed: The nodes or zones whose failure causes it.
     """
 
     message: str
@@ -57,6 +58,7 @@ class Finding(Struct, frozen=True):
     already_pending: bool = False
     drained: tuple[str, ...] = ()
     other_drains: bool = False
+    failed: tuple[str, ...] = ()
 
 
 class Check(Struct, frozen=True):

@@ -342,7 +342,7 @@ def _loss(loss: FatalFailure, one: str) -> Finding:
     who = names_text([str(workload) for workload in sorted(others)])
     workload = first.workload if len(others) == 1 else None
     text = f"if {failed}, {_counted(loss.pending)} of {who} cannot be rescheduled: {first.cause}"
-    return Finding(text, workload, task=first)
+    return Finding(text, workload, task=first, failed=loss.failed)
 
 
 def _counted(tasks: Sequence[Task]) -> str:

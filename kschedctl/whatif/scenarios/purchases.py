@@ -67,7 +67,8 @@ def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = S
         trial, tried = simulate(basis.loaded, basis.options, plan), tried + 1
         return total - _unscheduled(trial, basis)[1]
 
-    title = f"needs at most {plural(wanted.at_most, 'more node')} like {wanted.shape.removeprefix('like=')}"
+    count = f"at most {plural(wanted.at_most, 'more node')}" if wanted.at_most else "no more nodes"
+    title = f"needs {count} like {wanted.shape.removeprefix('like=')}"
     finding = None
     if lacking:
         found = fewest_nodes(gained, total)

@@ -189,7 +189,7 @@ def test_what_scores_assume_of_containers_without_requests():
     idle = [pod(f"idle-{i}", "n1") for i in range(10)]
     (told,) = _told([node("n1"), node("n2"), *idle], pod("new", cpu="1", memory="1Gi"))
     assert told == (
-        "Containers that already run without requests decided this choice. kube-scheduler scores each as if it "
-        "requested 0.1 cpu and 200Mi, which adds nothing on n2, but 1 cpu and 2Gi on n1. "
-        "Set their requests if that is wrong"
+        "n1 scores as fuller than kubectl describe node shows, which decided this choice. It runs containers "
+        "without requests (in default/idle-0, default/idle-1 and 8 more), and kube-scheduler counts each as "
+        "0.1 cpu and 200Mi: 1 cpu and 2Gi in total. This is normal and needs no action"
     )
