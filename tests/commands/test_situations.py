@@ -130,7 +130,8 @@ _OTHERS = {
         [
             "steps: 5 updated",
             "also counts old pods, so a rollout can end uneven",
-            "This one ends with 2, 2, 1 (skew 1, maxSkew 1). No change is needed now; to prevent it, set matchLabelKeys: [pod-template-hash]",
+            "This one ends with 2, 2, 1 (skew 1, maxSkew 1). No change is needed now",
+            "set matchLabelKeys: [pod-template-hash]",
         ],
     ),
     "25-pods-that-name-their-node": (

@@ -133,10 +133,10 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
         command = failure_command(report.failed, {room.zone for room in report.rooms}, report.fail_mode)
         yield FactList.of([("next step", FAILURE_ADVICE), ("", command)])
     if report.nodes:
-        yield FactList.of(_why_nodes_are_needed(report) if report.possible else ())
         yield _table(report)
+    causes = _why_nodes_are_needed(report) if report.nodes and report.possible else ()
     yield FactList.of(
-        [*cluster_facts(report.cluster, only_cause=_only_already_pending(report)), *_facts(report)]
+        [*causes, *cluster_facts(report.cluster, only_cause=_only_already_pending(report)), *_facts(report)]
     )
     yield from preemption_blocks(report.evictions)
     unusable = set(report.unusable_nodes)
