@@ -54,7 +54,7 @@ def failure_command(failed: Sequence[str], zones: Container[str | None], fail_mo
         for name in failed
     ]
     options += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
-    return f"To see verified fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(options)}"
+    return f"To search for fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(options)}"
 
 
 def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:

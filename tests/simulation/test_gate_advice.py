@@ -4,6 +4,7 @@ import pytest
 
 from tests.consistency import cli
 from tests.mutation.clusters import EKS, container, deployment, manifest, nodes, running
+from tests.whatif.builders import pod
 
 from .files import caveats, scenario
 
@@ -92,3 +93,15 @@ def test_printed_options_reproduce_the_failure(ask, unit, mode):
     assert code == 1
     assert simulation["pending"][0]["suggestions"]
     assert ("--fail-mode unreachable" in step) == (mode == "unreachable")
+
+
+def test_pod_pinned_to_a_failed_node(ask):
+    pinned = running("a", template={"nodeSelector": {"kubernetes.io/hostname": "a"}})
+    ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), *pinned])
+    assert "select a label that several nodes have" in printed(GATE)
+
+
+def test_pod_without_a_controller_qualifies_survival(ask):
+    code, _ = ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), pod("bare", "a")])
+    assert code == 0
+    assert printed(GATE).startswith("! 1 scenario passed (but some pods would not be replaced)")

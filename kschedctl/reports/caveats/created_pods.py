@@ -77,7 +77,8 @@ def millibyte_caveats(pods: Iterable[PodRecord], existing: Iterable[PodRecord]) 
         _, container, _, request = key
         text = (
             f"container {container} of {record.full_name} requests memory {request}, which counts as "
-            f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi?"
+            f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi? "
+            "Correct it and run again, as the pod may then not fit"
         )
         yield Caveat(code="memory-in-millibytes", message=text, may_change_answer=key not in known)
 

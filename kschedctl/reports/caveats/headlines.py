@@ -17,6 +17,7 @@ _QUALIFIERS: Final = {
     "multi-attach": "but a volume is in use on another node",
     "namespace-node-selector": "uncertain: the namespace may add a node selector",
     "pod-security": "but Pod Security would reject pods",
+    "pods-not-replaced": "but some pods would not be replaced",
     "rollout-may-be-stuck": "uncertain: a rollout may get stuck",
     "runtime-class-missing": "but a RuntimeClass is missing",
     "scheduler-differs": "uncertain: the cluster's scheduler is configured differently",

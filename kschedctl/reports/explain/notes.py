@@ -9,7 +9,7 @@ from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.holders import device_holder_notes, in_the_way
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.rollout import rollout_notes
-from kschedctl.reports.explain.room import room_texts
+from kschedctl.reports.explain.room import decimal_request, room_texts
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import listed, pod_notes
 from kschedctl.reports.suggest.sentences import fits_if, introduced
@@ -97,6 +97,10 @@ def _next_steps(report: Explanation) -> list[str]:
         return [
             f"If {holder.pod} is a placeholder that reserves capacity, give {report.pod.full_name} "
             "a PriorityClass with preemptionPolicy: PreemptLowerPriority"
+        ]
+    if decimal := next(filter(None, map(decimal_request, report.room)), ""):
+        return [
+            f"If you meant {decimal}, correct the request's unit. If {decimal}i is right, add a larger node type"
         ]
     rejected = report.outcome == "Unschedulable" and not report.feasible
     return (

@@ -87,12 +87,12 @@ def room_texts(rooms: Sequence[Room]) -> Iterator[str]:
             yield text
 
 
-def _unit_hint(room: Room) -> str:
-    """Point out a request that would fit exactly with the decimal suffix, as in 512Mi on a 512M node."""
+def decimal_request(room: Room) -> str:
+    """Return the request with a decimal suffix if it would then fit exactly, as 512M does for 512Mi on a 512M node."""
     for power, suffix in ((2, "M"), (3, "G")):
         number, rest = divmod(room.needs, 1024**power)
         if not rest and number * 1000**power == room.largest_node:
-            return f", which is {number}{suffix}. Check the unit: {number}{suffix}i is more than {number}{suffix}"
+            return f"{number}{suffix}"
     return ""
 
 
@@ -104,7 +104,8 @@ def _text(room: Room) -> str | None:
     )
     match room.verdict:
         case "LargerThanAnyNode" if room.largest_node:
-            hint = _unit_hint(room)
+            decimal = decimal_request(room)
+            hint = decimal and f", which is {decimal}. Check the unit: {decimal}i is more than {decimal}"
             return f"The pod requests {needs} {name}, but the largest {noun} has {largest} allocatable{hint}"
         case "LargerThanAnyNode":
             return f"No {noun} has any allocatable {name}"

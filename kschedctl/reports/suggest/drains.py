@@ -78,8 +78,7 @@ def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> li
     policy = _Candidate("pdb", text, pdb, [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note)
     # The policy alone would leave a PDB that blocks the next drain.
     note = (
-        "one replica can be down at a time. An unready pod counts as that one, so find out why it is unready. "
-        "This unblocks later drains too"
+        "this drain finishes, and later ones can take one replica down. First find out why pods are not ready"
     )
     return [[msgspec.structs.replace(candidate, note=note) for candidate in relaxed], [policy, *scaled]]
 

@@ -32,7 +32,11 @@ _NO_DOMAIN: Final = (
     'Add nodes with other values of the label "{key}", one value for each conflicting pod or group, '
     "or run fewer of them"
 )
-_LARGER_NODE: Final = "If the pod really needs that much {key}, add a larger node type"
+_LARGER_NODE: Final = "Check the {key} request. If the pod really needs that much, add a larger node type"
+_PINNED: Final = (
+    "The pod selects its node by {key}. Check that name; unless the pod needs that node's data or hardware, "
+    "select a label that several nodes have"
+)
 _RESERVED: Final = (
     ". It requests no {key}, and the taint reserves those nodes for pods that do. "
     "Tolerate the taint only if the pod must run next to them"
@@ -96,6 +100,8 @@ def next_steps(
     advice = _ADVICE_BY_CAUSE.get(code, _UNKNOWN)
     if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
         advice = _LARGER_NODE
+    elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) and reason.cause.key == HOSTNAME:
+        advice = _PINNED
     elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):
         advice = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
     elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key in unrequested_devices:

@@ -16,7 +16,7 @@ _READ = {kind.kind: kind for kind in KINDS}
 
 def check_unread(release: Release) -> Check:
     """Check that the manifests have no unknown fields or unsupported API versions."""
-    title = "the manifests have no unknown fields or unsupported API versions"
+    title = "the manifests have no unknown fields that affect scheduling, and no unsupported API versions"
     return Check(Rule.NO_UNREAD, title, ("noUnread",), (*_versions(release), *_fields(release)))
 
 
