@@ -35,6 +35,9 @@ TOO_MANY_PODS = "Too many pods"
 _UNSCHEDULABLE, _UNRESOLVABLE = np.uint8(Code.UNSCHEDULABLE), np.uint8(Code.UNRESOLVABLE)
 
 
+_PREFERENCES = {"LeastAllocated": "prefers emptier nodes", "MostAllocated": "prefers fuller nodes"}
+
+
 class _Need(Struct, frozen=True):
     name: str
     column: int
@@ -212,7 +215,8 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
         """Compare the two nodes' utilization of the scored resources."""
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
-        return usage_gap(state, row, other, cluster)
+        strategy, gap = self._strategy.type, usage_gap(state, row, other, cluster)
+        return gap and f"{strategy} {_PREFERENCES.get(strategy, 'scores by its shape')}; {gap}"
 
     def details(self, state: tuple[_Need, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report the requested, free and allocatable amount of each insufficient resource."""

@@ -134,7 +134,7 @@ def surge_steps(
         if new is not old and isinstance(new, Deployment)
     }
     return [
-        f"{key} is blocked by its own old pods. {SURGE_ADVICE} (verified; trade-off: {consequence})"
+        f"{key} is blocked by its own old pods. {SURGE_ADVICE} (verified by simulation; trade-off: {consequence})"
         for key, consequence in downtime.items()
         if key not in left
     ]

@@ -19,7 +19,7 @@ ADVICE_BY_RULE: Final = MappingProxyType(
     {
         "headroom": "Add nodes or lower requests to restore the headroom",
         "survives": FAILURE_ADVICE,
-        "drainable": "To see fixes for a blocked drain: kschedctl drain NODE",
+        "drainable": "To see the fixes for another node, run kschedctl drain NODE on the same cluster",
         "no-preemption": "Add nodes before the release, or check that its pods need their PriorityClass",
         "on-nodes": "Restrict the workload to the expected nodes with a nodeSelector or node affinity",
         "spread": "Check the workload's topologySpreadConstraints, and that each domain has free capacity",
@@ -27,7 +27,7 @@ ADVICE_BY_RULE: Final = MappingProxyType(
         "cost": "Check the release's replicas and requests, or allow a higher cost in the scenario",
         "no-unread": "Correct these fields and API versions in the manifests",
         "served": "Move the manifests to an API version that the cluster serves",
-        "upgradable": "To see the steps and fixes: kschedctl drain -l POOL --replace",
+        "upgradable": "To see the steps and fixes, run kschedctl drain -l POOL --replace on the same cluster",
     }
 )
 """Next steps for failed gate expectations."""

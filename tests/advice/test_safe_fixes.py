@@ -323,7 +323,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
             m.pod_spec(100, **ZONE_APART),
             f'other values of the label "{m.ZONE}"',
         ),
-        ([m.node("a")], m.pod_spec(5000), "that much cpu, add a larger node type"),
+        ([m.node("a")], m.pod_spec(5000), "that much, add a larger node type"),
         ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), "other pods on a can move"),
         ([node("a", taints=["karpenter.sh/disrupted:NoSchedule"])], m.pod_spec(100), "out of service"),
     ],
@@ -341,9 +341,7 @@ def test_every_cause_has_a_next_step():
 def test_gpu_node_is_not_the_first_choice(shown):
     cluster = [with_gpu(m.node("a")), pod("busy", "a", more={GPU: "1"})]
     output = shown("explain", cluster, pod("p", more={GPU: "1"}))
-    assert (
-        f"to free {GPU} If that is not an option, add 1 node to pool general (verified; trade-off" in output
-    )
+    assert f"to free {GPU} If that is not an option, add 1 node to pool general (verified by" in output
 
 
 def test_no_node_is_added_in_an_evacuated_zone(fixes):

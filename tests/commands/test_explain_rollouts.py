@@ -99,7 +99,7 @@ def test_only_the_pods_that_must_go_are_listed(run):
 @pytest.mark.parametrize(
     ("strategy", "terminating", "advice"),
     [
-        ("RollingUpdate", False, "maxUnavailable: 1 (verified; trade-off: its only replica is down"),
+        ("RollingUpdate", False, "maxUnavailable: 1 (verified by simulation; trade-off: its only replica"),
         ("RollingUpdate", True, "waiting is enough"),
         ("Recreate", False, "may remove 1 of 1 replicas first"),
     ],

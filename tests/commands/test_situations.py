@@ -31,7 +31,7 @@ _EXPLAINED = {
     "16-preempt-pdb-reprieved-victim": [
         "fits on worker1 only by preempting default/high",
         "Pod high has no controller and is not recreated",
-        "None if the eviction is acceptable. Otherwise, before the pod is created, add 1 node",
+        "Decide whether that eviction is acceptable. If not, before the pod is created, add 1 node",
         "picks worker1, evicting default/high (priority 1000)",
     ],
     "18-preempt-policy-never-overprovision": [

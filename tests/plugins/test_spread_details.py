@@ -89,7 +89,7 @@ def test_domains_stand_with_their_counts_fewest_first() -> None:
         ("a", 3, 2, True, 3, False),
     )
     assert background.notes == (
-        "The emptiest domain has 1 matching pod (c); this pod adds 1.",
+        "The emptiest domain has 1 matching pod (c); this pod would add 1 to its domain's count.",
         f"Not counted for skew: n6 (no label {ZONE}).",
     )
 
@@ -98,8 +98,8 @@ def test_too_few_domains() -> None:
     decision = decided(constraint(minDomains=4))
 
     assert (
-        only(decision).notes[0]
-        == "Missing domains count as empty (minDomains is 4, but nodes exist in 3); this pod adds 1."
+        only(decision).notes[0] == "Missing domains count as empty (minDomains is 4, but nodes exist in 3); "
+        "this pod would add 1 to its domain's count."
     )
     assert (
         "0 in a missing domain (minDomains is 4, but nodes exist in 3), skew would be 2"
@@ -138,8 +138,8 @@ def test_a_minimum_where_the_pod_cannot_go_is_pointed_out() -> None:
     background = only(decided(constraint(), more=(TAINTED,)))
 
     assert (
-        background.notes[0]
-        == "The emptiest domain has 0 matching pods (d, which the pod cannot use); this pod adds 1."
+        background.notes[0] == "The emptiest domain has 0 matching pods (d, which the pod cannot use); "
+        "this pod would add 1 to its domain's count."
     )
 
 

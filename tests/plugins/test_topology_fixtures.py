@@ -14,7 +14,11 @@ FIXTURES = Path(__file__).parents[2] / "fixtures"
 @pytest.mark.parametrize(
     ("pod", "nodes", "note"),
     [
-        ("spread-zones/hard", {"n5"}, "The emptiest domain has 1 matching pod (c); this pod adds 1."),
+        (
+            "spread-zones/hard",
+            {"n5"},
+            "The emptiest domain has 1 matching pod (c); this pod would add 1 to its domain's count.",
+        ),
         (
             "spread-zones/min-domains",
             set(),

@@ -146,7 +146,11 @@ def _subject(constraint: SpreadConstraint, pod: PodRecord) -> str:
 
 
 def _own(hard: HardCounts) -> str:
-    return "this pod adds 1" if hard.own else "this pod does not match the selector and adds nothing"
+    return (
+        "this pod would add 1 to its domain's count"
+        if hard.own
+        else "this pod does not match the selector and adds nothing"
+    )
 
 
 def _selector_notes(constraint: SpreadConstraint) -> Iterator[str]:

@@ -30,7 +30,7 @@ _CLAUSES: Final[Mapping[str, str]] = {
     CauseCode.HOST_PORT: "a host port is taken on {nodes}",
     CauseCode.POD_AFFINITY: "pod affinity needs a matching pod {together}, which rules out {nodes}",
     CauseCode.POD_ANTI_AFFINITY: "anti-affinity to a pod {together} rules out {nodes}",
-    CauseCode.EXISTING_POD_ANTI_AFFINITY: "the anti-affinity of another pod {together} rules out {nodes}",
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: "the anti-affinity of running pods rules out {nodes}",
     CauseCode.SPREAD_SKEW: "one more pod on {any} would spread the replicas too unevenly across {domain}",
     CauseCode.SPREAD_MIN_DOMAINS: "the spread constraint's minDomains requires more {domain} than exist, "
     "and until they do, the existing ones take no more replicas",

@@ -190,6 +190,7 @@ def _scores(report: Explanation, registry: Registry) -> Table:
         LazyRows(ranked, row),
         noun="node",
         limits=_BEST,
+        notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
     )
 
 

@@ -71,7 +71,7 @@ def _actions(report: Explanation) -> list[tuple[str, str]]:
             if not fix.preempts and all(change.kind not in _STILL_EVICTING for change in fix.changes)
         ]
         when = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
-        clause = f"None if the eviction is acceptable. Otherwise, before {when}"
+        clause = f"Decide whether that eviction is acceptable. If not, before {when}"
         if rows := list(introduced(fits_if(sparing[:_SUGGESTIONS]), clause)):
             return rows
     fixes, steps = report.suggestions[:_SUGGESTIONS], [("next step", text) for text in _next_steps(report)]

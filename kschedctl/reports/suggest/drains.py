@@ -77,9 +77,7 @@ def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> li
     note = "unready pods can always be evicted; ready pods stay protected"
     policy = _Candidate("pdb", text, pdb, [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note)
     # The policy alone would leave a PDB that blocks the next drain.
-    note = (
-        "this drain finishes, and later ones can take one replica down. First find out why pods are not ready"
-    )
+    note = "this and later drains can take one replica down, so first find out why pods are not ready"
     return [[msgspec.structs.replace(candidate, note=note) for candidate in relaxed], [policy, *scaled]]
 
 

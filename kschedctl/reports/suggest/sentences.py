@@ -29,7 +29,7 @@ def _effect(fix: SuggestionReport) -> str:
     """Describe what to expect. "verified" sets a simulated fix apart from general advice."""
     is_verified = not fix.one_pod_only and all(c.kind not in _INVESTIGATIONS for c in fix.changes)
     parts = [
-        "verified" if is_verified else "",
+        "verified by simulation" if is_verified else "",
         fix.consequence if fix.risk == "safe" else f"{fix.risk}: {fix.consequence}",
         fix.change_in and f"change it in {fix.change_in}",
     ]

@@ -32,6 +32,10 @@ _NO_DOMAIN: Final = (
     'Add nodes with other values of the label "{key}", one value for each conflicting pod or group, '
     "or run fewer of them"
 )
+_REPELLED: Final = (
+    "Ask the owner of those pods whether their rule should apply to this pod. If so, it needs a node without "
+    "them, and a new node starts with DaemonSet pods only"
+)
 _LARGER_NODE: Final = "Check the {key} request. If the pod really needs that much, add a larger node type"
 _PINNED: Final = (
     "The pod selects its node by {key}. Check that name; unless the pod needs that node's data or hardware, "
@@ -88,12 +92,16 @@ def next_steps(
 
     `holders` and `users` are the pods that occupy devices and other resources, if they are known.
     """
-    if not all(map(_is_last_resort, fixes)):
-        return
     if (main := _main_reason(reasons)) is None:
         return
     reason, nodes = main
     code = reason.cause.code
+    if not all(map(_is_last_resort, fixes)):
+        has_own_rule = any(r.cause.code == CauseCode.POD_ANTI_AFFINITY for r in reasons)
+        is_repelled = code == CauseCode.EXISTING_POD_ANTI_AFFINITY and not has_own_rule
+        if is_repelled and fixes[0].changes[0].kind == "new-node":
+            yield _REPELLED
+        return
     if code == CauseCode.DEVICES and (holders or reason.cause.name):
         yield _release_advice(reason.cause, holders)
         return

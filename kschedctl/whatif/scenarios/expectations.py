@@ -131,7 +131,9 @@ class _Judge:
             title = "all pods are scheduled" if wanted == ALL else "all pods from the manifests are scheduled"
             chosen = set(self._manifests) if wanted == MANIFESTS else None
             if wanted == MANIFESTS and not chosen:
-                findings.append(Finding("the scenario has no manifests with pods; pass them with -f"))
+                findings.append(
+                    Finding("the scenario has no manifests with pods; pass a workload or pod with -f")
+                )
         else:
             chosen = {self._key(reference) for reference in wanted}
             title = f"all pods of {', '.join(wanted)} are scheduled"

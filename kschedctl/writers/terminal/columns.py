@@ -27,6 +27,7 @@ class Lane(Struct, frozen=True):
         styles: An optional style per cell.
         indents: An optional indent per cell.
         least: The minimum width.
+        hanging: How far to indent the continuation lines of a cell, so that they do not look like rows.
     """
 
     title: str
@@ -36,6 +37,7 @@ class Lane(Struct, frozen=True):
     styles: Sequence[str] = ()
     indents: Sequence[int] = ()
     least: int = 0
+    hanging: int = 0
 
 
 def in_columns(lanes: Sequence[Lane], styles: Sequence[str] = ()) -> Text:
@@ -68,7 +70,7 @@ def _cells(lane: Lane) -> list[list[str]]:
         [
             " " * indent + line
             for text in ((cell,) if isinstance(cell, str) else cell)
-            for line in wrapped(text, lane.width - indent)
+            for line in wrapped(text, lane.width - indent, lane.hanging)
         ]
         for indent, cell in zip(lane.indents or [0] * len(lane.texts), lane.texts, strict=True)
     ]

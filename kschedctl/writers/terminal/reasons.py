@@ -109,6 +109,7 @@ class _Widths(Struct, frozen=True):
                     styles=[row.style for row in rows],
                     indents=[row.indent for row in rows],
                     least=width,
+                    hanging=_INDENT,
                 ),
                 Lane(_COUNT, self.count, counts, right=True),
                 Lane(_NODES, room, names),

@@ -16,8 +16,17 @@ def pieces(word: str) -> list[str]:
     return _PIECE.findall(word)
 
 
-def wrapped(text: str, width: int) -> list[str]:
-    """Wrap text into at least one line. An overlong word starts a new line."""
+def wrapped(text: str, width: int, hanging: int = 0) -> list[str]:
+    """Wrap text into at least one line. An overlong word starts a new line.
+
+    Lines after the first are indented by `hanging`, unless that would break a word.
+    """
+    if hanging and len(text) > width and max(map(len, text.split())) <= width - hanging:
+        first = wrapped(text, width)[0]
+        return [
+            first,
+            *(" " * hanging + line for line in wrapped(text.lstrip()[len(first) :], width - hanging)),
+        ]
     lines = [""]
     for word in _WORD.findall(text):
         if len(word.rstrip()) <= width:

@@ -30,7 +30,7 @@ def compared(*objects, **candidate):
             [node("n1"), node("n2"), pod("a", "n2", cpu="2", memory="1Gi")],
             {"cpu": "1", "memory": "1Gi"},
             "NodeResourcesFit",
-            "requested: cpu 25% vs 75%; memory 12% vs 25%",
+            "LeastAllocated prefers emptier nodes; requested: cpu 25% vs 75%; memory 12% vs 25%",
             id="room",
         ),
         pytest.param(
@@ -105,23 +105,29 @@ def scoring(strategy, *resources):
 @pytest.mark.parametrize(
     ("config", "why"),
     [
-        pytest.param(None, "requested: cpu 50% vs 75%; memory 25% vs 50%", id="by default"),
         pytest.param(
-            scoring("LeastAllocated", ("memory", 1)), "requested: memory 25% vs 50%", id="memory alone"
+            None,
+            "LeastAllocated prefers emptier nodes; requested: cpu 50% vs 75%; memory 25% vs 50%",
+            id="by default",
+        ),
+        pytest.param(
+            scoring("LeastAllocated", ("memory", 1)),
+            "LeastAllocated prefers emptier nodes; requested: memory 25% vs 50%",
+            id="memory alone",
         ),
         pytest.param(
             scoring("LeastAllocated", ("example.com/gpu", 9), ("cpu", 1)),
-            "requested: example.com/gpu 25% vs 75%; cpu 50% vs 75%",
+            "LeastAllocated prefers emptier nodes; requested: example.com/gpu 25% vs 75%; cpu 50% vs 75%",
             id="a scalar resource that the pod asks for",
         ),
         pytest.param(
             scoring("LeastAllocated", ("example.com/fpga", 9), ("cpu", 1)),
-            "requested: cpu 50% vs 75%",
+            "LeastAllocated prefers emptier nodes; requested: cpu 50% vs 75%",
             id="one that it does not ask for",
         ),
         pytest.param(
             scoring("LeastAllocated", ("ephemeral-storage", 9), ("cpu", 1)),
-            "requested: ephemeral-storage 10% vs 40%; cpu 50% vs 75%",
+            "LeastAllocated prefers emptier nodes; requested: ephemeral-storage 10% vs 40%; cpu 50% vs 75%",
             id="a named one that it does not ask for",
         ),
     ],
