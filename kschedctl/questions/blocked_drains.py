@@ -37,7 +37,10 @@ def with_drain_advice(
         with ExitStack() as forks:
             plan = _repeat(result, nodes, upgradable if check.upgrade else None, forks)
             findings = tuple(_with_task(f, plan) if f.drained == nodes else f for f in findings)
-            if check.smallest_surge is None and len(reports) < _MAX_DRAINS_WITH_FIXES:
+            # Pods without a controller always get the same advice, which must not crowd out other fixes.
+            only_unmanaged = bool(plan.unmanaged) and not (plan.held or plan.unscheduled or plan.returning)
+            is_repeat = only_unmanaged and any(report.treated("refuse") for report in reports)
+            if check.smallest_surge is None and len(reports) < _MAX_DRAINS_WITH_FIXES and not is_repeat:
                 add_suggestions(plan, cluster, plan.nodes, release)
                 report = drain_report(plan, head_of(cluster))
                 reports.append(replace(report, suggestions=pdb_fixes(plan, DrainOptions())))

@@ -42,7 +42,8 @@ _ADVICE_BY_CAVEAT: Final = {
     "multi-attach": "Give each pod its own PVC, use a ReadWriteMany volume, "
     "or keep the pods that share it on one node",
     "namespace-node-selector": "Check whether the cluster applies the namespace's node selector "
-    "(kubectl create --dry-run=server -o yaml -f FILE), and that suitable nodes have its labels",
+    "(kubectl create --dry-run=server -o yaml -f FILE). If not, this result holds. If so, the pod can only use "
+    "nodes with its labels: add such nodes, or ask the namespace's owner to change it",
     "scheduler-differs": "Pass the cluster's KubeSchedulerConfiguration with --scheduler-config FILE",
 }
 

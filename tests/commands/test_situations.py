@@ -108,7 +108,7 @@ _OTHERS = {
     ),
     "05-drain-unready-budget": (
         ("drain", "n1"),
-        ["Change PDB default/web to maxUnavailable: 1", "or set unhealthyPodEvictionPolicy: AlwaysAllow"],
+        ["or change PDB default/web to maxUnavailable: 1", "Set unhealthyPodEvictionPolicy: AlwaysAllow"],
     ),
     "07-descheduler-zone-vs-host-loop": (
         ("explain", "pod/api-r1-4"),

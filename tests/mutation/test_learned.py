@@ -132,7 +132,8 @@ def test_release_of_12_replicas(ask, objects, fields, fit, unknown):
 def test_every_command_names_the_source_pod(ask, command):
     _, report = ask(f"{command} -c c.json", c=[*nodes(), *running(containers=CUSTOM)], m=[deployment()])
     assert messages(report.get("items", [report])[0], "pods-mutated") == [
-        "Deployment/web: added logger (cpu 100m), learned from pod web-abc-1"
+        "Deployment/web: added logger (cpu 100m), learned from pod web-abc-1. The template lacks this, "
+        "so a webhook probably injects it. The requests in this report include it"
     ]
 
 

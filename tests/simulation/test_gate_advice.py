@@ -4,7 +4,7 @@ import pytest
 
 from tests.consistency import cli
 from tests.mutation.clusters import EKS, container, deployment, manifest, nodes, running
-from tests.whatif.builders import pod
+from tests.whatif.builders import node, pod
 
 from .files import caveats, scenario
 
@@ -105,3 +105,10 @@ def test_pod_without_a_controller_qualifies_survival(ask):
     code, _ = ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), pod("bare", "a")])
     assert code == 0
     assert printed(GATE).startswith("! 1 scenario passed (but some pods would not be replaced)")
+
+
+def test_pods_without_a_controller_do_not_crowd_out_a_pdb_fix(ask):
+    others = [node(name, "zone-a") for name in "0123"]
+    bare = [pod(f"bare-{name}", name) for name in "0123"]
+    ask(GATE, s=scenario(DRAINABLE), c=[*others, *nodes(), *bare, *PROTECTED])
+    assert "Scale Deployment default/web to 2 replicas" in printed(GATE)

@@ -204,4 +204,7 @@ def _warn_about_constraints(draft: Draft, sample: Sample, additions: Additions) 
 
 def _report(draft: Draft, sample: Sample, changes: list[str]) -> None:
     if changes:
-        draft.note(f"added {', '.join(changes)}, learned from pod {sample.pod.name}")
+        draft.note(
+            f"added {', '.join(changes)}, learned from pod {sample.pod.name}. The template lacks this, so a webhook "
+            "probably injects it. The requests in this report include it"
+        )

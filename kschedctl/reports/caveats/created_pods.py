@@ -16,7 +16,7 @@ from kschedctl.volumes.attached_elsewhere import ClaimUsers
 
 _SELECTORS: Final = MappingProxyType(
     {
-        "scheduler.alpha.kubernetes.io/node-selector": "if the PodNodeSelector admission plugin is enabled,",
+        "scheduler.alpha.kubernetes.io/node-selector": "if the PodNodeSelector admission plugin is enabled",
         "openshift.io/node-selector": "on OpenShift",
     }
 )
@@ -38,8 +38,8 @@ def namespace_selector_caveats(pods: Iterable[PodRecord], cluster: ClusterState)
             ):
                 told.add(record.namespace)
                 text = (
-                    f"namespace {record.namespace} has the annotation {key}={selector}: {_SELECTORS[key]} new pods "
-                    f"get this node selector, which is not simulated: {_with_labels(selector, cluster)}"
+                    f"namespace {record.namespace} has the annotation {key}={selector}, which applies only "
+                    f"{_SELECTORS[key]}. This result ignores it. If it applies, {_with_labels(selector, cluster)}"
                 )
                 yield Caveat(code="namespace-node-selector", message=text, may_change_answer=True)
 
@@ -49,8 +49,8 @@ def _with_labels(selector: str, cluster: ClusterState) -> str:
     wanted = selector_labels(selector)
     left, nodes = int(cluster.nodes.mask_of_equalities(wanted).sum()), cluster.nodes.count
     if not left:
-        return "no node has these labels, so the pod would be unschedulable"
-    return f"{left} of {nodes} nodes {'has' if left == 1 else 'have'} these labels"
+        return "the pod is unschedulable, as no node has these labels"
+    return f"only {left} of {nodes} nodes {'has' if left == 1 else 'have'} these labels"
 
 
 def runtime_class_caveats(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterator[Caveat]:

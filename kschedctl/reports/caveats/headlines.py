@@ -15,7 +15,7 @@ _QUALIFIERS: Final = {
     "drain-blocked-by-pdb": "but a PDB would block the drain",
     "job-fails": "but a Job would fail",
     "multi-attach": "but a volume is in use on another node",
-    "namespace-node-selector": "uncertain: the namespace may add a node selector",
+    "namespace-node-selector": "unless the cluster enforces the namespace's node selector",
     "pod-security": "but Pod Security would reject pods",
     "pods-not-replaced": "but some pods would not be replaced",
     "rollout-may-be-stuck": "uncertain: a rollout may get stuck",

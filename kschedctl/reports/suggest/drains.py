@@ -74,11 +74,11 @@ def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> li
     if budget.healthy >= budget.expected:
         return [[*scaled, *relaxed]]
     text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
-    note = "unready pods can always be evicted; ready pods stay protected"
+    note = "unready pods can always be evicted, so find out why they are unready; ready pods stay protected"
     policy = _Candidate("pdb", text, pdb, [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note)
-    # The policy alone would leave a PDB that blocks the next drain.
-    note = "this and later drains can take one replica down, so first find out why pods are not ready"
-    return [[msgspec.structs.replace(candidate, note=note) for candidate in relaxed], [policy, *scaled]]
+    # The policy is the narrower change, but on its own it leaves a PDB that blocks the next drain.
+    note = "this also unblocks drains when all pods are ready, with one replica down at a time"
+    return [[policy, *scaled], [msgspec.structs.replace(candidate, note=note) for candidate in relaxed]]
 
 
 def _absolute_rule(world: World, budget: Budget) -> Iterator[_Candidate]:
