@@ -83,7 +83,7 @@ def gate(
 
     --cluster applies to scenarios that name no cluster. -f and -k apply to scenarios that name no manifests.
 
-    Exit codes: 0 all expectations are met, 1 an expectation fails, 2 a scenario could not run.
+    Exit codes: 0 all expectations are met, 1 an expectation fails, 2 a scenario could not run or has no verdict.
     """
     from kschedctl.questions.gate import gate as run_gate
 

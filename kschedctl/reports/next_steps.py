@@ -41,9 +41,11 @@ _ADVICE_BY_CAVEAT: Final = {
     REFUSED_BY_QUOTA: QUOTA_ADVICE,
     "multi-attach": "Give each pod its own PVC, use a ReadWriteMany volume, "
     "or keep the pods that share it on one node",
-    "namespace-node-selector": "Check whether the cluster applies the namespace's node selector "
-    "(kubectl create --dry-run=server -o yaml -f FILE). If not, this result holds. If so, the pod can only use "
-    "nodes with its labels: add such nodes, or ask the namespace's owner to change it",
+    "namespace-node-selector": "Run kubectl create --dry-run=server -o yaml -f FILE on the pod. If spec.nodeSelector "
+    "in the output lacks the namespace's labels, this result holds. If it has them, the pod needs a node with those "
+    "labels: add one, or ask the namespace's owner to change the selector",
+    "drain-blocked-by-pdb": "Do not drain yet. Ask the PDB's owner to allow a disruption. To see the options, "
+    "run kschedctl drain NODE with the same -c; it is also only a simulation",
     "scheduler-differs": "Pass the cluster's KubeSchedulerConfiguration with --scheduler-config FILE",
 }
 

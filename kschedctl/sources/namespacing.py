@@ -37,4 +37,5 @@ def other_namespaces(loaded: Loaded, namespace: str | None) -> Iterator[InputErr
             yield InputError(
                 f"{obj.kind} {obj.full_name} has a namespace that does not match -n {namespace}",
                 place=loaded.place_of(i),
+                hint="For manifests in several namespaces, omit -n and any namespace key of a scenario.",
             )

@@ -1,5 +1,7 @@
 """A gate says what it checked, why that failed and what to do."""
 
+from pathlib import Path
+
 import pytest
 
 from tests.consistency import cli
@@ -112,3 +114,21 @@ def test_pods_without_a_controller_do_not_crowd_out_a_pdb_fix(ask):
     bare = [pod(f"bare-{name}", name) for name in "0123"]
     ask(GATE, s=scenario(DRAINABLE), c=[*others, *nodes(), *bare, *PROTECTED])
     assert "Scale Deployment default/web to 2 replicas" in printed(GATE)
+
+
+def test_scenario_error_keeps_its_hint(ask):
+    ask(
+        GATE,
+        s=scenario({"schedulable": "all"}),
+        c=nodes(),
+        r=[manifest("policy/v1beta1", "PodDisruptionBudget")],
+    )
+    with pytest.raises(cli.NoAnswerError):
+        cli.run(*GATE.split(), "-f", "r.json", "--output-file", "markdown=out.md")
+    assert "Write apiVersion: policy/v1." in Path("out.md").read_text()
+
+
+def test_blocking_pdb_has_a_next_step_when_the_pods_fit(ask):
+    ask(GATE, s=scenario({"schedulable": "all"}, changes=[{"drain": "a"}]), c=[*nodes(), *PROTECTED])
+    for command in (GATE, "simulate --drain a -c c.json"):
+        assert "Next step: Do not drain yet" in printed(command)

@@ -125,7 +125,7 @@ def _labels(situation: Situation, rejecting: list[HardCounts], rows: Ints) -> It
             value = values[int(hard.counts.argmin())] if len(values) else node.name
             # Only the user knows the node's real domain, so there is no command.
             others = ", and the other unlabeled nodes with theirs" if len(lacking) > 1 else ""
-            text = f"Label {node.name} with its {constraint.key}{others}"
+            text = f"If {constraint.key} is the right key, label {node.name} with its value{others}"
             note = f"simulated with {value}" if len(values) else f"simulated for {node.name} only"
             note = f"spreading will rely on these labels; {note}"
             yield replace(labelled(node, row, {constraint.key: value}), text=text, command="", note=note)

@@ -24,7 +24,7 @@ def bypassed_budget_caveats(world: World) -> Iterator[Caveat]:
         why = f" ({blocking[0].state()})" if len(blocking) == 1 and not blocking[0].allowed else ""
         message = (
             f"PodDisruptionBudget {names} would block this drain{why}, so kubectl drain would not finish. "
-            "--drain ignores PDBs and only checks that the pods fit; for fixes, run kschedctl drain"
+            "This result shows only what would happen if the pods were evicted anyway"
         )
         yield Caveat(code="drain-blocked-by-pdb", message=message, may_change_answer=True)
 

@@ -96,7 +96,7 @@ def _next_steps(report: Explanation) -> list[str]:
     if holder is not None and holder.priority < 0:  # the convention for overprovisioning
         return [
             f"If {holder.pod} is a placeholder that reserves capacity, give {report.pod.full_name} "
-            "a PriorityClass with preemptionPolicy: PreemptLowerPriority"
+            "a PriorityClass with preemptionPolicy: PreemptLowerPriority. It can then evict any lower-priority pod"
         ]
     if decimal := next(filter(None, map(decimal_request, report.room)), ""):
         return [

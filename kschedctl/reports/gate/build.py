@@ -59,7 +59,7 @@ def broken_scenario(scenario: Scenario, error: KschedError) -> ScenarioResult:
         description=scenario.description,
         source=SourcePlace.of(scenario.place()),
         passed=False,
-        error="; ".join(str(problem) for problem in problems),
+        error="; ".join(". ".join(filter(None, (str(problem), problem.hint))) for problem in problems),
         expectations=[],
         simulation=None,
     )

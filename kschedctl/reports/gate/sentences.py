@@ -11,7 +11,7 @@ from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.head import already_pending_facts
 from kschedctl.reports.model import ClusterSummary, SourcePlace
-from kschedctl.reports.next_steps import ADVICE_BY_RULE
+from kschedctl.reports.next_steps import ADVICE_BY_RULE, caveat_steps
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes, stuck_rollouts
@@ -45,7 +45,7 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
         *scale_up_facts(scenario.simulation.cluster),
         *_autoscaling_outlook(scenario),
         *(row for row in rows if row[0] != "note"),
-        *(("next step", text) for text in steps),
+        *(("next step", text) for text in steps or caveat_steps(scenario.caveats if scenario.passed else ())),
         *(row for row in rows if row[0] == "note"),
         *(
             (label, _ignored(text, scenario.simulation.cluster) if scenario.passed else text)

@@ -11,6 +11,7 @@ from kschedctl.reports.document import Block, Concerned, FactList, Only, Reasons
 from kschedctl.reports.explain.cause import cause_text
 from kschedctl.reports.explain.reasons import eligible_first
 from kschedctl.reports.medium import DEFAULT, NOT_DEFAULT
+from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.quota_increases import QuotaIncrease, quota_advice
 from kschedctl.reports.sentences import listed
 from kschedctl.reports.simulate import sentences
@@ -185,6 +186,7 @@ def fixes(report: Simulation, workloads: Collection[str] | None = None) -> Itera
     yield from rejection_fixes([g for g in report.refused if workloads is None or g.workload in workloads])
     yield from (("next step", step) for step in report.next_steps)
     yield from group_fixes(report.groups)
+    yield from (("next step", step) for step in caveat_steps(report.cluster.caveats) if report.fits)
     yield from pending_fixes([group for group in report.pending if _includes_any(group, workloads, report)])
     yield from (("note", note) for note in report.notes if note not in report.next_steps)
 

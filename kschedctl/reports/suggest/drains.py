@@ -93,7 +93,7 @@ def _absolute_rule(world: World, budget: Budget) -> Iterator[_Candidate]:
         operations = [remove("spec", "maxUnavailable")]
     if 0 < minimum < count:  # 0 would remove the protection
         text = f"Change PDB {budget.name} to minAvailable: {minimum}{' instead of maxUnavailable' * bool(operations)}"
-        note = f"this is the same rule for its {count} pods, so update it when their number changes"
+        note = f"a fixed number suits the current {count} pods, so update it when their count changes"
         yield _Candidate("pdb", text, pdb, [*operations, add(minimum, "spec", "minAvailable")], note)
 
 
