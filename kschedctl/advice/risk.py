@@ -20,7 +20,10 @@ class Risk(IntEnum):
 
 EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
     "wait": (Risk.SAFE, "no change is needed"),
-    "autoscale": (Risk.SAFE, "happens automatically; pass --autoscale to accept new nodes in the verdict"),
+    "autoscale": (
+        Risk.SAFE,
+        "no action is needed. Without --autoscale, only existing nodes count for the verdict",
+    ),
     "pool-limit": (Risk.TRADE_OFF, "adds cost"),
     "uncordon": (Risk.TRADE_OFF, "opens it to all pods, so first find out why it is cordoned"),
     "node-repair": (Risk.SAFE, "the taint is removed once that is resolved"),

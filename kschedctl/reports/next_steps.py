@@ -42,8 +42,8 @@ _ADVICE_BY_CAVEAT: Final = {
     "multi-attach": "Give each pod its own PVC, use a ReadWriteMany volume, "
     "or keep the pods that share it on one node",
     "namespace-node-selector": "Run kubectl create --dry-run=server -o yaml -f FILE on the pod. If spec.nodeSelector "
-    "in the output lacks the namespace's labels, this result holds. If it has them, the pod needs a node with those "
-    "labels: add one, or ask the namespace's owner to change the selector",
+    "in the output lacks the namespace's labels, this result holds. If it has them, the pod runs only on nodes "
+    "with those labels, so ask the cluster's administrator for such a node",
     "drain-blocked-by-pdb": "Do not drain yet. Ask the PDB's owner to allow a disruption. To see the options, "
     "run kschedctl drain NODE with the same -c; it is also only a simulation",
     "scheduler-differs": "Pass the cluster's KubeSchedulerConfiguration with --scheduler-config FILE",

@@ -13,7 +13,7 @@ from kschedctl.reports.model import Caveat
         (
             "n1 (tied)",
             "scheduler-differs",
-            "n1 (tied; uncertain: the cluster's scheduler is configured differently)",
+            "n1 (tied), uncertain: the cluster's scheduler is configured differently",
         ),
         ("passed", "drain-timeout", "passed"),
     ],

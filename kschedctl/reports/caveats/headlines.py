@@ -44,4 +44,4 @@ def qualified(verdict: str, caveats: Iterable[Caveat]) -> str:
     texts = first + but + rest.replace("; but ", "; ")
     if not texts:
         return verdict
-    return f"{verdict[:-1]}; {texts})" if verdict.endswith(")") else f"{verdict} ({texts})"
+    return f"{verdict}, {texts}" if verdict.endswith(")") else f"{verdict} ({texts})"

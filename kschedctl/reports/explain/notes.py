@@ -46,7 +46,8 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
         rows.append(("hint", report.advice))
     if report.preemption is not None and (complete or _preemption_matters(report.preemption)):
         rows.append(("preemption", sentences.preemption(report.preemption)))
-        rows += [("", text) for text in sentences.preemption_remarks(report.preemption)]
+        remarks = [*sentences.preemption_remarks(report.preemption), *sentences.victim_order(report)]
+        rows += [("", text) for text in remarks]
         rows += [
             ("" if i else "effect", text)
             for i, text in enumerate(sentences.preemption_effects(report.preemption))

@@ -173,6 +173,23 @@ def preemption_remarks(found: PreemptionReport) -> list[str]:
     ]
 
 
+def victim_order(report: Explanation) -> list[str]:
+    """State the rule that chose between pods of equal priority, if the report shows one that stays."""
+    victims = (
+        {f"{v.namespace}/{v.name}": v.priority for v in _victims(report.preemption)}
+        if report.preemption
+        else {}
+    )
+    node = report.preemption and report.preemption.nominated
+    if not any(
+        h.node == node and h.pod not in victims and h.priority in victims.values() for h in report.holders
+    ):
+        return []
+    return [
+        "At equal priority, kube-scheduler tries to keep the pods that started first, whatever their controller"
+    ]
+
+
 def preemption_effects(result: PreemptionReport) -> Iterator[str]:
     """Say what happens to the victims on the nominated node."""
     victims = _victims(result)

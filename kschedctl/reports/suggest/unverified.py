@@ -55,8 +55,8 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.NODE_NAME: "Check that spec.nodeName names an existing node",
     CauseCode.NODE_SELECTOR: _NO_POOL,
     CauseCode.NODE_AFFINITY: _NO_POOL,
-    CauseCode.PROFILE_NODE_AFFINITY: "If the pod's schedulerName is right, change its node selection to the nodes "
-    "that the profile's addedAffinity allows",
+    CauseCode.PROFILE_NODE_AFFINITY: "The pod could use {nodes}, but its scheduler profile forbids that. "
+    "If it can run elsewhere, let its nodeSelector or node affinity allow the profile's nodes",
     CauseCode.NODE_FEATURE: "Upgrade or configure a node's kubelet to support {key}",
     CauseCode.HOST_PORT: "Check whether both pods need host port {key}. If so, they need separate nodes",
     CauseCode.POD_AFFINITY: "Check that the pods that the affinity selects run on nodes that this pod can use",
@@ -163,7 +163,9 @@ def fallback_clause(reasons: Sequence[ReasonGroup]) -> str:
     main = _main_reason(reasons)
     code = main[0].cause.code if main else None
     too_large = main is not None and main[0].too_large and code == CauseCode.INSUFFICIENT_RESOURCE
-    return "Otherwise" if too_large or code == CauseCode.PROFILE_NODE_AFFINITY else FALLBACK
+    if code == CauseCode.PROFILE_NODE_AFFINITY:
+        return "If it must run there"
+    return "Otherwise" if too_large else FALLBACK
 
 
 def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
