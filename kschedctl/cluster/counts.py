@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_MOST: Final = 128 * MIB
+_MOST: Final = 224 * MIB
+"""Enough for 2,500 counts on 5,000 nodes. Actual use is lower, because few counts keep a sum by hostname."""
 _AMOUNT_BYTES: Final = 64
 _FEW: Final = 16
 """The maximum number of pod classes that a count tracks through per-class logs."""
