@@ -26,7 +26,7 @@ _EXPLAINED = {
         "web-plain can be scheduled on za-1",
         "web-keyed can be scheduled on zb-1",
     ],
-    "12-spread-missing-topology-label": ["Label n1 with its example.com/rack"],
+    "12-spread-missing-topology-label": ["example.com/rack is the right key, label n1"],
     "14-spread-mindomains-too-few-zones": ["Lower minDomains to 2 for the spread"],
     "16-preempt-pdb-reprieved-victim": [
         "fits on worker1 only by preempting default/high",

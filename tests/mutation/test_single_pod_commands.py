@@ -30,4 +30,4 @@ def test_caveats_of_scaled_workloads(ask, command, arguments, objects, expected)
 def test_headline_mentions_uncounted_workloads(ask, command):
     ask(f"{command} m.json -c c.json", c=nodes(), m=[pod("p"), manifest("example.com/v1", "Fleet")])
     output = cli.run(command, "m.json", "-c", "c.json").stdout
-    assert "some custom resources not counted)" in " ".join(output.split())
+    assert "some custom resources not counted" in " ".join(output.split())

@@ -157,7 +157,7 @@ def test_nothing_is_as_expected_of_manifests_that_there_are_not():
     (check,) = check_all(Expectations(schedulable="manifests"), run([node("n1"), pod("waiting")]))
 
     assert [finding.message for finding in check.findings] == [
-        "the scenario has no manifests with pods; pass them with -f"
+        "the scenario has no manifests with pods; pass a workload or pod with -f"
     ]
 
 

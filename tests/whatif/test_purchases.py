@@ -54,7 +54,7 @@ def test_nodes_needed(at_most, manifests, passed):
 def test_how_many_are_lacking_and_for_whom():
     check = needed(0, WEB)
 
-    assert check.title == "needs at most 0 more nodes like n1"
+    assert check.title == "needs no more nodes like n1"
     (finding,) = check.findings
     assert finding.message.startswith(
         "needs 3 more nodes, expected at most 0. Without new nodes, 5 pods cannot be scheduled. default/web-"
