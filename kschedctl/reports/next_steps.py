@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
 from shlex import quote
-from types import MappingProxyType
 from typing import Final
 
 from kschedctl.objects.well_known import ZONE
@@ -14,23 +13,6 @@ from kschedctl.reports.model import Caveat
 FAILURE_ADVICE: Final = (
     "Check the spare capacity, spread constraints and volumes of the pods that cannot be rescheduled"
 )
-
-ADVICE_BY_RULE: Final = MappingProxyType(
-    {
-        "headroom": "Add nodes or lower requests to restore the headroom",
-        "survives": FAILURE_ADVICE,
-        "drainable": "To see the fixes for another node, run kschedctl drain NODE on the same cluster",
-        "no-preemption": "Add nodes before the release, or check that its pods need their PriorityClass",
-        "on-nodes": "Restrict the workload to the expected nodes with a nodeSelector or node affinity",
-        "spread": "Check the workload's topologySpreadConstraints, and that each domain has free capacity",
-        "nodes-needed": "Check the release's replicas and requests, or allow more nodes in the scenario",
-        "cost": "Check the release's replicas and requests, or allow a higher cost in the scenario",
-        "no-unread": "Correct these fields and API versions in the manifests",
-        "served": "Move the manifests to an API version that the cluster serves",
-        "upgradable": "To see the steps and fixes, run kschedctl drain -l POOL --replace on the same cluster",
-    }
-)
-"""Next steps for failed gate expectations."""
 
 SURGE_ADVICE: Final = "Set maxSurge: 0 and maxUnavailable: 1 to complete the rollout"
 QUOTA_ADVICE: Final = (

@@ -14,6 +14,7 @@ from kschedctl.reports.document import CAVEAT
 from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import safe_json
+from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.writers.annotation import advice_text, annotated
 from kschedctl.writers.formats import Look
 from kschedctl.writers.paths import relative_path
@@ -23,22 +24,7 @@ VERSION: Final = "2.1.0"
 _ROOT: Final = "%SRCROOT%"
 
 RULES: Final[Mapping[str, str]] = MappingProxyType(
-    {
-        "schedulable": "Pods are scheduled.",
-        "max-pending": "The number of pending pods is within the limit.",
-        "no-preemption": "No pod is preempted.",
-        "on-nodes": "Pods run on the expected nodes.",
-        "spread": "Pods are spread as expected.",
-        "headroom": "Enough of each resource stays free.",
-        "survives": "All pods are rescheduled after a node or zone failure.",
-        "drainable": "Nodes can be drained: PDBs allow the evictions and all pods are rescheduled.",
-        "upgradable": "Node pools can be upgraded with all pods scheduled at every step.",
-        "nodes-needed": "The number of new nodes needed is within the limit.",
-        "cost": "The cost of new nodes is within the limit.",
-        "no-unread": "The manifests have no unknown fields or unsupported API versions.",
-        "served": "The API server serves every API version in the manifests.",
-        "max-new-nodes": "The number of nodes that autoscalers add is within the limit.",
-    }
+    {rule: record.description for rule, record in expectation_types().items()}
 )
 """Rule descriptions by ID."""
 
@@ -133,7 +119,6 @@ def _location(source: SourcePlace, root: Path) -> dict[str, Any]:
 
 def _fingerprint(scenario: ScenarioResult, rule: str, finding: GateFinding) -> str:
     """Identify a finding across runs, even if its line moves."""
-    # A workload can have several unknown fields. Other messages vary with the cluster, so they are not
-    # stable.
-    subject = finding.message if rule in ("no-unread", "served") else finding.workload or finding.message
+    stable = expectation_types()[rule].stable_messages
+    subject = finding.message if stable else finding.workload or finding.message
     return hashlib.sha256(f"{scenario.name}\n{rule}\n{subject}".encode()).hexdigest()[:32]

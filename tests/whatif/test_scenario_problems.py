@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from kschedctl.errors import InputErrors, KschedError, UsageError
-from kschedctl.whatif.scenarios.scenario import load_scenarios
+from kschedctl.whatif.scenarios.scenario import load_scenarios, scenario_schema
 
 FINE = {
     "apiVersion": "kschedctl.dev/v1alpha1",
@@ -12,10 +12,8 @@ FINE = {
     "metadata": {"name": "release"},
     "expectations": {"schedulable": "all"},
 }
-EXPECTATIONS = (
-    "schedulable, maxPending, maxNewNodes, noPreemption, drainable, upgradable, nodesNeeded, cost, noUnread, onNodes, "
-    "spread, headroom or survives"
-)
+*KEYS, LAST_KEY = scenario_schema()["properties"]["expectations"]["properties"]
+EXPECTATIONS = f"{', '.join(KEYS)} or {LAST_KEY}"
 
 
 def problems_of(tmp_path, *, expectations=None, **parts):

@@ -6,23 +6,7 @@ from typing import Annotated, Literal
 
 from kschedctl.reports.model import API_VERSION, Caveat, ReportObject, SchedulerSummary, SourcePlace, doc
 from kschedctl.reports.simulate.model import Simulation
-
-RuleName = Literal[
-    "schedulable",
-    "max-pending",
-    "no-preemption",
-    "on-nodes",
-    "spread",
-    "headroom",
-    "survives",
-    "drainable",
-    "upgradable",
-    "nodes-needed",
-    "cost",
-    "no-unread",
-    "served",
-    "max-new-nodes",
-]
+from kschedctl.whatif.scenarios.rule_ids import RuleName
 
 
 class GateFinding(ReportObject, frozen=True):

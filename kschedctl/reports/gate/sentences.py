@@ -11,14 +11,13 @@ from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.head import already_pending_facts
 from kschedctl.reports.model import ClusterSummary, SourcePlace
-from kschedctl.reports.next_steps import ADVICE_BY_RULE, caveat_steps
+from kschedctl.reports.next_steps import FAILURE_ADVICE, caveat_steps
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes, stuck_rollouts
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
-
-_RULES_ON_ALL_PODS = frozenset({"max-pending", "nodes-needed", "cost"})
+from kschedctl.whatif.scenarios.registry import expectation_types
 
 
 def verdict(report: Gate) -> str:
@@ -35,7 +34,9 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
     if scenario.simulation is None:
         return []
     findings = scenario.findings
-    about_all_pods = any(e.rule in _RULES_ON_ALL_PODS and not e.passed for e in scenario.expectations)
+    about_all_pods = any(
+        expectation_types()[e.rule].covers_all_pods for e in scenario.expectations if not e.passed
+    )
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
     only_cause = bool(findings) and all(finding.already_pending for finding in findings)
     steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
@@ -64,10 +65,10 @@ def _ignored(pods: str, cluster: ClusterSummary) -> str:
 def _next_steps(expectation: Expectation) -> list[str]:
     """Return advice for the rules that the simulation's own fixes do not cover."""
     if expectation.rule == "survives":
-        return [expectation.findings[0].next_step or ADVICE_BY_RULE["survives"], *expectation.next_steps]
+        return [expectation.findings[0].next_step or FAILURE_ADVICE, *expectation.next_steps]
     if expectation.next_steps and len(expectation.findings) == 1:
         return expectation.next_steps
-    return [*expectation.next_steps, *filter(None, [ADVICE_BY_RULE.get(expectation.rule)])]
+    return [*expectation.next_steps, *filter(None, [expectation_types()[expectation.rule].next_step])]
 
 
 def drain_steps(reports: Iterable[Drain]) -> list[str]:

@@ -2,35 +2,17 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
-
 from msgspec import Struct
 
 from kschedctl.errors import Place
 from kschedctl.simulation.task import Task
 from kschedctl.sources.lines import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradePlan
+from kschedctl.whatif.scenarios.rule_ids import Rule
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
-
-class Rule(StrEnum):
-    """The kinds of expectations."""
-
-    SCHEDULABLE = "schedulable"
-    MAX_PENDING = "max-pending"
-    NO_PREEMPTION = "no-preemption"
-    ON_NODES = "on-nodes"
-    SPREAD = "spread"
-    HEADROOM = "headroom"
-    SURVIVES = "survives"
-    DRAINABLE = "drainable"
-    UPGRADABLE = "upgradable"
-    NODES_NEEDED = "nodes-needed"
-    MAX_NEW_NODES = "max-new-nodes"
-    COST = "cost"
-    NO_UNREAD = "no-unread"
-    SERVED = "served"
+__all__ = ["Check", "Finding", "Rule"]
 
 
 class Finding(Struct, frozen=True):

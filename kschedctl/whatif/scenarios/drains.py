@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -11,10 +12,12 @@ from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.task import Task
+from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import EVERY_NODE, find_nodes_to_drain
 from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
-from kschedctl.whatif.scenarios.scenario import Drainable
+from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.values import Drainable
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, key_of
 
@@ -118,3 +121,42 @@ def _blockers(plan: DrainPlan, budgets: Mapping[str, PodDisruptionBudget]) -> It
     for task in plan.returning:
         why = f"{task.name} would return because it tolerates the cordon or sets spec.nodeName"
         yield _Blocker(why, task.workload)
+
+
+def _parse(data: str | Mapping[str, Any], _: ChangeContext) -> Drainable:
+    return Drainable(data) if isinstance(data, str) else Drainable(data["nodes"], data.get("together", False))
+
+
+DRAINABLE: Final = ExpectationType[Drainable](
+    rule="drainable",
+    key="drainable",
+    description="Nodes can be drained: PDBs allow the evictions and all pods are rescheduled.",
+    schema={
+        "description": (
+            "These nodes must be drainable afterward: PodDisruptionBudgets allow the "
+            "evictions, and every replacement pod is scheduled."
+        ),
+        "anyOf": [
+            {"$ref": "#/$defs/nodes"},
+            {
+                "type": "object",
+                "required": ["nodes"],
+                "additionalProperties": False,
+                "properties": {
+                    "nodes": {"$ref": "#/$defs/nodes"},
+                    "together": {
+                        "type": "boolean",
+                        "description": (
+                            "Drain the nodes together instead of testing each separately. Defaults to false."
+                        ),
+                    },
+                },
+            },
+        ],
+    },
+    parse=_parse,
+    check=lambda wanted, context: [check_drainable(wanted, context.result, context.observer)],
+    next_step="To see the fixes for another node, run kschedctl drain NODE on the same cluster",
+    attributes=("drainable",),
+    order=80,
+)

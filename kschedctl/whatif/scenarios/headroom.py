@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from fractions import Fraction
 from itertools import filterfalse
+from typing import Final
 
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import is_reserved
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
-from kschedctl.whatif.scenarios.scenario import PoolHeadroom
+from kschedctl.whatif.scenarios.context import CheckContext
+from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
+
+_Headroom = tuple[Mapping[str, float], tuple[PoolHeadroom, ...]]
 
 
 def check_headroom(wanted: PoolHeadroom, result: SimulationResult) -> Check:
@@ -30,3 +36,37 @@ def check_headroom(wanted: PoolHeadroom, result: SimulationResult) -> Check:
         findings.append(Finding(f"{text} ({usage.shortfall_text(resource, wanted.percent)}{more})"))
     title = f"{wanted.percent:g}% of {resource} stays free{where}"
     return Check(Rule.HEADROOM, title, ("headroom", *wanted.path), tuple(findings))
+
+
+def _parse(data: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
+    for index, entry in enumerate(data if isinstance(data, list) else [data]):
+        for resource, share in entry.items():
+            if resource != "nodes":
+                path = (index, resource) if isinstance(data, list) else (resource,)
+                yield PoolHeadroom(entry.get("nodes", ""), resource, float(share.removesuffix("%")), path)
+
+
+def _check(wanted: _Headroom, context: CheckContext) -> list[Check]:
+    by_resource, pools = wanted
+    cluster_wide = [PoolHeadroom("", name, share, (name,)) for name, share in by_resource.items()]
+    return [check_headroom(headroom, context.result) for headroom in (*cluster_wide, *pools)]
+
+
+HEADROOM: Final = ExpectationType[_Headroom](
+    rule="headroom",
+    key="headroom",
+    description="Enough of each resource stays free.",
+    schema={
+        "description": (
+            "The share of each resource that must stay free in total. Use a list to check several node pools."
+        ),
+        "if": {"type": "array"},
+        "then": {"minItems": 1, "items": {"$ref": "#/$defs/headroom"}},
+        "else": {"$ref": "#/$defs/headroom"},
+    },
+    parse=lambda value, _: ({}, tuple(_parse(value))),
+    check=_check,
+    next_step="Add nodes or lower requests to restore the headroom",
+    attributes=("headroom", "pool_headroom"),
+    order=60,
+)

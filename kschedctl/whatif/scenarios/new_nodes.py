@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -10,7 +11,8 @@ from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
-from kschedctl.whatif.scenarios.purchases import Basis
+from kschedctl.whatif.scenarios.context import Basis
+from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
 from kschedctl.whatif.simulate import SimulationResult, simulate
 
 
@@ -60,3 +62,18 @@ def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pe
         ("maxNewNodes",),
         tuple(findings),
     )
+
+
+MAX_NEW_NODES: Final = ExpectationType[int](
+    rule="max-new-nodes",
+    key="maxNewNodes",
+    description="The number of nodes that autoscalers add is within the limit.",
+    schema=count_schema(
+        "The pods must fit with at most this many nodes from Karpenter or Cluster Autoscaler."
+    ),
+    check=lambda maximum, context: [
+        check_new_nodes(maximum, context.result, context.basis, context.expectations.max_pending or 0)
+    ],
+    attributes=("max_new_nodes",),
+    order=100,
+)

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.session import Session
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.capacity.node_count import fewest_nodes
 from kschedctl.whatif.changes.change_text import parse_change
@@ -22,21 +20,13 @@ from kschedctl.whatif.fleet.catalogue import load_catalogue
 from kschedctl.whatif.fleet.mix import cheapest_fleet
 from kschedctl.whatif.fleet.wish import Fleet, Wish
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
-from kschedctl.whatif.scenarios.scenario import Cost, Expectations, NodesNeeded
-from kschedctl.whatif.simulate import Plan, SimulationResult, simulate
+from kschedctl.whatif.scenarios.context import Basis
+from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
+from kschedctl.whatif.scenarios.values import Cost, Expectations, NodesNeeded
+from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey
 
-
-class Basis(Struct, frozen=True):
-    """A scenario's inputs, kept to simulate it again with more nodes.
-
-    `scope` selects the pods that must be scheduled. None selects all.
-    """
-
-    loaded: Session
-    options: SchedulingOptions
-    plan: Plan
-    scope: Callable[[Task], bool] | None = None
+__all__ = ["Basis", "check_cost", "check_nodes_needed", "with_files_loaded"]
 
 
 def with_files_loaded(expectations: Expectations) -> Expectations:
@@ -152,3 +142,62 @@ def _bought(fleet: Fleet, wish: Wish) -> str:
             where = f" in {column.zone}" if column.zone else ""
             parts.append(f"{count} {wish.shapes[column.shape].name}{where}")
     return ", ".join(parts)
+
+
+NODES_NEEDED: Final = ExpectationType[NodesNeeded](
+    rule="nodes-needed",
+    key="nodesNeeded",
+    description="The number of new nodes needed is within the limit.",
+    schema={
+        "type": "object",
+        "required": ["shape", "atMost"],
+        "additionalProperties": False,
+        "description": "Limits how many nodes of one type must be added to schedule the pods.",
+        "properties": {
+            "shape": {
+                "type": "string",
+                "minLength": 1,
+                "description": "The node type: FILE or like=NODE.",
+                "examples": ["like=n4"],
+            },
+            "atMost": count_schema("The maximum number of added nodes."),
+        },
+    },
+    parse=lambda value, context: NodesNeeded(value["shape"], value["atMost"], context),
+    check=lambda wanted, context: [check_nodes_needed(wanted, context.basis, context.observer)],
+    next_step="Check the release's replicas and requests, or allow more nodes in the scenario",
+    attributes=("nodes_needed",),
+    order=110,
+    covers_all_pods=True,
+)
+
+
+COST: Final = ExpectationType[Cost](
+    rule="cost",
+    key="cost",
+    description="The cost of new nodes is within the limit.",
+    schema={
+        "type": "object",
+        "required": ["catalogue", "atMost"],
+        "additionalProperties": False,
+        "description": "Limits the hourly cost of the nodes that must be added to schedule the pods.",
+        "properties": {
+            "catalogue": {
+                "$ref": "#/$defs/path",
+                "description": "The file of node types and prices, as for kschedctl plan.",
+            },
+            "atMost": {
+                "type": "number",
+                "minimum": 0,
+                "maximum": 1000000000000,
+                "description": "The maximum hourly cost, in the catalogue's currency.",
+            },
+        },
+    },
+    parse=lambda value, context: Cost(context.path(value["catalogue"]), float(value["atMost"])),
+    check=lambda wanted, context: [check_cost(wanted, context.basis, context.observer)],
+    next_step="Check the release's replicas and requests, or allow a higher cost in the scenario",
+    attributes=("cost",),
+    order=120,
+    covers_all_pods=True,
+)

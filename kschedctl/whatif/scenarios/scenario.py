@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
@@ -14,120 +14,40 @@ from kschedctl.sources.document import Document, load_documents, raise_all
 from kschedctl.sources.own_files import packaged_schema, problems_of
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change, told_change
-from kschedctl.whatif.changes.changes import AddNode, Change
-from kschedctl.whatif.fleet.catalogue import Catalogue
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.scenarios.registry import expectation_types
+from kschedctl.whatif.scenarios.values import (
+    ALL,
+    MANIFESTS,
+    Cost,
+    Drainable,
+    Expectations,
+    NodesNeeded,
+    OnNodes,
+    PoolHeadroom,
+    Spread,
+    Upgradable,
+)
+
+__all__ = [
+    "ALL",
+    "MANIFESTS",
+    "Cost",
+    "Drainable",
+    "Expectations",
+    "NodesNeeded",
+    "OnNodes",
+    "PoolHeadroom",
+    "Scenario",
+    "ScenarioAutoscaling",
+    "Spread",
+    "Upgradable",
+    "load_scenarios",
+    "scenario_of",
+    "scenario_schema",
+]
 
 _HEAD = "A scenario begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Scenario."
-ALL = "all"
-MANIFESTS = "manifests"
-
-
-class OnNodes(Struct, frozen=True):
-    """Expect all pods of a workload to run on the selected nodes."""
-
-    workload: str
-    nodes: str
-
-
-class Spread(Struct, frozen=True):
-    """Expect the pods of a workload to be spread over a node label."""
-
-    workload: str
-    over: str
-    max_skew: int | None = None
-    min_domains: int | None = None
-
-
-class Drainable(Struct, frozen=True):
-    """Expect that nodes can be drained, separately or together."""
-
-    nodes: str
-    together: bool = False
-
-
-class Upgradable(Struct, frozen=True):
-    """Expect that the selected nodes can be upgraded. None stands for the platform's default."""
-
-    nodes: str
-    max_surge: int | str | None = None
-    max_unavailable: int | str | None = None
-
-
-class NodesNeeded(Struct, frozen=True):
-    """Expect that all pods fit with at most this many added nodes.
-
-    `shape` uses the `--add-node` syntax. `loaded` is the parsed shape, if it was read in advance.
-    """
-
-    shape: str
-    at_most: int
-    context: ChangeContext
-    loaded: AddNode | None = None
-
-
-class Cost(Struct, frozen=True):
-    """Expect that all pods fit with added catalogue nodes that cost at most this much per hour.
-
-    `loaded` is the catalogue, if it was read in advance.
-    """
-
-    catalogue: str
-    at_most: float
-    loaded: Catalogue | None = None
-
-
-class PoolHeadroom(Struct, frozen=True):
-    """The percentage of a resource that must stay free on the nodes of a selector. `path` locates it in the file."""
-
-    nodes: str
-    resource: str
-    percent: float
-    path: tuple[str | int, ...]
-
-
-class Expectations(Struct, frozen=True):
-    """A scenario's expectations. Those left at their defaults are not checked.
-
-    Attributes:
-        schedulable: The pods that must be scheduled: `all`, `manifests` or a list of workloads.
-        max_pending: The maximum number of pending pods.
-        no_preemption: No pod may be preempted.
-        on_nodes: Where workloads must run.
-        spread: How workloads must be spread.
-        headroom: The percentage of each resource that must stay free.
-        survives_nodes: How many simultaneous node failures the cluster must survive.
-        survives_zones: How many simultaneous zone failures the cluster must survive.
-        drainable: The nodes that must be drainable.
-        nodes_needed: The maximum number of nodes to add.
-        cost: The maximum cost of the nodes to add.
-        no_unread: The manifests may have no unknown fields or unsupported API versions.
-        fail_mode: What happens to the nodes that `survives` fails.
-        pool_headroom: Headroom on selected nodes.
-        upgradable: The node pools that must be upgradable.
-        max_new_nodes: The maximum number of nodes that autoscalers may add.
-    """
-
-    schedulable: str | tuple[str, ...] = ()
-    max_pending: int | None = None
-    no_preemption: bool = False
-    on_nodes: tuple[OnNodes, ...] = ()
-    spread: tuple[Spread, ...] = ()
-    headroom: Mapping[str, float] = field(default_factory=dict)
-    survives_nodes: int = 0
-    survives_zones: int = 0
-    drainable: Drainable | None = None
-    nodes_needed: NodesNeeded | None = None
-    cost: Cost | None = None
-    no_unread: bool = False
-    fail_mode: FailMode = FailMode.GONE
-    pool_headroom: tuple[PoolHeadroom, ...] = ()
-    upgradable: Upgradable | None = None
-    max_new_nodes: int | None = None
-
-    @property
-    def drains(self) -> bool:
-        """Whether checking them evicts pods, so that PDBs matter."""
-        return self.drainable is not None or self.upgradable is not None
 
 
 class ScenarioAutoscaling(Struct, frozen=True):
@@ -278,49 +198,11 @@ def scenario_of(document: Document, directory: Path) -> Scenario:
 
 
 def _expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectations:
-    schedulable = data.get("schedulable") or ()
-    survives = data.get("survives") or {}
-    needed, cost = data.get("nodesNeeded"), data.get("cost")
-    return Expectations(
-        schedulable=schedulable if isinstance(schedulable, str) else tuple(schedulable),
-        max_new_nodes=data.get("maxNewNodes"),
-        max_pending=data.get("maxPending"),
-        no_preemption=data.get("noPreemption", False),
-        on_nodes=tuple(OnNodes(item["workload"], item["nodes"]) for item in data.get("onNodes") or ()),
-        spread=tuple(
-            Spread(item["workload"], item["over"], item.get("maxSkew"), item.get("minDomains"))
-            for item in data.get("spread") or ()
-        ),
-        pool_headroom=tuple(_headroom(data.get("headroom") or {})),
-        fail_mode=context.fail_mode if survives else FailMode.GONE,
-        survives_nodes=survives.get("nodes", 0),
-        survives_zones=survives.get("zones", 0),
-        drainable=_drainable(data.get("drainable")),
-        upgradable=_upgradable(data.get("upgradable")),
-        nodes_needed=NodesNeeded(needed["shape"], needed["atMost"], context) if needed else None,
-        cost=Cost(context.path(cost["catalogue"]), float(cost["atMost"])) if cost else None,
-        no_unread=data.get("noUnread", False),
-    )
-
-
-def _headroom(data: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
-    for index, entry in enumerate(data if isinstance(data, list) else [data]):
-        for resource, share in entry.items():
-            if resource != "nodes":
-                path = (index, resource) if isinstance(data, list) else (resource,)
-                yield PoolHeadroom(entry.get("nodes", ""), resource, float(share.removesuffix("%")), path)
-
-
-def _drainable(data: str | Mapping[str, Any] | None) -> Drainable | None:
-    if data is None:
-        return None
-    return Drainable(data) if isinstance(data, str) else Drainable(data["nodes"], data.get("together", False))
-
-
-def _upgradable(data: str | Mapping[str, Any] | None) -> Upgradable | None:
-    if isinstance(data, Mapping):
-        return Upgradable(data["nodes"], data.get("maxSurge"), data.get("maxUnavailable"))
-    return None if data is None else Upgradable(data)
+    expectations = Expectations()
+    for expectation in expectation_types().values():
+        if expectation.key in data:
+            expectations = expectation.add_to(expectations, data[expectation.key], context)
+    return expectations
 
 
 def _reference(what: str | Mapping[str, Any]) -> str:

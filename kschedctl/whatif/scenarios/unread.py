@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from kschedctl.objects.kinds import KINDS, is_upstream_group
 from kschedctl.objects.phrases import either
 from kschedctl.sources.gone_versions import GONE
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.context import CheckContext
+from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.workloads import WORKLOADS, key_of
 
 _READ = {kind.kind: kind for kind in KINDS}
@@ -45,3 +48,35 @@ def _fields(release: Release) -> Iterator[Finding]:
         hint = f"; {field.hint}" if field.hint else ""
         text = f"{key_of(owner)}: unknown field {field.place.field}{hint}"
         yield Finding(text, workload, place=field.place.without_field)
+
+
+def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[Check]:
+    """Report only a failure, and only if `noUnread` does not report it already."""
+    if not context.expectations.no_unread and not (check := check_served(context.release)).passed:
+        yield check
+
+
+NO_UNREAD: Final = ExpectationType[bool](
+    rule="no-unread",
+    key="noUnread",
+    description="The manifests have no unknown fields or unsupported API versions.",
+    schema={
+        "const": True,
+        "description": "The manifests must have no unknown fields or unsupported API versions.",
+    },
+    check=lambda _, context: [check_unread(context.release)],
+    next_step="Correct these fields and API versions in the manifests",
+    attributes=("no_unread",),
+    order=130,
+    stable_messages=True,
+)
+
+
+SERVED: Final = ExpectationType[None](
+    rule="served",
+    description="The API server serves every API version in the manifests.",
+    check=_check_served_if_failing,
+    next_step="Move the manifests to an API version that the cluster serves",
+    order=140,
+    stable_messages=True,
+)

@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
+from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import EVERY_NODE
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.drains import drain_findings
-from kschedctl.whatif.scenarios.scenario import Upgradable
+from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.values import Upgradable
 from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_FINDINGS: Final = 20
+_COUNT_OR_PERCENT: Final = [
+    {"type": "integer", "minimum": 0, "maximum": 999999999},
+    {"type": "string", "pattern": "^([0-9]{1,9}|(100|[0-9]{1,2})%)$", "examples": ["33%"]},
+]
 
 
 def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Observer = SILENT) -> Check:
@@ -42,3 +49,51 @@ def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Obs
             findings.append(Finding(f"{plural(more, 'more blocker')} not shown"))
     title = f"{'every node pool' if wanted.nodes == EVERY_NODE else wanted.nodes} can be upgraded"
     return Check(Rule.UPGRADABLE, title, ("upgradable",), tuple(findings), upgrade=plan, smallest_surge=surge)
+
+
+def _parse(data: str | Mapping[str, Any], _: ChangeContext) -> Upgradable:
+    if isinstance(data, str):
+        return Upgradable(data)
+    return Upgradable(data["nodes"], data.get("maxSurge"), data.get("maxUnavailable"))
+
+
+UPGRADABLE: Final = ExpectationType[Upgradable](
+    rule="upgradable",
+    key="upgradable",
+    description="Node pools can be upgraded with all pods scheduled at every step.",
+    schema={
+        "description": (
+            "A node pool upgrade of these nodes must complete afterward, with "
+            "every pod scheduled at every step."
+        ),
+        "anyOf": [
+            {"$ref": "#/$defs/nodes"},
+            {
+                "type": "object",
+                "required": ["nodes"],
+                "additionalProperties": False,
+                "properties": {
+                    "nodes": {"$ref": "#/$defs/nodes"},
+                    "maxSurge": {
+                        "anyOf": _COUNT_OR_PERCENT,
+                        "description": (
+                            "Extra nodes, as a count or a percentage of the pool. Defaults to the platform's."
+                        ),
+                    },
+                    "maxUnavailable": {
+                        "anyOf": _COUNT_OR_PERCENT,
+                        "description": (
+                            "Nodes drained without a replacement, as a count or a percentage of "
+                            "the pool. Defaults to the platform's."
+                        ),
+                    },
+                },
+            },
+        ],
+    },
+    parse=_parse,
+    check=lambda wanted, context: [check_upgradable(wanted, context.result, context.observer)],
+    next_step="To see the steps and fixes, run kschedctl drain -l POOL --replace on the same cluster",
+    attributes=("upgradable",),
+    order=90,
+)

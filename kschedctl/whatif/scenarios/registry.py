@@ -1,0 +1,95 @@
+"""The record that defines an expectation, and the discovery of these records in this package."""
+
+from __future__ import annotations
+
+import pkgutil
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache
+from importlib import import_module
+from operator import attrgetter
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.whatif import scenarios
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.changes.change_context import ChangeContext
+    from kschedctl.whatif.scenarios.checks import Check
+    from kschedctl.whatif.scenarios.context import CheckContext
+    from kschedctl.whatif.scenarios.rule_ids import RuleName
+    from kschedctl.whatif.scenarios.values import Expectations
+
+MAX_INT32: Final = 2**31 - 1
+
+_T = TypeVar("_T")
+
+
+class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
+    """The definition of an expectation whose parsed value has type `_T`.
+
+    Attributes:
+        rule: Its id in reports.
+        key: Its key under `expectations`. Without one, every scenario runs the check, with the value None.
+        description: What the rule requires, in a sentence.
+        schema: The JSON Schema of the key's value. It can refer to the `$defs` of the scenario schema.
+        parse: Converts the validated value. The result must be picklable. None keeps the value as it is.
+        check: Returns the results. It runs only if the scenario has the key.
+        next_step: General advice after a failure.
+        attributes: The attributes of `Expectations` that hold the value, for code other than the check. With
+            several, the value is a tuple.
+        order: Its position in reports. Ties are sorted by rule.
+        covers_all_pods: Whether a failure shows the fixes for all pending pods, not only for its own workloads.
+        stable_messages: Whether a message identifies its finding across runs. Otherwise, the workload does.
+    """
+
+    rule: RuleName
+    key: str = ""
+    description: str
+    schema: Mapping[str, Any] = {}
+    parse: Callable[[Any, ChangeContext], _T] | None = None
+    check: Callable[[_T, CheckContext], Iterable[Check]]
+    next_step: str = ""
+    attributes: tuple[str, ...] = ()
+    order: int = MAX_INT32
+    covers_all_pods: bool = False
+    stable_messages: bool = False
+
+    def add_to(self, expectations: Expectations, data: Any, context: ChangeContext) -> Expectations:
+        """Return the expectations with the parsed value of this key."""
+        value: Any = data if self.parse is None else self.parse(data, context)
+        if not self.attributes:
+            return replace(expectations, by_key={**expectations.by_key, self.key: value})
+        values = value if len(self.attributes) > 1 else (value,)
+        return replace(expectations, **dict(zip(self.attributes, values, strict=True)))
+
+    def run(self, context: CheckContext) -> Iterable[Check]:
+        """Run the check, unless the scenario omits its key."""
+        value = self._value(context.expectations)
+        is_omitted = self.key and value == self._value(type(context.expectations)())
+        return () if is_omitted else self.check(value, context)
+
+    def _value(self, expectations: Expectations) -> Any:
+        if self.attributes:
+            return attrgetter(*self.attributes)(expectations)
+        return expectations.by_key.get(self.key)
+
+
+@cache
+def expectation_types() -> Mapping[str, ExpectationType[Any]]:
+    """Return the records that the modules of this package define, by rule and in report order."""
+    modules = pkgutil.iter_modules(scenarios.__path__, f"{scenarios.__name__}.")
+    values = (value for module in modules for value in vars(import_module(module.name)).values())
+    records = sorted((v for v in values if isinstance(v, ExpectationType)), key=attrgetter("order", "rule"))
+    by_rule: dict[str, ExpectationType[Any]] = {}
+    for record in records:
+        if by_rule.setdefault(record.rule, record) is not record:
+            raise ValueError(f"two expectations have the rule id {record.rule!r}")
+    return MappingProxyType(by_rule)
+
+
+def count_schema(description: str) -> dict[str, Any]:
+    """Return the JSON Schema of a non-negative integer."""
+    return {"type": "integer", "minimum": 0, "maximum": MAX_INT32, "description": description}
