@@ -117,11 +117,16 @@ def info(report: Annotated[PageOptions, formats(INFO_WRITERS)], inputs: Inputs) 
     loaded = loaded_from(inputs)
     found = info_of(loaded, inputs)
     if found.pods.pending:
+        from kschedctl.advice.pending_events import simulated_messages
         from kschedctl.questions.cluster import Cluster
-        from kschedctl.reports.snapshot.self_check import self_check
+        from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
 
-        check = self_check(loaded, lambda options: Cluster.of(loaded, inputs, options=options).session)
-        found = replace(found, self_check=check)
+        recorded = recorded_messages(loaded)
+        simulated = simulated_messages(
+            recorded, lambda options: Cluster.of(loaded, inputs, options=options).session
+        )
+        if simulated is not None:
+            found = replace(found, self_check=self_check(recorded, simulated))
     if report.tells_nodes:
         from kschedctl.questions.rooms import rooms_of_loaded
 

@@ -7,16 +7,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.pdb_fixes import pdb_fixes
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.heads import head_of
 from kschedctl.questions.inspectors import add_suggestions
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.sentences import drain_steps, surge_step
-from kschedctl.reports.suggest.drains import pdb_fixes
+from kschedctl.reports.suggest.drains import pdb_fix_reports
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.scheduler.loop import Reporting
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.disruption.after_removal import after_removal
 from kschedctl.whatif.disruption.drain import DrainPlan
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
@@ -42,8 +44,8 @@ def with_drain_advice(
             is_repeat = only_unmanaged and any(report.treated("refuse") for report in reports)
             if check.smallest_surge is None and len(reports) < _MAX_DRAINS_WITH_FIXES and not is_repeat:
                 add_suggestions(plan, cluster, plan.nodes, release)
-                report = drain_report(plan, head_of(cluster))
-                reports.append(replace(report, suggestions=pdb_fixes(plan, DrainOptions())))
+                report = drain_report(plan, head_of(cluster), after_removal=after_removal(plan))
+                reports.append(replace(report, suggestions=pdb_fix_reports(pdb_fixes(plan, DrainOptions()))))
     steps = drain_steps(reports)
     if check.upgrade is not None and check.smallest_surge is not None:
         steps.append(surge_step(check.smallest_surge, check.upgrade.steps[-1].pool.strategy.name))

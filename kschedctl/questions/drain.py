@@ -39,6 +39,7 @@ from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
+from kschedctl.whatif.disruption.after_removal import after_removal
 from kschedctl.whatif.disruption.drain import DrainPlan
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
 from kschedctl.whatif.disruption.scale_down.nodes import check_scale_down
@@ -139,16 +140,19 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     waits = drain_wait_caveats(plan, question.timeout, question.skip_wait_for_delete_timeout)
     head = replace(head, cluster=with_caveats(head.cluster, *waits))
     texts = texts_of(question.changes, question.change_texts)
-    report = drain_report(plan, head, texts, list(whys), timeline=question.timeline)
+    report = drain_report(
+        plan, head, texts, list(whys), timeline=question.timeline, after_removal=after_removal(plan)
+    )
     if isinstance(plan, UpgradePlan):
         report = with_upgrade(report, plan, surge)
     else:
         checked = check_scale_down(cluster.session, options, question.changes, plan.nodes)
         report = replace(report, scale_down=list(map(scale_down_report, checked)))
     if plan.held:
-        from kschedctl.reports.suggest.drains import pdb_fixes
+        from kschedctl.advice.pdb_fixes import pdb_fixes
+        from kschedctl.reports.suggest.drains import pdb_fix_reports
 
-        report = replace(report, suggestions=pdb_fixes(plan, flags))
+        report = replace(report, suggestions=pdb_fix_reports(pdb_fixes(plan, flags)))
     if not all(group.satisfied for group in report.groups):
         report = replace(report, groups=with_suggestions(report.groups, plan.tasks, plan.session, cluster))
     if plan.pending and plan.session.has_autoscaler:

@@ -20,7 +20,7 @@ from kschedctl.reports.simulate.groups import groups_of_pods
 from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
 from kschedctl.simulation.controllers.node_drainer import Drained
 from kschedctl.simulation.disruption_budgets import Budget
-from kschedctl.whatif.disruption.after_removal import after_removal
+from kschedctl.whatif.disruption.after_removal import AfterRemoval
 from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
 from kschedctl.workloads.readiness import is_ready
 
@@ -32,6 +32,7 @@ def drain_report(
     not_judged: Sequence[str] = (),
     *,
     timeline: bool = False,
+    after_removal: Sequence[AfterRemoval] = (),
 ) -> Drain:
     """Build the report. Failures must have been inspected with an `Inspector`."""
     rooms = rooms_of(plan.before, plan.after, plan.session.cluster)
@@ -52,7 +53,7 @@ def drain_report(
             WaitsForRemoval(
                 pod=one.pod, node=one.node, topology_keys=list(one.keys), avoided_by_honor=one.honored
             )
-            for one in after_removal(plan)
+            for one in after_removal
         ],
         not_created=not_created_groups(plan.unscheduled),
         refused=refused_groups(plan.tasks),

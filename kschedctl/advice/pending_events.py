@@ -1,0 +1,30 @@
+"""Simulate the FailedScheduling messages of pending pods, to compare them with the recorded ones."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from kschedctl.admission.invalid import Invalid
+from kschedctl.errors import KschedError
+from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.evaluation.equal_pods import equal_pods
+from kschedctl.whatif.evaluation.explain import judging
+
+
+def simulated_messages(
+    pods: Collection[str], start_session: Callable[[SchedulingOptions], Session]
+) -> dict[str, str] | None:
+    """Map each pending pod's `namespace/name` to its message. Return None if no pod can be evaluated."""
+    if not pods:
+        return None
+    messages: dict[str, str] = {}
+    try:
+        session = start_session(SchedulingOptions(preemption=False))
+        for group in equal_pods(session, [pod for pod in session.pending() if pod.full_name in pods]):
+            with judging(session, group[0], ()) as decision:
+                message = "" if isinstance(decision, Invalid) else decision.event
+            messages |= {pod.full_name: message for pod in group}
+    except KschedError:
+        return None  # `snapshot info` also describes inputs that cannot be simulated
+    return messages
