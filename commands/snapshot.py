@@ -275,9 +275,12 @@ def summary(snapshot: Snapshot, output: str) -> list[str]:
     """Return lines that summarize what was read and what is missing."""
     from collections import Counter
 
-    counts = Counter(obj.kind for obj in snapshot.objects)
-    others = sum(counts.values()) - counts["Node"] - counts["Pod"]
-    lines = [f"{counts['Node']} nodes, {counts['Pod']} pods and {others} other objects written to {output}"]
+    from kschedctl.objects.node import Node
+    from kschedctl.objects.pod import Pod
+
+    counts = Counter(map(type, snapshot.objects))
+    others = sum(counts.values()) - counts[Node] - counts[Pod]
+    lines = [f"{counts[Node]} nodes, {counts[Pod]} pods and {others} other objects written to {output}"]
     lines += (f"note: {note.text}" for note in snapshot.header.notes)
     weak = [entry for entry in snapshot.header.missing if entry.weakens]
     lines += (f"missing: {entry.resource} ({entry.reason}): {entry.weakens}" for entry in weak)

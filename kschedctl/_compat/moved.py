@@ -349,6 +349,7 @@ MOVED: Final = {
     "sources.content:Expanded": "_compat.sources",
     "sources.content:expand": "_compat.sources",
     "sources.narrow:narrow_note": "sources.completeness",
+    "sources.redaction.values:KEPT_KINDS": "_compat.sources",
     "sources.reduction:KEPT_ANNOTATIONS": "sources.kept_annotations",
     "whatif.capacity.copies": "simulation.bulk.copies",
     "whatif.capacity.filling": "simulation.bulk.filling",

@@ -7,12 +7,15 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
+from kschedctl.objects.kinds import KINDS, RedactedName
 from kschedctl.objects.meta import TopLevel
 from kschedctl.reports.model import Caveat
 from kschedctl.sources.completeness import narrow_note
 from kschedctl.sources.content import EVERYTHING_BELOW, STDIN, Input
 from kschedctl.sources.paths import resolve
 from kschedctl.sources.snapshot import Header
+
+KEPT_KINDS = frozenset(kind.kind for kind in KINDS if kind.redacted_as is RedactedName.KEPT)
 
 
 class Expanded(Struct, frozen=True):

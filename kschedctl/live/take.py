@@ -96,9 +96,7 @@ def take_snapshot(
         kubernetes_version=version,
         missing=tuple(missing[kind.type] for kind in STORED_KINDS if kind.type in missing),
         notes=(*(note for kind in read for note in listings[kind.type].notes), *_narrow(listings), *late),
-        resource_versions={
-            access.resource_of(k): listings[k.type].resource_version for k in read if k in KINDS
-        },
+        resource_versions={k.resource: listings[k.type].resource_version for k in read if k in KINDS},
         kept_annotations=options.keep_annotations,
     )
     return Snapshot(header, [obj for kind in read for obj in listings[kind.type].objects])

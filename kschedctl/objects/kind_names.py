@@ -7,33 +7,11 @@ from typing import Final
 
 from kschedctl.objects.kinds import KINDS, Kind, is_upstream_group
 
-_SHORT: Final = {
-    "Node": "no",
-    "Pod": "po",
-    "Namespace": "ns",
-    "Service": "svc",
-    "LimitRange": "limits",
-    "ResourceQuota": "quota",
-    "PriorityClass": "pc",
-    "PodDisruptionBudget": "pdb",
-    "ReplicationController": "rc",
-    "ReplicaSet": "rs",
-    "Deployment": "deploy",
-    "StatefulSet": "sts",
-    "DaemonSet": "ds",
-    "CronJob": "cj",
-    "PersistentVolumeClaim": "pvc",
-    "PersistentVolume": "pv",
-    "StorageClass": "sc",
-    "VolumeAttributesClass": "vac",
-    "HorizontalPodAutoscaler": "hpa",
-    "ScaledObject": "so",
-    "VerticalPodAutoscaler": "vpa",
-}
 _BY_NAME: Final = {
-    name: kind
-    for kind in KINDS
-    for name in (kind.kind.lower(), kind.plural, _SHORT.get(kind.kind, kind.plural))
+    name: kind for kind in reversed(KINDS) for name in (kind.kind.lower(), kind.plural, *kind.short_names)
+}
+_BY_NAME_AND_GROUP: Final = {
+    (name, kind.group): kind for kind in KINDS for name in (kind.kind.lower(), kind.plural, *kind.short_names)
 }
 
 
@@ -44,10 +22,13 @@ def kind_named(word: str) -> Kind | None:
         None if the kind is unsupported or belongs to another group.
     """
     name, _, group = word.lower().partition(".")
-    kind = _BY_NAME.get(name)
-    if kind is None or not group:
+    if not group:
+        return _BY_NAME.get(name)
+    if (kind := _BY_NAME_AND_GROUP.get((name, group))) is not None:
         return kind
-    return kind if group in (kind.group, *(f"{v}.{kind.group}".rstrip(".") for v in kind.versions)) else None
+    version, _, group = group.partition(".")
+    kind = _BY_NAME_AND_GROUP.get((name, group))
+    return kind if kind is not None and version in kind.versions else None
 
 
 _MISSPELT: Final = 0.85

@@ -1,6 +1,8 @@
-"""The kinds that affect scheduling, and the type that decodes each `apiVersion` and `kind`."""
+"""The table of kinds. Decoding, live reads, RBAC, snapshots and command-line names derive from it."""
 
 from __future__ import annotations
+
+from enum import Enum, auto
 
 from msgspec import Struct
 
@@ -11,8 +13,22 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 
 
+class RedactedName(Enum):
+    """How redaction replaces the names of a kind's objects."""
+
+    OBJECT = auto()
+    KEPT = auto()
+    """Not at all, because new pods and PVCs refer to the name, or because it is fixed."""
+    LABEL_VALUE = auto()
+    """Like a label value, because nodes refer to the object by label."""
+    NAMESPACE = auto()
+    NODE = auto()
+    VOLUME = auto()
+    SLICE = auto()
+
+
 class Kind(Struct, frozen=True):
-    """One kind of the API."""
+    """One kind of the API, identified by its group and kind."""
 
     type: type[TopLevel]
     group: str
@@ -23,6 +39,18 @@ class Kind(Struct, frozen=True):
     """The API versions that match `type` in all the fields that it declares."""
     auxiliary: bool = False
     """Whether it only refines results, so that a cluster is usable if its objects are missing or malformed."""
+    is_workload: bool = False
+    """Whether its objects create pods, so that commands accept them by name."""
+    short_names: tuple[str, ...] = ()
+    """kubectl's abbreviations."""
+    if_missing: str = ""
+    """The effect on results if its objects could not be read; empty if there is none."""
+    redacted_as: RedactedName = RedactedName.OBJECT
+
+    @property
+    def resource(self) -> str:
+        """The name that kubectl gives it: `csinodes.storage.k8s.io`."""
+        return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
     def is_add_on(self) -> bool:
@@ -30,8 +58,8 @@ class Kind(Struct, frozen=True):
         return self.auxiliary and "." in self.group
 
     def is_in_group_of(self, api_version: str) -> bool:
-        """Return whether a kind of this name in an API version is this kind. Built-in kinds have changed groups."""
-        return api_version.startswith(f"{self.group}/") or is_upstream_group(api_version)
+        """Return whether a kind of this name in an API version is this kind."""
+        return kind_of(api_version, self.kind) == self
 
     @property
     def api_versions(self) -> tuple[str, ...]:
@@ -42,30 +70,187 @@ class Kind(Struct, frozen=True):
 DRA_VERSIONS = ("v1", "v1beta2")
 """The DRA versions that share one schema. v1beta1 has a different structure."""
 
+_SPREADING = "default topology spreading cannot use their selectors"
+_VOLUMES = "results for pods with volumes may be wrong"
+_DEVICES = "results for pods that request devices may be wrong"
+
 KINDS: tuple[Kind, ...] = (
-    Kind(Node, "", "Node", "nodes", False),
-    Kind(Pod, "", "Pod", "pods", True),
-    Kind(core.Namespace, "", "Namespace", "namespaces", False),
-    Kind(core.Service, "", "Service", "services", True),
-    Kind(core.LimitRange, "", "LimitRange", "limitranges", True),
-    Kind(core.ResourceQuota, "", "ResourceQuota", "resourcequotas", True),
-    Kind(core.PriorityClass, "scheduling.k8s.io", "PriorityClass", "priorityclasses", False),
-    Kind(core.RuntimeClass, "node.k8s.io", "RuntimeClass", "runtimeclasses", False),
-    Kind(core.PodDisruptionBudget, "policy", "PodDisruptionBudget", "poddisruptionbudgets", True),
-    Kind(apps.ReplicationController, "", "ReplicationController", "replicationcontrollers", True),
-    Kind(apps.ReplicaSet, "apps", "ReplicaSet", "replicasets", True),
-    Kind(apps.Deployment, "apps", "Deployment", "deployments", True),
-    Kind(apps.StatefulSet, "apps", "StatefulSet", "statefulsets", True),
-    Kind(apps.DaemonSet, "apps", "DaemonSet", "daemonsets", True),
-    Kind(apps.Job, "batch", "Job", "jobs", True),
-    Kind(apps.CronJob, "batch", "CronJob", "cronjobs", True),
-    Kind(storage.PersistentVolumeClaim, "", "PersistentVolumeClaim", "persistentvolumeclaims", True),
-    Kind(storage.PersistentVolume, "", "PersistentVolume", "persistentvolumes", False),
-    Kind(storage.StorageClass, "storage.k8s.io", "StorageClass", "storageclasses", False),
-    Kind(storage.CsiNode, "storage.k8s.io", "CSINode", "csinodes", False),
-    Kind(storage.CsiDriver, "storage.k8s.io", "CSIDriver", "csidrivers", False),
-    Kind(storage.CsiStorageCapacity, "storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities", True),
-    Kind(storage.VolumeAttachment, "storage.k8s.io", "VolumeAttachment", "volumeattachments", False),
+    Kind(
+        Node,
+        "",
+        "Node",
+        "nodes",
+        False,
+        short_names=("no",),
+        if_missing="any result may be wrong",
+        redacted_as=RedactedName.NODE,
+    ),
+    Kind(Pod, "", "Pod", "pods", True, short_names=("po",), if_missing="any result may be wrong"),
+    Kind(
+        core.Namespace,
+        "",
+        "Namespace",
+        "namespaces",
+        False,
+        short_names=("ns",),
+        if_missing="affinity terms with a namespaceSelector select nothing",
+        redacted_as=RedactedName.NAMESPACE,
+    ),
+    Kind(core.Service, "", "Service", "services", True, short_names=("svc",), if_missing=_SPREADING),
+    Kind(
+        core.LimitRange,
+        "",
+        "LimitRange",
+        "limitranges",
+        True,
+        short_names=("limits",),
+        if_missing="new pods do not get the default requests of their namespace",
+    ),
+    Kind(
+        core.ResourceQuota,
+        "",
+        "ResourceQuota",
+        "resourcequotas",
+        True,
+        short_names=("quota",),
+        if_missing="quotas are not enforced",
+    ),
+    Kind(
+        core.PriorityClass,
+        "scheduling.k8s.io",
+        "PriorityClass",
+        "priorityclasses",
+        False,
+        short_names=("pc",),
+        if_missing="new pods that set priorityClassName are rejected",
+        redacted_as=RedactedName.KEPT,
+    ),
+    Kind(
+        core.RuntimeClass,
+        "node.k8s.io",
+        "RuntimeClass",
+        "runtimeclasses",
+        False,
+        if_missing="new pods that set runtimeClassName are rejected",
+        redacted_as=RedactedName.KEPT,
+    ),
+    Kind(
+        core.PodDisruptionBudget,
+        "policy",
+        "PodDisruptionBudget",
+        "poddisruptionbudgets",
+        True,
+        short_names=("pdb",),
+        if_missing="assuming no PDB limits preemption or drains",
+    ),
+    Kind(
+        apps.ReplicationController,
+        "",
+        "ReplicationController",
+        "replicationcontrollers",
+        True,
+        is_workload=True,
+        short_names=("rc",),
+        if_missing=_SPREADING,
+    ),
+    Kind(
+        apps.ReplicaSet,
+        "apps",
+        "ReplicaSet",
+        "replicasets",
+        True,
+        is_workload=True,
+        short_names=("rs",),
+        if_missing=_SPREADING,
+    ),
+    Kind(
+        apps.Deployment, "apps", "Deployment", "deployments", True, is_workload=True, short_names=("deploy",)
+    ),
+    Kind(
+        apps.StatefulSet,
+        "apps",
+        "StatefulSet",
+        "statefulsets",
+        True,
+        is_workload=True,
+        short_names=("sts",),
+        if_missing=_SPREADING,
+    ),
+    Kind(
+        apps.DaemonSet,
+        "apps",
+        "DaemonSet",
+        "daemonsets",
+        True,
+        is_workload=True,
+        short_names=("ds",),
+        if_missing="new nodes get no DaemonSet pods",
+    ),
+    Kind(apps.Job, "batch", "Job", "jobs", True, is_workload=True),
+    Kind(apps.CronJob, "batch", "CronJob", "cronjobs", True, is_workload=True, short_names=("cj",)),
+    Kind(
+        storage.PersistentVolumeClaim,
+        "",
+        "PersistentVolumeClaim",
+        "persistentvolumeclaims",
+        True,
+        short_names=("pvc",),
+        if_missing="pods that use PVCs appear unschedulable",
+    ),
+    Kind(
+        storage.PersistentVolume,
+        "",
+        "PersistentVolume",
+        "persistentvolumes",
+        False,
+        short_names=("pv",),
+        if_missing=_VOLUMES,
+        redacted_as=RedactedName.VOLUME,
+    ),
+    Kind(
+        storage.StorageClass,
+        "storage.k8s.io",
+        "StorageClass",
+        "storageclasses",
+        False,
+        short_names=("sc",),
+        if_missing=_VOLUMES,
+        redacted_as=RedactedName.KEPT,
+    ),
+    Kind(
+        storage.CsiNode,
+        "storage.k8s.io",
+        "CSINode",
+        "csinodes",
+        False,
+        if_missing="volume attachment limits are not checked",
+        redacted_as=RedactedName.NODE,
+    ),
+    Kind(
+        storage.CsiDriver,
+        "storage.k8s.io",
+        "CSIDriver",
+        "csidrivers",
+        False,
+        if_missing="storage capacity is not checked",
+        redacted_as=RedactedName.KEPT,
+    ),
+    Kind(
+        storage.CsiStorageCapacity,
+        "storage.k8s.io",
+        "CSIStorageCapacity",
+        "csistoragecapacities",
+        True,
+        if_missing="new volumes may appear not to fit",
+    ),
+    Kind(
+        storage.VolumeAttachment,
+        "storage.k8s.io",
+        "VolumeAttachment",
+        "volumeattachments",
+        False,
+        if_missing="volumes still attached without a pod are not counted",
+    ),
     Kind(
         storage.VolumeAttributesClass,
         "storage.k8s.io",
@@ -73,9 +258,29 @@ KINDS: tuple[Kind, ...] = (
         "volumeattributesclasses",
         False,
         ("v1", "v1beta1"),
+        short_names=("vac",),
+        if_missing=_VOLUMES,
+        redacted_as=RedactedName.KEPT,
     ),
-    Kind(resource.DeviceClass, "resource.k8s.io", "DeviceClass", "deviceclasses", False, DRA_VERSIONS),
-    Kind(resource.ResourceClaim, "resource.k8s.io", "ResourceClaim", "resourceclaims", True, DRA_VERSIONS),
+    Kind(
+        resource.DeviceClass,
+        "resource.k8s.io",
+        "DeviceClass",
+        "deviceclasses",
+        False,
+        DRA_VERSIONS,
+        if_missing=_DEVICES,
+        redacted_as=RedactedName.KEPT,
+    ),
+    Kind(
+        resource.ResourceClaim,
+        "resource.k8s.io",
+        "ResourceClaim",
+        "resourceclaims",
+        True,
+        DRA_VERSIONS,
+        if_missing=_DEVICES,
+    ),
     Kind(
         resource.ResourceClaimTemplate,
         "resource.k8s.io",
@@ -83,8 +288,18 @@ KINDS: tuple[Kind, ...] = (
         "resourceclaimtemplates",
         True,
         DRA_VERSIONS,
+        if_missing="new pods that use a ResourceClaimTemplate are rejected",
     ),
-    Kind(resource.ResourceSlice, "resource.k8s.io", "ResourceSlice", "resourceslices", False, DRA_VERSIONS),
+    Kind(
+        resource.ResourceSlice,
+        "resource.k8s.io",
+        "ResourceSlice",
+        "resourceslices",
+        False,
+        DRA_VERSIONS,
+        if_missing=_DEVICES,
+        redacted_as=RedactedName.SLICE,
+    ),
     Kind(
         resource.DeviceTaintRule,
         "resource.k8s.io",
@@ -92,6 +307,7 @@ KINDS: tuple[Kind, ...] = (
         "devicetaintrules",
         False,
         ("v1", "v1beta2", "v1alpha3"),
+        if_missing="device taints from rules are ignored",
     ),
     Kind(
         groups.PodGroup,
@@ -100,6 +316,7 @@ KINDS: tuple[Kind, ...] = (
         "podgroups",
         True,
         ("v1beta1", "v1alpha3", "v1alpha2"),
+        if_missing="pods in a group stay pending",
     ),
     Kind(
         groups.CompositePodGroup,
@@ -108,6 +325,7 @@ KINDS: tuple[Kind, ...] = (
         "compositepodgroups",
         True,
         ("v1beta1", "v1alpha3"),
+        if_missing="pods in child groups stay pending",
     ),
     Kind(
         groups.Workload,
@@ -116,6 +334,7 @@ KINDS: tuple[Kind, ...] = (
         "workloads",
         True,
         ("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
+        if_missing="on 1.35, gang pods stay pending",
     ),
     Kind(
         autoscaling.HorizontalPodAutoscaler,
@@ -125,6 +344,8 @@ KINDS: tuple[Kind, ...] = (
         True,
         ("v2", "v1"),
         auxiliary=True,
+        short_names=("hpa",),
+        if_missing="their replica bounds are not applied",
     ),
     Kind(
         autoscaling.ScaledObject,
@@ -134,6 +355,8 @@ KINDS: tuple[Kind, ...] = (
         True,
         ("v1alpha1",),
         auxiliary=True,
+        short_names=("so",),
+        if_missing="their replica bounds are not applied",
     ),
     Kind(
         autoscaling.VerticalPodAutoscaler,
@@ -141,11 +364,20 @@ KINDS: tuple[Kind, ...] = (
         "VerticalPodAutoscaler",
         "verticalpodautoscalers",
         True,
-        ("v1", "v1beta2"),
+        DRA_VERSIONS,
         auxiliary=True,
+        short_names=("vpa",),
+        if_missing="requests are learned from running pods instead",
     ),
     Kind(
-        platforms.OpenShiftScheduler, "config.openshift.io", "Scheduler", "schedulers", False, auxiliary=True
+        platforms.OpenShiftScheduler,
+        "config.openshift.io",
+        "Scheduler",
+        "schedulers",
+        False,
+        auxiliary=True,
+        if_missing="assuming the default scheduler configuration",
+        redacted_as=RedactedName.KEPT,
     ),
     Kind(
         platforms.AksScheduler,
@@ -155,9 +387,28 @@ KINDS: tuple[Kind, ...] = (
         False,
         ("v1alpha1",),
         auxiliary=True,
+        if_missing="assuming the default scheduler configuration",
+        redacted_as=RedactedName.KEPT,
     ),
-    Kind(karpenter.NodePool, "karpenter.sh", "NodePool", "nodepools", False, auxiliary=True),
-    Kind(karpenter.NodeClaim, "karpenter.sh", "NodeClaim", "nodeclaims", False, auxiliary=True),
+    Kind(
+        karpenter.NodePool,
+        "karpenter.sh",
+        "NodePool",
+        "nodepools",
+        False,
+        auxiliary=True,
+        if_missing="the nodes that Karpenter would launch are unknown",
+        redacted_as=RedactedName.LABEL_VALUE,
+    ),
+    Kind(
+        karpenter.NodeClaim,
+        "karpenter.sh",
+        "NodeClaim",
+        "nodeclaims",
+        False,
+        auxiliary=True,
+        if_missing="the nodes that Karpenter is already launching are unknown",
+    ),
     Kind(
         karpenter.NodeOverlay,
         "karpenter.sh",
@@ -166,9 +417,17 @@ KINDS: tuple[Kind, ...] = (
         False,
         ("v1alpha1",),
         auxiliary=True,
+        if_missing="assuming that none changes Karpenter's instance types",
     ),
     Kind(
-        karpenter.Ec2NodeClass, "karpenter.k8s.aws", "EC2NodeClass", "ec2nodeclasses", False, auxiliary=True
+        karpenter.Ec2NodeClass,
+        "karpenter.k8s.aws",
+        "EC2NodeClass",
+        "ec2nodeclasses",
+        False,
+        auxiliary=True,
+        if_missing="assuming default kubelet settings and the zones of existing nodes",
+        redacted_as=RedactedName.LABEL_VALUE,
     ),
     Kind(
         karpenter.CapacityBuffer,
@@ -178,19 +437,43 @@ KINDS: tuple[Kind, ...] = (
         True,
         ("v1beta1", "v1alpha1"),
         auxiliary=True,
+        if_missing="assuming that autoscalers keep no spare capacity",
     ),
 )
+"""If two groups have a kind of the same name, the name alone means the earlier one."""
+
+BY_GROUP_KIND: dict[tuple[str, str], Kind] = {(k.group, k.kind): k for k in KINDS}
+"""`(group, kind)` -> Kind."""
+
+_FIRST_BY_KIND: dict[str, Kind] = {k.kind: k for k in reversed(KINDS)}
 
 BY_GVK: dict[tuple[str, str], Kind] = {(v, k.kind): k for k in KINDS for v in k.api_versions}
 """`(apiVersion, kind)` -> Kind."""
 
-AUTOSCALER_CONFIG_MAPS = Kind(AutoscalerConfigMap, "", "ConfigMap", "configmaps", True, auxiliary=True)
+AUTOSCALER_CONFIG_MAPS = Kind(
+    AutoscalerConfigMap,
+    "",
+    "ConfigMap",
+    "configmaps",
+    True,
+    auxiliary=True,
+    if_missing="Cluster Autoscaler's node groups, if any, are unknown",
+)
 """Not in `KINDS`, because only two ConfigMaps are read, by name."""
 
 STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS)
 """The kinds that a snapshot can hold."""
 
 BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}
+
+
+def kind_of(api_version: str, kind: str) -> Kind | None:
+    """Return the supported kind that an object is of, even if its version is unsupported.
+
+    Built-in kinds have changed groups, so any built-in group matches if the object's own has no such kind.
+    """
+    known = BY_GROUP_KIND.get((api_version.rpartition("/")[0], kind))
+    return _FIRST_BY_KIND.get(kind) if known is None and is_upstream_group(api_version) else known
 
 
 def object_key(obj: TopLevel) -> tuple[str, str]:
@@ -228,4 +511,4 @@ def may_make_pods(api_version: str, kind: str) -> bool:
     podless = _PODLESS.get(api_version.rpartition("/")[0])
     if podless is None:
         return not is_upstream_group(api_version)
-    return kind not in podless and kind not in {known.kind for known in KINDS}
+    return kind not in podless and kind_of(api_version, kind) is None

@@ -1,4 +1,4 @@
-"""The permissions needed to read a cluster, and the effect of each missing kind."""
+"""The permissions needed to read a cluster, and the header entries for kinds that could not be read."""
 
 from __future__ import annotations
 
@@ -21,85 +21,27 @@ _CONFIG_MAP_RULE = PolicyRule(
     resource_names=(PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),
 )
 
-_SPREADING = "default topology spreading cannot use their selectors"
-_VOLUMES = "results for pods with volumes may be wrong"
-_DEVICES = "results for pods that request devices may be wrong"
-
-_WITHOUT: dict[str, str] = {
-    "Node": "any result may be wrong",
-    "Pod": "any result may be wrong",
-    "Namespace": "affinity terms with a namespaceSelector select nothing",
-    "Service": _SPREADING,
-    "LimitRange": "new pods do not get the default requests of their namespace",
-    "ResourceQuota": "quotas are not enforced",
-    "PriorityClass": "new pods that set priorityClassName are rejected",
-    "RuntimeClass": "new pods that set runtimeClassName are rejected",
-    "PodDisruptionBudget": "assuming no PDB limits preemption or drains",
-    "ReplicationController": _SPREADING,
-    "ReplicaSet": _SPREADING,
-    "StatefulSet": _SPREADING,
-    "DaemonSet": "new nodes get no DaemonSet pods",
-    "PersistentVolumeClaim": "pods that use PVCs appear unschedulable",
-    "PersistentVolume": _VOLUMES,
-    "StorageClass": _VOLUMES,
-    "CSINode": "volume attachment limits are not checked",
-    "CSIDriver": "storage capacity is not checked",
-    "CSIStorageCapacity": "new volumes may appear not to fit",
-    "VolumeAttachment": "volumes still attached without a pod are not counted",
-    "VolumeAttributesClass": _VOLUMES,
-    "DeviceClass": _DEVICES,
-    "ResourceClaim": _DEVICES,
-    "ResourceClaimTemplate": "new pods that use a ResourceClaimTemplate are rejected",
-    "ResourceSlice": _DEVICES,
-    "DeviceTaintRule": "device taints from rules are ignored",
-    "PodGroup": "pods in a group stay pending",
-    "CompositePodGroup": "pods in child groups stay pending",
-    "Workload": "on 1.35, gang pods stay pending",
-    "HorizontalPodAutoscaler": "their replica bounds are not applied",
-    "ScaledObject": "their replica bounds are not applied",
-    "VerticalPodAutoscaler": "requests are learned from running pods instead",
-    "NodePool": "the nodes that Karpenter would launch are unknown",
-    "NodeClaim": "the nodes that Karpenter is already launching are unknown",
-    "NodeOverlay": "assuming that none changes Karpenter's instance types",
-    "EC2NodeClass": "assuming default kubelet settings and the zones of existing nodes",
-    "CapacityBuffer": "assuming that autoscalers keep no spare capacity",
-    "ConfigMap": "Cluster Autoscaler's node groups, if any, are unknown",
-    "Scheduler": "assuming the default scheduler configuration",
-    "SchedulerConfiguration": "assuming the default scheduler configuration",
-}
-"""The effect on results if a kind's objects are missing."""
-
-_ASKED_BY_NAME = (
-    "ReplicationController",
-    "ReplicaSet",
-    "StatefulSet",
-    "Deployment",
-    "DaemonSet",
-    "Job",
-    "CronJob",
-)
-
 
 def without(kind: Kind) -> str:
-    """Describe the effect of a missing kind; return an empty string if there is none."""
-    return _WITHOUT.get(kind.kind, "")
-
-
-def _weakens(kind: Kind) -> str:
-    lost = [without(kind), "they cannot be looked up by name" if kind.kind in _ASKED_BY_NAME else ""]
-    return "; ".join(filter(None, lost))
+    """Return `Kind.if_missing`."""
+    return kind.if_missing
 
 
 def resource_of(kind: Kind) -> str:
-    """Return the name that kubectl gives a kind: `csinodes.storage.k8s.io`."""
-    return f"{kind.plural}.{kind.group}" if kind.group else kind.plural
+    """Return `Kind.resource`."""
+    return kind.resource
+
+
+def _weakens(kind: Kind) -> str:
+    effects = [kind.if_missing, "they cannot be looked up by name" if kind.is_workload else ""]
+    return "; ".join(filter(None, effects))
 
 
 def forbidden(kind: Kind, message: str) -> MissingKind:
     """Describe a kind that the user is not allowed to read."""
     listing = PolicyRule(api_groups=(kind.group,), resources=(kind.plural,), verbs=VERBS)
     return MissingKind(
-        resource=resource_of(kind),
+        resource=kind.resource,
         reason="Forbidden",
         message=message,
         weakens=_weakens(kind),
@@ -109,26 +51,24 @@ def forbidden(kind: Kind, message: str) -> MissingKind:
 
 def unavailable(kind: Kind, message: str) -> MissingKind:
     """Record a kind that could not be listed, for example because its aggregated API server is down."""
-    return MissingKind(
-        resource=resource_of(kind), reason="Unavailable", message=message, weakens=_weakens(kind)
-    )
+    return MissingKind(resource=kind.resource, reason="Unavailable", message=message, weakens=_weakens(kind))
 
 
 def not_collected(kind: Kind) -> MissingKind:
     """Record a kind that the tool that dumped the cluster does not collect."""
-    return MissingKind(resource=resource_of(kind), reason=NOT_COLLECTED, weakens=_weakens(kind))
+    return MissingKind(resource=kind.resource, reason=NOT_COLLECTED, weakens=_weakens(kind))
 
 
 def not_served(kind: Kind) -> MissingKind:
     """Record a kind that the cluster does not serve, which does not affect results."""
-    return MissingKind(resource=resource_of(kind), reason="NotServed")
+    return MissingKind(resource=kind.resource, reason="NotServed")
 
 
 def other_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
     """Describe a kind that the cluster serves only in unsupported API versions."""
     served, read = ", ".join(versions), ", ".join(kind.versions)
     return MissingKind(
-        resource=resource_of(kind),
+        resource=kind.resource,
         reason="OtherVersion",
         message=f"served as {served}; supported: {read}",
         weakens=_weakens(kind),

@@ -8,10 +8,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.kinds import KINDS
+from kschedctl.objects.core import PriorityClass, RuntimeClass
+from kschedctl.objects.kinds import BY_TYPE, KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.sources.access import not_collected
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
 
@@ -33,10 +35,8 @@ BUILT_IN_NAMESPACES: Final = ("default", "kube-public", "kube-system")
 
 DUMP_ALL: Final = "kubectl cluster-info dump -A"
 NOT_IN_CLUSTER_INFO: Final = tuple(
-    not_collected(kind)
-    for kind in KINDS
-    if kind.kind
-    in ("PersistentVolumeClaim", "PersistentVolume", "StorageClass", "PriorityClass", "RuntimeClass")
+    not_collected(BY_TYPE[type_])
+    for type_ in (PriorityClass, RuntimeClass, PersistentVolumeClaim, PersistentVolume, StorageClass)
 )
 """Kinds that pods refer to by name and that the dump omits, so "not found" would be a false verdict."""
 

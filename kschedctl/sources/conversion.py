@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl._version import __version__
 from kschedctl.errors import shown_path
-from kschedctl.objects.kinds import KINDS
+from kschedctl.objects.kinds import kind_of
 from kschedctl.sources.access import other_version
 from kschedctl.sources.atomic import replacing
 from kschedctl.sources.completeness import left_out_note
@@ -43,8 +43,7 @@ def snapshot_of(loaded: Loaded, source: Sequence[str], keep_annotations: Sequenc
     missing += [
         other_version(kind, (api_version,))
         for api_version, name in sorted(loaded.skipped)
-        for kind in KINDS
-        if kind.kind == name and kind.is_in_group_of(api_version)
+        if (kind := kind_of(api_version, name)) is not None
     ]
     kept_before = [part.kept_annotations for part in headers if part.is_reduced]
     header = replace(

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from kschedctl.objects.kinds import KINDS, Kind
 
-_KINDS_BY_RESOURCE: Final = {kind.plural: kind for kind in KINDS}
+_KINDS_BY_RESOURCE: Final = {kind.plural: kind for kind in reversed(KINDS)}
 _BUNDLE_NAMES: Final = {
     "pvs": "persistentvolumes",
     "pvcs": "persistentvolumeclaims",

@@ -9,7 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, Place
-from kschedctl.objects.kinds import BY_TYPE, STORED_KINDS
+from kschedctl.objects.kind_names import kind_named
+from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.atomic import Sink, replacing, write_lines
@@ -52,6 +53,6 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
             f"cannot create the directory: {error.strerror or error}", place=Place(path)
         ) from None
     for kind in STORED_KINDS:
-        found = [obj for obj in objects if BY_TYPE[type(obj)] is kind]
-        if found:
-            save_list(found, str(Path(path) / f"{kind.plural}.json"), header)
+        if of_kind := [obj for obj in objects if type(obj) is kind.type]:
+            name = kind.plural if kind_named(kind.plural) is kind else kind.resource
+            save_list(of_kind, str(Path(path) / f"{name}.json"), header)

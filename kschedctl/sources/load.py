@@ -11,10 +11,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import Place
-from kschedctl.objects.kinds import BY_TYPE, KINDS
+from kschedctl.objects.kinds import BY_TYPE, KINDS, kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
-from kschedctl.sources.access import NOT_COLLECTED, resource_of
+from kschedctl.sources.access import NOT_COLLECTED
 from kschedctl.sources.content import paused_gc
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.intake import Intake
@@ -53,7 +53,7 @@ class Loaded(Struct, frozen=True, dict=True):
         headers = (*self.snapshots, *self.other_headers)
         if not any(header.missing for header in headers):
             return headers
-        supplied = {(resource_of(BY_TYPE[type_]), NOT_COLLECTED) for type_ in set(map(type, self.objects))}
+        supplied = {(BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))}
         return tuple(
             replace(
                 header, missing=tuple(m for m in header.missing if (m.resource, m.reason) not in supplied)
@@ -67,7 +67,7 @@ class Loaded(Struct, frozen=True, dict=True):
         if any(header.taken_at for header in self.headers):
             return frozenset()
         reported = {entry.resource for header in self.headers for entry in header.missing}
-        unreported = frozenset(kind.type for kind in KINDS if resource_of(kind) not in reported)
+        unreported = frozenset(kind.type for kind in KINDS if kind.resource not in reported)
         return unreported - set(map(type, self.objects))
 
     def place_of(self, obj: TopLevel | int, field: FieldPath = ()) -> Place:
@@ -118,7 +118,7 @@ def load(
         observer.warning(str(field))
     raise_all(loader.problems)
     for (api_version, kind), count in sorted(intake.skipped.items()):
-        observer.note(f"skipped {count} {kind} ({api_version}){_why_skipped(kind)}")
+        observer.note(f"skipped {count} {kind} ({api_version}){_why_skipped(api_version, kind)}")
     return Loaded(
         intake.objects,
         intake.skipped,
@@ -150,7 +150,7 @@ def together(first: Loaded, second: Loaded) -> Loaded:
     )
 
 
-def _why_skipped(kind: str) -> str:
+def _why_skipped(api_version: str, kind: str) -> str:
     """List the supported versions of a kind that was skipped for its API version."""
-    versions = next((known.api_versions for known in KINDS if known.kind == kind), None)
-    return f": only {' and '.join(versions)} is read" if versions else ""
+    known = kind_of(api_version, kind)
+    return f": only {' and '.join(known.api_versions)} is read" if known else ""

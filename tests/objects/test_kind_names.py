@@ -56,11 +56,16 @@ def test_other_names_mean_nothing(word):
     assert kind_named(word) is None
 
 
-def test_no_name_means_two_kinds():
-    names = [name for kind in KINDS for name in {kind.kind.lower(), kind.plural}]
-    assert len(names) == len(set(names))
-    assert all(kind_named(name) is not None for name in names)
-    assert all(kind_named(kind.kind) is kind for kind in KINDS)
+def test_no_name_means_two_kinds_of_a_group():
+    for kind in KINDS:
+        for name in (kind.kind, kind.plural, *kind.short_names):
+            assert kind_named(f"{name}.{kind.versions[0]}.{kind.group}".rstrip(".")) is kind
+            assert kind_named(name) is not None
+
+
+def test_name_without_a_group_prefers_a_built_in_kind():
+    for kind in (kind for kind in KINDS if not kind.is_add_on):
+        assert all(kind_named(name) is kind for name in (kind.kind, kind.plural, *kind.short_names))
 
 
 UPSTREAM = re.findall(

@@ -14,7 +14,6 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.redaction.expressions import compared_texts, compares_alone, with_texts
 from kschedctl.sources.redaction.harmless import KEPT, REPLACED, TOP_LEVEL, kept, opaque_fields, texts_of
-from kschedctl.sources.redaction.values import KEPT_KINDS
 from kschedctl.sources.reduction import reduced
 from kschedctl.sources.snapshot import Header, Snapshot
 
@@ -100,7 +99,20 @@ def private_in(value, path=""):
         yield path
 
 
-NAMES_THAT_STAY = {kind: [".metadata.name"] for kind in KEPT_KINDS}
+NAMES_THAT_STAY = {
+    kind: [".metadata.name"]
+    for kind in (
+        *(
+            "PriorityClass",
+            "RuntimeClass",
+            "StorageClass",
+            "CSIDriver",
+            "VolumeAttributesClass",
+            "DeviceClass",
+        ),
+        *("Scheduler", "SchedulerConfiguration"),
+    )
+}
 """New manifests refer to classes by name."""
 
 

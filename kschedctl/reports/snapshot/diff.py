@@ -13,7 +13,6 @@ from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.model import API_VERSION, ReportObject, doc
 from kschedctl.reports.snapshot.info import SnapshotOrigin, origin_of
-from kschedctl.sources.access import resource_of
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.lines import FieldPath, path_text
 from kschedctl.sources.load import Loaded
@@ -100,7 +99,7 @@ def _kind_diffs(old: Sequence[TopLevel], new: Sequence[TopLevel]) -> Iterator[Ki
         both = sorted(first.keys() & second.keys())
         changed = [_change(name, first[name], second[name]) for name in both if first[name] != second[name]]
         diff = KindDiff(
-            resource=resource_of(kind),
+            resource=kind.resource,
             added=sorted(second.keys() - first.keys()),
             removed=sorted(first.keys() - second.keys()),
             changed=[change for change in changed if change.fields],

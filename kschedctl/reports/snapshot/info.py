@@ -15,7 +15,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.model import API_VERSION, ReportObject, doc
 from kschedctl.reports.rooms.model import NodeRoom
-from kschedctl.sources.access import resource_of
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.load import Loaded
 from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule
@@ -143,7 +142,7 @@ def origin_of(header: Header) -> SnapshotOrigin:
 def _counts(objects: Sequence[TopLevel]) -> list[KindCount]:
     counts = Counter(type(obj) for obj in objects)
     return [
-        KindCount(resource=resource_of(kind), count=counts[kind.type])
+        KindCount(resource=kind.resource, count=counts[kind.type])
         for kind in STORED_KINDS
         if counts[kind.type]
     ]

@@ -27,7 +27,7 @@ from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import BY_TYPE, kind_of
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
@@ -62,7 +62,7 @@ _IQN: Final = "iqn.2001-01.example:"
 def rewrite_object(obj: m.TopLevel, scope: Scope) -> m.TopLevel:
     """Return an object with all names in it replaced."""
     obj = rewrite(obj, scope, RULES)
-    meta, kind = obj.metadata, BY_TYPE[type(obj)].kind
+    meta, kind = obj.metadata, BY_TYPE[type(obj)]
     namespace = scope.names.namespace(meta.namespace) if meta.namespace else ""
     name = object_name(kind, meta.name, scope)
     return replace(obj, metadata=replace(meta, name=name, namespace=namespace, uid=uid(meta.uid, scope)))
@@ -79,7 +79,8 @@ def _metadata(meta: m.ObjectMeta, scope: Scope) -> m.ObjectMeta:
 
 
 def _owner(owner: m.OwnerReference, scope: Scope) -> m.OwnerReference:
-    return replace(owner, name=object_name(owner.kind, owner.name, scope), uid=uid(owner.uid, scope))
+    name = object_name(kind_of(owner.api_version, owner.kind), owner.name, scope)
+    return replace(owner, name=name, uid=uid(owner.uid, scope))
 
 
 def _label_selector(selector: m.LabelSelector, scope: Scope) -> m.LabelSelector:
@@ -216,7 +217,7 @@ def _claim_reference(reference: storage.ObjectReference, scope: Scope) -> storag
     return replace(
         reference,
         namespace=scope.names.namespace(reference.namespace),
-        name=object_name(reference.kind or "PersistentVolumeClaim", reference.name, inside),
+        name=object_name(kind_of("v1", reference.kind or "PersistentVolumeClaim"), reference.name, inside),
         uid=uid(reference.uid, scope),
     )
 

@@ -12,22 +12,16 @@ from kschedctl.objects import (
 )
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.injectors import INJECTION_LABELS
+from kschedctl.objects.kinds import Kind, RedactedName
 from kschedctl.objects.node_group_members import NODE_GROUP
 from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.names import Sort
 from kschedctl.sources.redaction.rewriting import Scope
 
-KEPT_KINDS: Final = frozenset(
-    {"PriorityClass", "RuntimeClass", "StorageClass", "CSIDriver", "VolumeAttributesClass", "DeviceClass"}
-    | {"Scheduler", "SchedulerConfiguration"}
-)
-"""Kinds that keep their names, because new pods and PVCs refer to them or the name is fixed."""
-
 _SORTS: Final = {
-    "Node": Sort.NODE,
-    "CSINode": Sort.NODE,
-    "PersistentVolume": Sort.VOLUME,
-    "ResourceSlice": Sort.SLICE,
+    RedactedName.NODE: Sort.NODE,
+    RedactedName.VOLUME: Sort.VOLUME,
+    RedactedName.SLICE: Sort.SLICE,
 }
 _KEPT_LABELS: Final = frozenset(
     {
@@ -55,16 +49,18 @@ _POD_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
 _DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 
-def object_name(kind: str, name: str, scope: Scope) -> str:
-    """Return the replacement for an object's name, or for a reference to it."""
-    if kind in KEPT_KINDS or not name:
+def object_name(kind: Kind | None, name: str, scope: Scope) -> str:
+    """Return the replacement for an object's name, or for a reference to it. `kind` is None if unsupported."""
+    redacted_as = kind.redacted_as if kind else RedactedName.OBJECT
+    if redacted_as is RedactedName.KEPT or not name:
         return name
-    if kind in ("NodePool", "EC2NodeClass"):  # nodes refer to them by label
+    if redacted_as is RedactedName.LABEL_VALUE:
         return scope.names.value("", name)
-    if kind == "Namespace":
+    if redacted_as is RedactedName.NAMESPACE:
         return scope.names.namespace(name)
-    sort = _SORTS.get(kind) or (None if scope.namespace else Sort.OTHER)
-    return scope.names.plain(sort, name) if sort else scope.names.local(scope.namespace, name)
+    if scope.namespace and (kind is None or kind.namespaced):
+        return scope.names.local(scope.namespace, name)
+    return scope.names.plain(_SORTS.get(redacted_as, Sort.OTHER), name)
 
 
 def uid(text: str, scope: Scope) -> str:

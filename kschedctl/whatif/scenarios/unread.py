@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.objects.kinds import KINDS, is_upstream_group
+from kschedctl.objects.kinds import is_upstream_group, kind_of
 from kschedctl.objects.phrases import either
 from kschedctl.sources.gone_versions import GONE
 from kschedctl.whatif.manifests import Release
@@ -13,8 +13,6 @@ from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.workloads import WORKLOADS, key_of
-
-_READ = {kind.kind: kind for kind in KINDS}
 
 
 def check_unread(release: Release) -> Check:
@@ -34,8 +32,8 @@ def _versions(release: Release) -> Iterator[Finding]:
         if (removed := GONE.get((unread.api_version, unread.kind))) is not None:
             instead = f": use {removed.today}" if removed.today else ""
             text = f"was removed in Kubernetes {removed.until}{instead}"
-        elif unread.kind in _READ and is_upstream_group(unread.api_version):
-            text = f"is not supported: use {either(_READ[unread.kind].api_versions)}"
+        elif is_upstream_group(unread.api_version) and (kind := kind_of(unread.api_version, unread.kind)):
+            text = f"is not supported: use {either(kind.api_versions)}"
         else:
             continue
         yield Finding(f"{unread.kind} in version {unread.api_version} {text}", place=unread.place)
