@@ -341,6 +341,7 @@ MOVED: Final = {
     "advice.obstacles.other_claims:free_claims": "_compat.advice",
     "live.exec_plugin:credentials_of": "_compat.live",
     "live.kubeconfig:load_configuration": "_compat.live",
+    "objects.unread_fields:UNREAD": "_compat.sources",
     "questions.heads:Simulated": "_compat.simulation",
     "reports.caveats.cluster:narrow_caveats": "_compat.sources",
     "reports.preempt.candidates:EARLIER": "_compat.adapters",

@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
 from kschedctl.objects.kinds import KINDS, RedactedName
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import KubeObject, TopLevel
 from kschedctl.reports.model import Caveat
 from kschedctl.sources.completeness import narrow_note
 from kschedctl.sources.content import EVERYTHING_BELOW, STDIN, Input
 from kschedctl.sources.paths import resolve
 from kschedctl.sources.snapshot import Header
 
+
+def _subclasses(base: type[KubeObject]) -> Iterator[type[KubeObject]]:
+    for type_ in base.__subclasses__():
+        yield from (type_, *_subclasses(type_))
+
+
+UNREAD = {t: frozenset(t.unread_fields.split()) for t in _subclasses(KubeObject) if t.unread_fields}
 KEPT_KINDS = frozenset(kind.kind for kind in KINDS if kind.redacted_as is RedactedName.KEPT)
 
 

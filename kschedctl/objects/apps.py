@@ -22,6 +22,8 @@ class ReplicaSetSpec(KubeObject, frozen=True):
     selector: LabelSelector | None = None
     template: PodTemplateSpec = PodTemplateSpec()
 
+    unread_fields = "minReadySeconds"
+
 
 class ReplicaSet(TopLevel, frozen=True):
     """apps/v1 ReplicaSet."""
@@ -35,6 +37,8 @@ class ReplicationControllerSpec(KubeObject, frozen=True):
     replicas: Int32 | None = None
     selector: dict[str, str] | None = None
     template: PodTemplateSpec = PodTemplateSpec()
+
+    unread_fields = "minReadySeconds"
 
 
 class ReplicationController(TopLevel, frozen=True):
@@ -66,6 +70,8 @@ class DeploymentSpec(KubeObject, frozen=True):
     paused: bool | None = None
     template: PodTemplateSpec = PodTemplateSpec()
     scheduling: OpaqueField | None = None
+
+    unread_fields = "minReadySeconds progressDeadlineSeconds revisionHistoryLimit"
 
 
 class Deployment(TopLevel, frozen=True):
@@ -108,6 +114,8 @@ class StatefulSetSpec(KubeObject, frozen=True):
     template: PodTemplateSpec = PodTemplateSpec()
     volume_claim_templates: tuple[PersistentVolumeClaim, ...] = ()
 
+    unread_fields = "minReadySeconds persistentVolumeClaimRetentionPolicy revisionHistoryLimit"
+
 
 class StatefulSetStatus(KubeObject, frozen=True):
     """`status` of a StatefulSet."""
@@ -143,6 +151,8 @@ class DaemonSetSpec(KubeObject, frozen=True):
     update_strategy: DaemonSetUpdateStrategy | None = None
     template: PodTemplateSpec = PodTemplateSpec()
 
+    unread_fields = "minReadySeconds revisionHistoryLimit"
+
 
 class DaemonSet(TopLevel, frozen=True):
     """apps/v1 DaemonSet."""
@@ -162,6 +172,8 @@ class PodFailureRule(KubeObject, frozen=True):
 
     action: str = ""
     on_pod_conditions: tuple[PodConditionPattern, ...] = ()
+
+    unread_fields = "onExitCodes"
 
 
 class PodFailurePolicy(KubeObject, frozen=True):
@@ -183,6 +195,11 @@ class JobSpec(KubeObject, frozen=True):
     backoff_limit: Int32 | None = None
     backoff_limit_per_index: Int32 | None = None
     pod_failure_policy: PodFailurePolicy | None = None
+
+    unread_fields = (
+        "activeDeadlineSeconds managedBy maxFailedIndexes scheduling selector successPolicy "
+        "ttlSecondsAfterFinished"
+    )
 
 
 class JobStatus(KubeObject, frozen=True):
@@ -214,6 +231,11 @@ class CronJobSpec(KubeObject, frozen=True):
 
     suspend: bool | None = None
     job_template: JobTemplateSpec = JobTemplateSpec()
+
+    unread_fields = (
+        "concurrencyPolicy failedJobsHistoryLimit schedule startingDeadlineSeconds "
+        "successfulJobsHistoryLimit timeZone"
+    )
 
 
 class CronJob(TopLevel, frozen=True):

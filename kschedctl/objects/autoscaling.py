@@ -17,6 +17,8 @@ class AutoscalerTarget(KubeObject, frozen=True):
     kind: str = ""
     name: str = ""
 
+    unread_fields = "apiVersion envSourceContainerName"
+
 
 class HorizontalPodAutoscalerSpec(KubeObject, frozen=True):
     """`spec` of a HorizontalPodAutoscaler. Metrics are not read."""
@@ -24,6 +26,8 @@ class HorizontalPodAutoscalerSpec(KubeObject, frozen=True):
     scale_target_ref: AutoscalerTarget = AutoscalerTarget()
     min_replicas: Int32 = 1
     max_replicas: Int32 = 0
+
+    unread_fields = "behavior metrics targetCPUUtilizationPercentage"
 
 
 class HorizontalPodAutoscaler(TopLevel, frozen=True):
@@ -37,6 +41,8 @@ class KedaFallback(KubeObject, frozen=True):
 
     replicas: Int32 = 0
     behavior: str = ""
+
+    unread_fields = "failureThreshold"
 
     @property
     def can_scale_up(self) -> bool:
@@ -52,6 +58,8 @@ class ScaledObjectSpec(KubeObject, frozen=True):
     max_replica_count: Int32 | None = None
     idle_replica_count: Int32 | None = None
     fallback: KedaFallback | None = None
+
+    unread_fields = "advanced cooldownPeriod initialCooldownPeriod pollingInterval triggers"
 
     @property
     def maximum(self) -> int:
@@ -70,9 +78,13 @@ class VpaUpdatePolicy(KubeObject, frozen=True):
 
     update_mode: str = ""
 
+    unread_fields = "evictAfterOOMSeconds evictionRequirements minReplicas"
+
 
 class VpaStartupBoost(KubeObject, frozen=True):
     """`startupBoost`. Only its presence is read."""
+
+    unread_fields = "cpu"
 
 
 class VpaContainerPolicy(KubeObject, frozen=True):
@@ -85,6 +97,10 @@ class VpaContainerPolicy(KubeObject, frozen=True):
     controlled_resources: tuple[str, ...] | None = None
     controlled_values: str = ""
     startup_boost: VpaStartupBoost | None = None
+
+    unread_fields = (
+        "memoryAggregationIntervalCount memoryAggregationIntervalSeconds oomBumpUpRatio oomMinBumpUp"
+    )
 
 
 class VpaResourcePolicy(KubeObject, frozen=True):
@@ -100,6 +116,8 @@ class VpaSpec(KubeObject, frozen=True):
     update_policy: VpaUpdatePolicy = VpaUpdatePolicy()
     resource_policy: VpaResourcePolicy = VpaResourcePolicy()
     startup_boost: VpaStartupBoost | None = None
+
+    unread_fields = "recommenders"
 
 
 class VpaContainerRecommendation(KubeObject, frozen=True):

@@ -35,11 +35,15 @@ class ContainerRestartRule(KubeObject, frozen=True):
 
     action: str = ""
 
+    unread_fields = "exitCodes"
+
 
 class VolumeMount(KubeObject, frozen=True):
     """The scheduling-relevant fields of a volume mount."""
 
     bind_mount_options: tuple[str, ...] = ()
+
+    unread_fields = "mountPath mountPropagation name readOnly recursiveReadOnly subPath subPathExpr"
 
 
 class Container(KubeObject, frozen=True):
@@ -52,6 +56,12 @@ class Container(KubeObject, frozen=True):
     restart_policy: str | None = None
     restart_policy_rules: tuple[ContainerRestartRule, ...] = ()
     volume_mounts: tuple[VolumeMount, ...] = ()
+
+    unread_fields = (
+        "args command env envFrom imagePullPolicy lifecycle livenessProbe readinessProbe resizePolicy "
+        "securityContext startupProbe stdin stdinOnce terminationMessagePath terminationMessagePolicy "
+        "tty volumeDevices workingDir hostCgroupNamespace"
+    )
 
     @property
     def is_sidecar(self) -> bool:

@@ -10,11 +10,20 @@ from kschedctl.objects.meta import Int32, KubeObject, LabelSelector, ResourceLis
 class Namespace(TopLevel, frozen=True):
     """A namespace; only its labels matter."""
 
+    unread_fields = "spec"
+
 
 class ServiceSpec(KubeObject, frozen=True):
     """`spec` of a service."""
 
     selector: dict[str, str] | None = None
+
+    unread_fields = (
+        "allocateLoadBalancerNodePorts clusterIP clusterIPs externalIPs externalName "
+        "externalTrafficPolicy healthCheckNodePort internalTrafficPolicy ipFamilies ipFamilyPolicy "
+        "loadBalancerClass loadBalancerIP loadBalancerSourceRanges ports publishNotReadyAddresses "
+        "sessionAffinity sessionAffinityConfig trafficDistribution type"
+    )
 
 
 class Service(TopLevel, frozen=True):
@@ -74,6 +83,8 @@ class PriorityClass(TopLevel, frozen=True):
     global_default: bool = False
     preemption_policy: str | None = None
 
+    unread_fields = "description"
+
 
 class Overhead(KubeObject, frozen=True):
     """The resource overhead that a RuntimeClass adds to each pod."""
@@ -93,6 +104,8 @@ class RuntimeClass(TopLevel, frozen=True):
 
     overhead: Overhead | None = None
     scheduling: RuntimeClassScheduling | None = None
+
+    unread_fields = "handler"
 
 
 class PodDisruptionBudgetSpec(KubeObject, frozen=True):

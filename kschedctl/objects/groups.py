@@ -164,6 +164,8 @@ class WorkloadSpec(KubeObject, frozen=True):
     composite_pod_group_templates: tuple[dict[str, object], ...] = ()
     """Also only validated. These templates can be nested."""
 
+    unread_fields = "controllerRef"
+
 
 class Workload(TopLevel, frozen=True):
     """The object that controllers create groups from. Only kube-scheduler 1.35 reads it."""

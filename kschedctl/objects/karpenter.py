@@ -60,6 +60,8 @@ class NodeClaimSpec(KubeObject, frozen=True):
     termination_grace_period: str = ""
     expire_after: str = "720h"
 
+    unread_fields = "resources"
+
 
 class NodeClaimStatus(KubeObject, frozen=True):
     """`status` of a NodeClaim. Capacity and allocatable are the provider's estimates."""
@@ -141,9 +143,13 @@ class NodePool(TopLevel, frozen=True):
 class NodeOverlay(TopLevel, frozen=True):
     """karpenter.sh/v1alpha1 NodeOverlay. Only its presence is read."""
 
+    unread_fields = "spec"
+
 
 class CapacityBuffer(TopLevel, frozen=True):
     """autoscaling.x-k8s.io CapacityBuffer. Only its presence is read."""
+
+    unread_fields = "spec"
 
 
 class Ec2Kubelet(KubeObject, frozen=True):
@@ -155,17 +161,29 @@ class Ec2Kubelet(KubeObject, frozen=True):
     system_reserved: dict[str, str] = {}
     eviction_hard: dict[str, str] = {}
 
+    unread_fields = (
+        "clusterDNS cpuCFSQuota evictionMaxPodGracePeriod evictionSoft evictionSoftGracePeriod "
+        "imageGCHighThresholdPercent imageGCLowThresholdPercent"
+    )
+
 
 class Ec2AmiSelectorTerm(KubeObject, frozen=True):
     """An entry of `amiSelectorTerms`. An alias such as `bottlerocket@latest` implies the AMI family."""
 
     alias: str = ""
 
+    unread_fields = "id name owner ssmParameter tags"
+
 
 class Ec2BlockDevice(KubeObject, frozen=True):
     """The EBS volume of a block device mapping."""
 
     volume_size: RawQuantity | None = None
+
+    unread_fields = (
+        "deleteOnTermination encrypted iops kmsKeyID snapshotID throughput "
+        "volumeInitializationRate volumeType"
+    )
 
 
 class Ec2BlockDeviceMapping(KubeObject, frozen=True):
@@ -179,9 +197,13 @@ class Ec2BlockDeviceMapping(KubeObject, frozen=True):
 class Ec2Selector(KubeObject, frozen=True):
     """Selects capacity reservations or a placement group. Only its presence is read."""
 
+    unread_fields = "id instanceMatchCriteria name ownerID tags"
+
 
 class Ec2NetworkInterface(KubeObject, frozen=True):
     """An entry of `networkInterfaces`. Only its presence is read."""
+
+    unread_fields = "deviceIndex interfaceType networkCardIndex"
 
 
 class Ec2NodeClassSpec(KubeObject, frozen=True):
@@ -195,6 +217,12 @@ class Ec2NodeClassSpec(KubeObject, frozen=True):
     capacity_reservation_selector_terms: tuple[Ec2Selector, ...] = ()
     placement_group_selector: Ec2Selector | None = None
     network_interfaces: tuple[Ec2NetworkInterface, ...] = ()
+
+    unread_fields = (
+        "associatePublicIPAddress connectionTracking context cpuOptions detailedMonitoring enclaveOptions "
+        "instanceProfile ipPrefixCount metadataOptions role securityGroupSelectorTerms subnetSelectorTerms "
+        "tags userData"
+    )
 
 
 class Ec2Subnet(KubeObject, frozen=True):

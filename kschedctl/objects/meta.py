@@ -4,7 +4,7 @@ The modules of the most common kinds do not postpone their annotations, which ms
 """
 
 from collections.abc import Sequence
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
@@ -29,6 +29,12 @@ class KubeObject(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True
     form cycles.
     """
 
+    unread_fields: ClassVar[str] = ""
+    """The valid API fields that are not declared, separated by spaces, so that typos can be distinguished from them.
+
+    It covers all versions, including deprecated and alpha fields, but nothing under `status`.
+    """
+
 
 class OpaqueField(KubeObject, frozen=True):
     """A field of a feature that is not simulated. Only its presence is read, for a caveat."""
@@ -42,6 +48,8 @@ class OwnerReference(KubeObject, frozen=True):
     name: str = ""
     uid: str = ""
     controller: bool = False
+
+    unread_fields = "blockOwnerDeletion"
 
 
 class ObjectMeta(KubeObject, frozen=True):
@@ -58,6 +66,8 @@ class ObjectMeta(KubeObject, frozen=True):
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
     generation: Int64 = 0
+
+    unread_fields = "clusterName deletionGracePeriodSeconds finalizers managedFields selfLink"
 
     @property
     def controller(self) -> OwnerReference | None:

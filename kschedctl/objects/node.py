@@ -14,6 +14,8 @@ class Taint(KubeObject, frozen=True):
     value: str = ""
     effect: str = ""
 
+    unread_fields = "timeAdded"
+
     def __str__(self) -> str:
         """Return the way kubectl prints it: `key=value:Effect`."""
         return f"{self.key}={self.value}:{self.effect}" if self.value else f"{self.key}:{self.effect}"
@@ -37,6 +39,8 @@ class NodeSpec(KubeObject, frozen=True):
     taints: tuple[Taint, ...] = ()
     pod_preemption_policy: PodPreemptionPolicy | None = None
     provider_id: str = field(default="", name="providerID")
+
+    unread_fields = "configSource externalID podCIDR podCIDRs"
 
     @property
     def forbids_resize_preemption(self) -> bool:

@@ -71,6 +71,8 @@ class OpenShiftSchedulerSpec(KubeObject, frozen=True):
     profile: str = ""
     default_node_selector: str = ""
 
+    unread_fields = "mastersSchedulable policy profileCustomizations"
+
 
 class OpenShiftScheduler(TopLevel, frozen=True):
     """config.openshift.io/v1 Scheduler. Only the one named `cluster` takes effect."""

@@ -73,6 +73,13 @@ class PodSpec(KubeObject, frozen=True):
     hostname: str = ""
     subdomain: str = ""
 
+    unread_fields = (
+        "automountServiceAccountToken dnsConfig dnsPolicy enableServiceLinks ephemeralContainers "
+        "evictionResponders hostAliases hostIPC hostPID hostnameOverride "
+        "imagePullSecrets os podNetwork readinessGates securityContext serviceAccount "
+        "serviceAccountName setHostnameAsFQDN shareProcessNamespace"
+    )
+
     @property
     def pod_group(self) -> str:
         """The name of the pod's group, or an empty string."""

@@ -20,12 +20,16 @@ class GcePersistentDisk(KubeObject, frozen=True):
     pd_name: str = ""
     read_only: bool = False
 
+    unread_fields = "fsType partition"
+
 
 class AwsElasticBlockStore(KubeObject, frozen=True):
     """Legacy in-tree disk."""
 
     volume_id: str = field(default="", name="volumeID")
     read_only: bool = False
+
+    unread_fields = "fsType partition"
 
 
 class AzureDisk(KubeObject, frozen=True):
@@ -36,11 +40,15 @@ class AzureDisk(KubeObject, frozen=True):
     kind: str = ""
     """`Shared`, `Dedicated` or `Managed`. The API server defaults it to `Shared`."""
 
+    unread_fields = "cachingMode fsType readOnly"
+
 
 class Cinder(KubeObject, frozen=True):
     """Legacy in-tree disk."""
 
     volume_id: str = field(default="", name="volumeID")
+
+    unread_fields = "fsType readOnly secretRef"
 
 
 class Iscsi(KubeObject, frozen=True):
@@ -51,6 +59,8 @@ class Iscsi(KubeObject, frozen=True):
     lun: Int32 = 0
     read_only: bool = False
 
+    unread_fields = "chapAuthDiscovery chapAuthSession fsType initiatorName iscsiInterface portals secretRef"
+
 
 class Rbd(KubeObject, frozen=True):
     """Legacy in-tree disk."""
@@ -60,6 +70,8 @@ class Rbd(KubeObject, frozen=True):
     image: str = ""
     read_only: bool = False
 
+    unread_fields = "fsType keyring secretRef user"
+
 
 class CsiVolumeSource(KubeObject, frozen=True):
     """An inline CSI volume."""
@@ -67,11 +79,15 @@ class CsiVolumeSource(KubeObject, frozen=True):
     driver: str = ""
     read_only: bool = False
 
+    unread_fields = "fsType nodePublishSecretRef volumeAttributes"
+
 
 class ImageVolumeSource(KubeObject, frozen=True):
     """A volume backed by an OCI image."""
 
     reference: str = ""
+
+    unread_fields = "pullPolicy"
 
 
 class EphemeralVolumeSource(KubeObject, frozen=True):
@@ -85,11 +101,15 @@ class VsphereVolume(KubeObject, frozen=True):
 
     volume_path: str = ""
 
+    unread_fields = "fsType storagePolicyID storagePolicyName"
+
 
 class PortworxVolume(KubeObject, frozen=True):
     """Legacy in-tree disk."""
 
     volume_id: str = field(default="", name="volumeID")
+
+    unread_fields = "fsType readOnly"
 
 
 class AzureFile(KubeObject, frozen=True):
@@ -98,9 +118,13 @@ class AzureFile(KubeObject, frozen=True):
     secret_name: str = ""
     share_name: str = ""
 
+    unread_fields = "readOnly secretNamespace"
+
 
 class ConfigurationVolume(KubeObject, frozen=True):
     """A ConfigMap or Secret volume source. Only its presence is read."""
+
+    unread_fields = "defaultMode defaultUser items name optional secretName"
 
 
 class EmptyDirVolume(KubeObject, frozen=True):
@@ -108,9 +132,13 @@ class EmptyDirVolume(KubeObject, frozen=True):
 
     medium: str = ""
 
+    unread_fields = "mode sizeLimit"
+
 
 class HostPathVolume(KubeObject, frozen=True):
     """A path on the node. Only its presence is read."""
+
+    unread_fields = "path type"
 
 
 class PodCertificateProjection(KubeObject, frozen=True):
@@ -118,17 +146,26 @@ class PodCertificateProjection(KubeObject, frozen=True):
 
     key_type: str = ""
 
+    unread_fields = (
+        "certificateChainPath credentialBundlePath keyPath maxExpirationSeconds signerName user "
+        "userAnnotations"
+    )
+
 
 class VolumeProjection(KubeObject, frozen=True):
     """One source of a projected volume."""
 
     pod_certificate: PodCertificateProjection | None = None
 
+    unread_fields = "clusterTrustBundle configMap downwardAPI secret serviceAccountToken"
+
 
 class ProjectedVolumeSource(KubeObject, frozen=True):
     """A projected volume."""
 
     sources: tuple[VolumeProjection, ...] = ()
+
+    unread_fields = "defaultMode defaultUser"
 
 
 class Volume(KubeObject, frozen=True):
@@ -162,6 +199,11 @@ class Volume(KubeObject, frozen=True):
 
     empty_dir: EmptyDirVolume | None = None
     host_path: HostPathVolume | None = None
+
+    unread_fields = (
+        "cephfs downwardAPI fc flexVolume flocker gitRepo glusterfs nfs "
+        "photonPersistentDisk quobyte scaleIO storageos"
+    )
 
     @property
     def has_source(self) -> bool:

@@ -34,6 +34,8 @@ class OpaqueConfiguration(KubeObject, frozen=True):
 
     driver: str = ""
 
+    unread_fields = "parameters"
+
 
 class DeviceConfiguration(KubeObject, frozen=True):
     """Device parameters for some of a claim's requests, or for a DeviceClass."""
@@ -277,6 +279,8 @@ class DeviceTaint(KubeObject, frozen=True):
     value: str = ""
     effect: str = ""
 
+    unread_fields = "timeAdded"
+
     def __str__(self) -> str:
         """Return the way kubectl prints it: `key=value:Effect`."""
         return f"{self.key}={self.value}:{self.effect}" if self.value else f"{self.key}:{self.effect}"
@@ -339,6 +343,8 @@ class ResourceSliceSpec(KubeObject, frozen=True):
     shared_counters: tuple[CounterSet, ...] = ()
     skip_node_operations: tuple[str, ...] = ()
 
+    unread_fields = "partitionTypeAttribute"
+
 
 class ResourceSlice(TopLevel, frozen=True):
     """resource.k8s.io ResourceSlice."""
@@ -352,6 +358,8 @@ class DeviceTaintSelector(KubeObject, frozen=True):
     driver: str | None = None
     pool: str | None = None
     device: str | None = None
+
+    unread_fields = "all"
 
 
 class DeviceTaintRuleSpec(KubeObject, frozen=True):

@@ -43,6 +43,8 @@ class PersistentVolumeClaimSpec(KubeObject, frozen=True):
     volume_mode: str | None = None
     volume_attributes_class_name: str | None = None
 
+    unread_fields = "dataSource dataSourceRef"
+
 
 class PersistentVolumeClaimStatus(KubeObject, frozen=True):
     """`status` of a PersistentVolumeClaim."""
@@ -66,6 +68,8 @@ class ObjectReference(KubeObject, frozen=True):
     name: str = ""
     uid: str = ""
 
+    unread_fields = "apiVersion fieldPath resourceVersion"
+
 
 class VolumeNodeAffinity(KubeObject, frozen=True):
     """The nodes from which a volume is accessible."""
@@ -81,17 +85,26 @@ class CsiPersistentVolumeSource(KubeObject, frozen=True):
     read_only: bool = False
     volume_attributes: dict[str, str] = {}
 
+    unread_fields = (
+        "controllerExpandSecretRef controllerPublishSecretRef fsType nodeExpandSecretRef "
+        "nodePublishSecretRef nodeStageSecretRef"
+    )
+
 
 class LocalVolumeSource(KubeObject, frozen=True):
     """A local volume."""
 
     path: str = ""
 
+    unread_fields = "fsType"
+
 
 class HostPathVolumeSource(KubeObject, frozen=True):
     """A hostPath volume."""
 
     path: str = ""
+
+    unread_fields = "type"
 
 
 class PersistentVolumeSpec(KubeObject, frozen=True):
@@ -116,6 +129,11 @@ class PersistentVolumeSpec(KubeObject, frozen=True):
     rbd: Rbd | None = None
     vsphere_volume: VsphereVolume | None = None
     portworx_volume: PortworxVolume | None = None
+
+    unread_fields = (
+        "cephfs fc flexVolume flocker glusterfs mountOptions nfs persistentVolumeReclaimPolicy "
+        "photonPersistentDisk quobyte scaleIO storageos"
+    )
 
 
 class PersistentVolumeStatus(KubeObject, frozen=True):
@@ -152,6 +170,8 @@ class StorageClass(TopLevel, frozen=True):
     allowed_topologies: tuple[TopologySelectorTerm, ...] = ()
     parameters: dict[str, str] = {}
 
+    unread_fields = "allowVolumeExpansion mountOptions reclaimPolicy"
+
 
 class VolumeNodeResources(KubeObject, frozen=True):
     """How many volumes of a driver a node can attach."""
@@ -187,6 +207,11 @@ class CsiDriverSpec(KubeObject, frozen=True):
     storage_capacity: bool | None = None
     attach_required: bool | None = None
     prevent_pod_scheduling_if_missing: bool | None = None
+
+    unread_fields = (
+        "fsGroupPolicy nodeAllocatableUpdatePeriodSeconds podInfoOnMount requiresRepublish "
+        "seLinuxMount serviceAccountTokenInSecrets tokenRequests volumeLifecycleModes"
+    )
 
 
 class CsiDriver(TopLevel, frozen=True):

@@ -17,7 +17,6 @@ from kschedctl.errors import Place
 from kschedctl.objects.meta import KubeObject, OpaqueField
 from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.unread_fields import UNREAD
 from kschedctl.sources.field_types import FieldType, Nesting, field_types
 from kschedctl.sources.lines import FieldPath, path_text
 
@@ -104,7 +103,7 @@ def _walk(
 def _fields(type_: _Type) -> dict[str, _Field]:
     """Return all valid fields of a type."""
     read = {field.encode_name: _inside(field) for field in field_types(type_)}
-    unread = dict.fromkeys(UNREAD.get(type_, ()), _Field())
+    unread = dict.fromkeys(type_.unread_fields.split(), _Field())
     if type_ is EphemeralVolumeSource:
         read["volumeClaimTemplate"] = _Field(PersistentVolumeClaim)
     if "kind" in read and "metadata" in read:

@@ -8,8 +8,9 @@ import pytest
 from msgspec import inspect
 
 from kschedctl.objects.kinds import KINDS, Kind
-from kschedctl.objects.unread_fields import UNREAD
+from tests.sources.test_redacted_fields import struct_types
 
+UNREAD = {type_: set(type_.unread_fields.split()) for type_ in struct_types() if type_.unread_fields}
 LIST = re.compile(r"list\[(\w+)\]", re.IGNORECASE)
 
 
