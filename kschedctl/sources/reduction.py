@@ -7,29 +7,24 @@ the declared maps and lists.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from typing import TypeVar
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any, Final, TypeVar, cast
 
+from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.objects import apps, groups, karpenter
 from kschedctl.objects.containers import Container
+from kschedctl.objects.groups import WorkloadSpec
 from kschedctl.objects.meta import Condition, ObjectMeta, TopLevel
-from kschedctl.objects.node import Node, NodeSystemInfo
-from kschedctl.objects.platforms import AksScheduler
-from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus, PodTemplateSpec
+from kschedctl.objects.node import NodeStatus, NodeSystemInfo
+from kschedctl.objects.platforms import AksSchedulerSpec
+from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
-from kschedctl.objects.resource import ResourceClaim, ResourceClaimTemplate
-from kschedctl.objects.storage import (
-    PersistentVolume,
-    PersistentVolumeClaim,
-    PersistentVolumeSpec,
-    StorageClass,
-    VolumeAttachment,
-    VolumeAttributesClass,
-)
+from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
 from kschedctl.sources.auxiliary import embedded_configuration
+from kschedctl.sources.field_types import FieldType, Nesting, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
 
 _POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled", RESIZE_EVALUATED})
@@ -37,79 +32,57 @@ _SCHEDULER_MESSAGE = "PodScheduled"
 """The condition whose message is kept, because `explain` compares its own result with it."""
 
 _Object = TypeVar("_Object", bound=TopLevel)
+_Struct = TypeVar("_Struct", bound=Struct)
 
 
 def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
     """Return the object with only the fields that affect scheduling."""
-    keep = keep or AnnotationFilter()
-    generation = obj.metadata.generation
-    obj = replace(obj, metadata=_metadata(obj.metadata, keep))
-    match obj:
-        case Pod():
-            metadata, kept = obj.metadata, _pod_status(obj.status, obj.spec)
-            if kept.conditions and any(c.type == RESIZE_EVALUATED for c in kept.conditions):
-                metadata = replace(metadata, generation=generation)
-            return replace(obj, metadata=metadata, spec=_pod_spec(obj.spec, keep), status=kept)
-        case Node():
-            return replace(
-                obj, status=replace(obj.status, conditions=(), node_info=_node_info(obj.status.node_info))
-            )
-        case StorageClass() | VolumeAttributesClass():
-            return replace(obj, parameters={})
-        case PersistentVolume():
-            return replace(obj, spec=_volume_spec(obj.spec))
-        case apps.CronJob():
-            job = obj.spec.job_template
-            job = replace(
-                job,
-                metadata=_metadata(job.metadata, keep),
-                spec=replace(job.spec, template=_template(job.spec.template, keep)),
-            )
-            return replace(obj, spec=replace(obj.spec, job_template=job))
-        case apps.StatefulSet():
-            claims = tuple(_claim_template(claim, keep) for claim in obj.spec.volume_claim_templates)
-            spec = replace(
-                obj.spec, template=_template(obj.spec.template, keep), volume_claim_templates=claims
-            )
-            return replace(obj, spec=spec)
-        case apps.Job():
-            status = replace(obj.status, conditions=_without_messages(obj.status.conditions))
-            return replace(
-                obj, spec=replace(obj.spec, template=_template(obj.spec.template, keep)), status=status
-            )
-        case apps.Deployment() | apps.ReplicaSet() | apps.ReplicationController() | apps.DaemonSet():
-            return replace(obj, spec=replace(obj.spec, template=_template(obj.spec.template, keep)))
-        case karpenter.NodePool():
-            template = replace(obj.spec.template, metadata=_metadata(obj.spec.template.metadata, keep))
-            pool_status = replace(obj.status, conditions=_without_messages(obj.status.conditions))
-            return replace(obj, spec=replace(obj.spec, template=template), status=pool_status)
-        case groups.PodGroup() | karpenter.NodeClaim() | karpenter.Ec2NodeClass():
-            conditions = _without_messages(obj.status.conditions)
-            return replace(obj, status=replace(obj.status, conditions=conditions))
-        case groups.Workload():
-            return replace(
-                obj, spec=replace(obj.spec, pod_group_templates=(), composite_pod_group_templates=())
-            )
-        case ResourceClaimTemplate():
-            return replace(obj, spec=replace(obj.spec, metadata=_metadata(obj.spec.metadata, keep)))
-        case VolumeAttachment() if obj.spec.source.inline_volume_spec is not None:
-            source = replace(
-                obj.spec.source, inline_volume_spec=_volume_spec(obj.spec.source.inline_volume_spec)
-            )
-            return replace(obj, spec=replace(obj.spec, source=source))
-        case ResourceClaim():
-            devices = tuple(
-                replace(device, conditions=_without_messages(device.conditions))
-                for device in obj.status.devices
-            )
-            return replace(obj, status=replace(obj.status, devices=devices))
-        case AksScheduler():
-            data = embedded_configuration(obj.spec.raw_config)
-            return replace(
-                obj, spec=replace(obj.spec, raw_config=json.dumps(data, default=str) if data else "")
-            )
-        case _:
-            return obj
+    return _reduced(obj, keep or AnnotationFilter())
+
+
+def _reduced(value: _Struct, keep: AnnotationFilter) -> _Struct:
+    """Apply `_RULES` to a struct and to those nested in it, innermost first."""
+    type_ = type(value)
+    if type_ is not Pod:  # pods are too numerous to walk; their rule covers their parts
+        changes: dict[str, Any] = {}
+        for field in _reducible_fields(type_):
+            if not (child := getattr(value, field.name)):
+                continue
+            if field.container is Nesting.LIST:
+                changes[field.name] = tuple(_reduced(member, keep) for member in child)
+            elif field.container is Nesting.MAP:
+                changes[field.name] = {key: _reduced(member, keep) for key, member in child.items()}
+            else:
+                changes[field.name] = _reduced(child, keep)
+        if changes:
+            value = replace(value, **changes)
+    rule = _RULES.get(type_)
+    return cast(_Struct, rule(value, keep)) if rule else value
+
+
+@cache
+def _reducible_fields(type_: type[Struct]) -> tuple[FieldType, ...]:
+    """Return the fields that can hold a type with a rule, at any depth."""
+    return tuple(field for field in field_types(type_) if _reaches_rule(field.struct, set()))
+
+
+def _reaches_rule(type_: type[Struct] | None, visited: set[type[Struct]]) -> bool:
+    if type_ is None or type_ in visited:
+        return False
+    visited.add(type_)
+    return type_ in _RULES or any(_reaches_rule(field.struct, visited) for field in field_types(type_))
+
+
+def _pod(pod: Pod, keep: AnnotationFilter) -> Pod:
+    metadata, status = _metadata(pod.metadata, keep), _pod_status(pod.status, pod.spec)
+    if status.conditions and any(c.type == RESIZE_EVALUATED for c in status.conditions):
+        metadata = replace(metadata, generation=pod.metadata.generation)
+    return replace(pod, metadata=metadata, spec=_pod_spec(pod.spec, keep), status=status)
+
+
+def _aks_scheduler(spec: AksSchedulerSpec, _: AnnotationFilter) -> AksSchedulerSpec:
+    data = embedded_configuration(spec.raw_config)
+    return replace(spec, raw_config=json.dumps(data, default=str) if data else "")
 
 
 def _node_info(info: NodeSystemInfo | None) -> NodeSystemInfo | None:
@@ -127,14 +100,6 @@ def _metadata(meta: ObjectMeta, keep: AnnotationFilter) -> ObjectMeta:
             generate_name="" if meta.name else meta.generate_name,
         )
     return meta
-
-
-def _template(template: PodTemplateSpec, keep: AnnotationFilter) -> PodTemplateSpec:
-    return replace(template, metadata=_metadata(template.metadata, keep), spec=_pod_spec(template.spec, keep))
-
-
-def _claim_template(claim: PersistentVolumeClaim, keep: AnnotationFilter) -> PersistentVolumeClaim:
-    return replace(claim, metadata=_metadata(claim.metadata, keep))
 
 
 def _pod_spec(spec: PodSpec, keep: AnnotationFilter) -> PodSpec:
@@ -202,7 +167,7 @@ def _pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     kept = [c for c in status.conditions if c.type in _POD_CONDITIONS or _is_unready(c)]
     scheduled = [c for c in kept if c.type == _SCHEDULER_MESSAGE and c.status == "False"]
     others = tuple(c for c in kept if c.type != _SCHEDULER_MESSAGE)
-    return replace(status, conditions=(*_without_messages(others), *scheduled))
+    return replace(status, conditions=(*map(_without_message, others), *scheduled))
 
 
 def _is_unready(condition: Condition) -> bool:
@@ -228,8 +193,21 @@ def _container_statuses(
     return tuple(kept)
 
 
-def _without_messages(conditions: tuple[Condition, ...]) -> tuple[Condition, ...]:
-    return tuple(
-        replace(c, message="", observed_generation=c.observed_generation if c.type == RESIZE_EVALUATED else 0)
-        for c in conditions
-    )
+def _without_message(condition: Condition) -> Condition:
+    generation = condition.observed_generation if condition.type == RESIZE_EVALUATED else 0
+    return replace(condition, message="", observed_generation=generation)
+
+
+_RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
+    ObjectMeta: _metadata,
+    Condition: lambda condition, _: _without_message(condition),
+    Pod: _pod,
+    PodSpec: _pod_spec,
+    NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_node_info(status.node_info)),
+    PersistentVolumeSpec: lambda spec, _: _volume_spec(spec),
+    StorageClass: lambda obj, _: replace(obj, parameters={}),
+    VolumeAttributesClass: lambda obj, _: replace(obj, parameters={}),
+    WorkloadSpec: lambda spec, _: replace(spec, pod_group_templates=(), composite_pod_group_templates=()),
+    AksSchedulerSpec: _aks_scheduler,
+}
+"""The rule for each type, which applies wherever the type occurs."""
