@@ -1,6 +1,7 @@
 """Redaction removes every string not known to be harmless, in all fields of all types and in device selectors."""
 
 import json
+from itertools import combinations
 from typing import Any
 
 import msgspec
@@ -13,7 +14,15 @@ from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.redaction.expressions import compared_texts, compares_alone, with_texts
-from kschedctl.sources.redaction.harmless import KEPT, REPLACED, TOP_LEVEL, kept, opaque_fields, texts_of
+from kschedctl.sources.redaction.harmless import (
+    KEPT,
+    REFERENCES,
+    REPLACED,
+    TOP_LEVEL,
+    kept,
+    opaque_fields,
+    texts_of,
+)
 from kschedctl.sources.reduction import reduced
 from kschedctl.sources.snapshot import Header, Snapshot
 
@@ -123,12 +132,13 @@ def test_somebody_has_decided_about_each_field(type_):
 
 
 def test_the_tables_name_fields_that_are_there():
-    for table in (KEPT, REPLACED):
+    for table in (KEPT, REFERENCES, REPLACED):
         for type_, fields in table.items():
             texts = texts_of(type_) | set(TOP_LEVEL)
             numbers = {name for name in fields if name.startswith(("max_", "min_"))}  # or percentages
             assert set(fields) - numbers <= texts, type_
-    assert not any(set(KEPT.get(type_, ())) & set(fields) for type_, fields in REPLACED.items())
+    for first, second in combinations((KEPT, REFERENCES, REPLACED), 2):
+        assert not any(set(first.get(type_, ())) & set(fields) for type_, fields in second.items())
 
 
 OPAQUE = {

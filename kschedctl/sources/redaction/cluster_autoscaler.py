@@ -12,7 +12,7 @@ from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, AutoscalerCo
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_group_members import NODE_GROUP, GroupMatcher
-from kschedctl.sources.redaction.rewriting import Scope
+from kschedctl.sources.redaction.values import Scope
 
 
 def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:

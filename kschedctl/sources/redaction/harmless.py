@@ -5,6 +5,7 @@ A new field is redacted by default, and a test fails until it has been classifie
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
 from types import MappingProxyType
 from typing import Final
@@ -145,6 +146,31 @@ KEPT: Final = MappingProxyType(
 )
 """Fields that are kept, by type. The keys of resource lists are kept too."""
 
+REFERENCES: Final[Mapping[type, Mapping[str, type[m.TopLevel]]]] = MappingProxyType(
+    {
+        p.PodStatus: {"nominated_node_name": n.Node},
+        p.PodSchedulingGroup: {"pod_group_name": groups.PodGroup},
+        p.PodResourceClaim: {
+            "resource_claim_name": resource.ResourceClaim,
+            "resource_claim_template_name": resource.ResourceClaimTemplate,
+        },
+        p.PodResourceClaimStatus: {"resource_claim_name": resource.ResourceClaim},
+        p.ExtendedResourceClaimStatus: {"resource_claim_name": resource.ResourceClaim},
+        p.NodeAllocatableClaimStatus: {"resource_claim_name": resource.ResourceClaim},
+        pod_volumes.PersistentVolumeClaimVolumeSource: {"claim_name": storage.PersistentVolumeClaim},
+        storage.PersistentVolumeClaimSpec: {"volume_name": storage.PersistentVolume},
+        storage.VolumeAttachmentSpec: {"node_name": n.Node},
+        storage.VolumeAttachmentSource: {"persistent_volume_name": storage.PersistentVolume},
+        resource.ResourceSliceSpec: {"node_name": n.Node},
+        resource.Device: {"node_name": n.Node},
+        groups.PodGroupSpec: {"parent_composite_pod_group_name": groups.CompositePodGroup},
+        groups.CompositePodGroupSpec: {"parent_composite_pod_group_name": groups.CompositePodGroup},
+        karpenter.NodeClassReference: {"name": karpenter.Ec2NodeClass},
+        karpenter.NodeClaimStatus: {"node_name": n.Node},
+    }
+)
+"""Fields that name an object, and its type. They get the same replacement as the object's name."""
+
 REPLACED: Final = MappingProxyType(
     {
         m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations"),
@@ -156,19 +182,12 @@ REPLACED: Final = MappingProxyType(
         n.Taint: ("value",),
         n.ContainerImage: ("names",),
         p.PodSpec: ("node_name", "scheduler_name", "node_selector", "hostname", "subdomain"),
-        p.PodStatus: ("nominated_node_name",),
         containers.Container: ("image",),
         containers.ContainerPort: ("host_ip",),
         pod_volumes.ImageVolumeSource: ("reference",),
         constraints.Toleration: ("value",),
         constraints.PodAffinityTerm: ("namespaces",),
-        p.PodSchedulingGroup: ("pod_group_name",),
         p.WorkloadReference: ("name", "pod_group", "pod_group_replica_key"),
-        p.PodResourceClaim: ("resource_claim_name", "resource_claim_template_name"),
-        p.PodResourceClaimStatus: ("resource_claim_name",),
-        p.ExtendedResourceClaimStatus: ("resource_claim_name",),
-        p.NodeAllocatableClaimStatus: ("resource_claim_name",),
-        pod_volumes.PersistentVolumeClaimVolumeSource: ("claim_name",),
         pod_volumes.EphemeralVolumeSource: ("volume_claim_template",),
         pod_volumes.GcePersistentDisk: ("pd_name",),
         pod_volumes.AwsElasticBlockStore: ("volume_id",),
@@ -182,26 +201,19 @@ REPLACED: Final = MappingProxyType(
         core.PodDisruptionBudgetStatus: ("disrupted_pods",),
         apps.ReplicationControllerSpec: ("selector",),
         apps.StatefulSetSpec: ("service_name",),
-        storage.PersistentVolumeClaimSpec: ("volume_name",),
         storage.ObjectReference: ("namespace", "name", "uid"),
         storage.CsiPersistentVolumeSource: ("volume_handle",),
         storage.TopologySelectorLabelRequirement: ("values",),
-        storage.VolumeAttachmentSpec: ("node_name",),
-        storage.VolumeAttachmentSource: ("persistent_volume_name",),
         storage.CsiNodeDriver: ("node_id",),
         resource.CelSelector: ("expression",),
         resource.DerivedAttribute: ("expression",),
         resource.DeviceAttribute: ("string_value", "string_values"),
-        resource.ResourceSliceSpec: ("node_name",),
         resource.ResourcePool: ("name",),
-        resource.Device: ("node_name",),
         resource.DeviceTaint: ("value",),
         resource.DeviceTaintSelector: ("pool",),
         resource.DeviceAllocationResult: ("pool",),
         resource.AllocatedDeviceStatus: ("pool",),
         resource.ResourceClaimConsumer: ("name", "uid"),
-        groups.PodGroupSpec: ("parent_composite_pod_group_name",),
-        groups.CompositePodGroupSpec: ("parent_composite_pod_group_name",),
         groups.WorkloadTemplateReference: ("workload_name", "template_name", "pod_group_template_name"),
         groups.WorkloadPodGroup: ("name",),
         apps.StatefulSetStatus: ("update_revision",),
@@ -210,8 +222,6 @@ REPLACED: Final = MappingProxyType(
         cluster_autoscaler.AutoscalerCommand: ("flags",),
         platforms.AksSchedulerSpec: ("raw_config",),
         karpenter.NodeClaimRequirement: ("values",),
-        karpenter.NodeClassReference: ("name",),
-        karpenter.NodeClaimStatus: ("node_name",),
         karpenter.Ec2Subnet: ("zone", "zone_id"),
     }
 )
@@ -221,7 +231,7 @@ REPLACED: Final = MappingProxyType(
 @cache
 def opaque_fields(type_: type[msgspec.Struct]) -> frozenset[str]:
     """Return the string fields that no table lists, which get a generic replacement."""
-    return texts_of(type_) - kept(type_) - frozenset(REPLACED.get(type_, ()))
+    return texts_of(type_) - kept(type_) - {*REFERENCES.get(type_, ()), *REPLACED.get(type_, ())}
 
 
 @cache

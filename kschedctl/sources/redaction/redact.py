@@ -19,9 +19,8 @@ from kschedctl.sources.pod_templates import fold_pods, unfold_pods
 from kschedctl.sources.redaction.cluster_autoscaler import with_resolved_groups
 from kschedctl.sources.redaction.derived import Derived
 from kschedctl.sources.redaction.names import Collected, Names, Replacements, Sort
-from kschedctl.sources.redaction.rewriting import Scope
 from kschedctl.sources.redaction.rules import rewrite_object
-from kschedctl.sources.redaction.values import uid
+from kschedctl.sources.redaction.values import Scope, uid
 from kschedctl.sources.snapshot import Header, Note, PodRow, RecordedOrigin, Snapshot
 
 NAMES = "names"

@@ -7,20 +7,14 @@ from functools import cache
 from typing import Any, TypeVar, cast
 
 import msgspec
-from msgspec import Struct, inspect
+from msgspec import inspect
 from msgspec.structs import replace
 
-from kschedctl.sources.redaction.harmless import opaque_fields
-from kschedctl.sources.redaction.names import Names
+from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.sources.redaction.harmless import REFERENCES, opaque_fields
+from kschedctl.sources.redaction.values import Scope, object_name
 
 _S = TypeVar("_S", bound=msgspec.Struct)
-
-
-class Scope(Struct, frozen=True):
-    """The replacements to use and the namespace of the current object, empty if it is cluster-scoped."""
-
-    names: Names
-    namespace: str
 
 
 Rule = Callable[[Any, Scope], Any]
@@ -32,6 +26,9 @@ def rewrite(value: _S, scope: Scope, rules: dict[type, Rule]) -> _S:
     changes: dict[str, Any] = {
         name: _opaque(getattr(value, name), scope) for name in opaque_fields(type(value))
     }
+    for name, target in REFERENCES.get(type(value), {}).items():
+        if reference := getattr(value, name):
+            changes[name] = object_name(BY_TYPE[target], reference, scope)
     for name in _nested(type(value)):
         child = getattr(value, name)
         if isinstance(child, tuple):

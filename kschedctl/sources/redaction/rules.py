@@ -33,9 +33,10 @@ from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.names import Sort
-from kschedctl.sources.redaction.rewriting import Rule, Scope, rewrite
+from kschedctl.sources.redaction.rewriting import Rule, rewrite
 from kschedctl.sources.redaction.scheduler_configuration import redact_aks_scheduler
 from kschedctl.sources.redaction.values import (
+    Scope,
     annotation_value,
     label_value,
     labels,
@@ -137,10 +138,6 @@ def _pod_spec(spec: p.PodSpec, scope: Scope) -> p.PodSpec:
     )
 
 
-def _scheduling_group(group: p.PodSchedulingGroup, scope: Scope) -> p.PodSchedulingGroup:
-    return replace(group, pod_group_name=scope.names.local(scope.namespace, group.pod_group_name))
-
-
 def _workload_reference(reference: p.WorkloadReference, scope: Scope) -> p.WorkloadReference:
     name, group = (scope.names.local(scope.namespace, n) for n in (reference.name, reference.pod_group))
     return replace(reference, name=name, pod_group=group, pod_group_replica_key="")
@@ -153,45 +150,8 @@ def _template_reference(
     return replace(reference, workload_name=name, template_name="", pod_group_template_name="")
 
 
-def _group_spec(spec: groups.GroupSpec, scope: Scope) -> groups.GroupSpec:
-    parent = spec.parent_composite_pod_group_name
-    if parent is None:
-        return spec
-    return replace(spec, parent_composite_pod_group_name=scope.names.local(scope.namespace, parent))
-
-
 def _workload_pod_group(group: groups.WorkloadPodGroup, scope: Scope) -> groups.WorkloadPodGroup:
     return replace(group, name=scope.names.local(scope.namespace, group.name))
-
-
-def _pod_claim(claim: p.PodResourceClaim, scope: Scope) -> p.PodResourceClaim:
-    def local(name: str | None) -> str | None:
-        return None if name is None else scope.names.local(scope.namespace, name)
-
-    return replace(
-        claim,
-        resource_claim_name=local(claim.resource_claim_name),
-        resource_claim_template_name=local(claim.resource_claim_template_name),
-    )
-
-
-def _pod_claim_status(status: p.PodResourceClaimStatus, scope: Scope) -> p.PodResourceClaimStatus:
-    name = status.resource_claim_name
-    return (
-        status
-        if name is None
-        else replace(status, resource_claim_name=scope.names.local(scope.namespace, name))
-    )
-
-
-def _extended_claim(status: p.ExtendedResourceClaimStatus, scope: Scope) -> p.ExtendedResourceClaimStatus:
-    return replace(status, resource_claim_name=scope.names.local(scope.namespace, status.resource_claim_name))
-
-
-def _claim_volume(
-    source: pod_volumes.PersistentVolumeClaimVolumeSource, scope: Scope
-) -> pod_volumes.PersistentVolumeClaimVolumeSource:
-    return replace(source, claim_name=scope.names.local(scope.namespace, source.claim_name))
 
 
 def _ephemeral(source: pod_volumes.EphemeralVolumeSource, scope: Scope) -> pod_volumes.EphemeralVolumeSource:
@@ -231,23 +191,8 @@ def _pool(pool: str, scope: Scope) -> str:
     return scope.names.plain(Sort.POOL, pool)
 
 
-def _optional_node(value: Any, scope: Scope) -> Any:
-    return value if value.node_name is None else replace(value, node_name=node_name(value.node_name, scope))
-
-
 def _taint_selector(selector: resource.DeviceTaintSelector, scope: Scope) -> resource.DeviceTaintSelector:
     return selector if selector.pool is None else replace(selector, pool=_pool(selector.pool, scope))
-
-
-def _attachment_source(
-    source: storage.VolumeAttachmentSource, scope: Scope
-) -> storage.VolumeAttachmentSource:
-    name = source.persistent_volume_name
-    return (
-        source
-        if name is None
-        else replace(source, persistent_volume_name=scope.names.plain(Sort.VOLUME, name))
-    )
 
 
 def _volume_id(disk: Any, scope: Scope) -> Any:
@@ -301,9 +246,6 @@ RULES: Final[dict[type, Rule]] = {
     n.Taint: _taint,
     n.ContainerImage: lambda image, scope: replace(image, names=_images(image.names, scope)),
     p.PodSpec: _pod_spec,
-    p.PodStatus: lambda status, scope: replace(
-        status, nominated_node_name=node_name(status.nominated_node_name, scope)
-    ),
     containers.Container: lambda container, scope: replace(
         container, image=scope.names.image(container.image)
     ),
@@ -312,12 +254,7 @@ RULES: Final[dict[type, Rule]] = {
     ),
     constraints.Toleration: _toleration,
     constraints.PodAffinityTerm: _affinity_term,
-    p.PodSchedulingGroup: _scheduling_group,
     p.WorkloadReference: _workload_reference,
-    p.PodResourceClaim: _pod_claim,
-    p.PodResourceClaimStatus: _pod_claim_status,
-    p.ExtendedResourceClaimStatus: _extended_claim,
-    pod_volumes.PersistentVolumeClaimVolumeSource: _claim_volume,
     pod_volumes.EphemeralVolumeSource: _ephemeral,
     core.ServiceSpec: lambda spec, scope: replace(
         spec, selector=None if spec.selector is None else labels(spec.selector, scope)
@@ -339,9 +276,6 @@ RULES: Final[dict[type, Rule]] = {
     p.PodTemplateSpec: _pod_template,
     apps.JobTemplateSpec: _template,
     resource.ResourceClaimTemplateSpec: _template,
-    storage.PersistentVolumeClaimSpec: lambda spec, scope: replace(
-        spec, volume_name=scope.names.plain(Sort.VOLUME, spec.volume_name)
-    ),
     storage.ObjectReference: _claim_reference,
     storage.CsiPersistentVolumeSource: lambda source, scope: replace(
         source, volume_handle=scope.names.handle(source.volume_handle)
@@ -350,25 +284,16 @@ RULES: Final[dict[type, Rule]] = {
         requirement,
         values=tuple(label_value(requirement.key, value, scope) for value in requirement.values),
     ),
-    storage.VolumeAttachmentSpec: lambda spec, scope: replace(
-        spec, node_name=node_name(spec.node_name, scope)
-    ),
-    storage.VolumeAttachmentSource: _attachment_source,
     storage.CsiNodeDriver: lambda driver, _: replace(driver, node_id=""),
-    resource.ResourceSliceSpec: _optional_node,
     resource.ResourcePool: lambda pool, scope: replace(pool, name=_pool(pool.name, scope)),
-    resource.Device: _optional_node,
     resource.DeviceTaint: _taint,
     resource.DeviceTaintSelector: _taint_selector,
     resource.DeviceAllocationResult: lambda result, scope: replace(result, pool=_pool(result.pool, scope)),
     resource.AllocatedDeviceStatus: lambda status, scope: replace(status, pool=_pool(status.pool, scope)),
     resource.ResourceClaimConsumer: _consumer,
-    groups.PodGroupSpec: _group_spec,
-    groups.CompositePodGroupSpec: _group_spec,
     groups.WorkloadTemplateReference: _template_reference,
     groups.WorkloadPodGroup: _workload_pod_group,
     containers.ContainerPort: lambda port, scope: replace(port, host_ip=scope.names.address(port.host_ip)),
-    p.NodeAllocatableClaimStatus: _extended_claim,
     pod_volumes.GcePersistentDisk: lambda disk, scope: replace(
         disk, pd_name=scope.names.handle(disk.pd_name)
     ),
@@ -399,10 +324,6 @@ RULES: Final[dict[type, Rule]] = {
     platforms.AksSchedulerSpec: redact_aks_scheduler,
     karpenter.NodeClaimTemplate: _template,
     karpenter.NodeClaimRequirement: _node_claim_requirement,
-    karpenter.NodeClaimStatus: _optional_node,
-    karpenter.NodeClassReference: lambda reference, scope: replace(
-        reference, name=scope.names.value("", reference.name)
-    ),
     karpenter.Ec2Subnet: lambda subnet, scope: replace(
         subnet,
         zone=label_value(ZONE, subnet.zone, scope),

@@ -11,8 +11,8 @@ from kschedctl.objects import (
     platforms,
 )
 from kschedctl.sources.auxiliary import embedded_configuration
-from kschedctl.sources.redaction.rewriting import Scope
 from kschedctl.sources.redaction.values import (
+    Scope,
     label_value,
     node_name,
     scheduler_name,

@@ -6,6 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec import Struct
+
 from kschedctl.objects import (
     karpenter_labels,
     platforms,
@@ -15,8 +17,7 @@ from kschedctl.objects.injectors import INJECTION_LABELS
 from kschedctl.objects.kinds import Kind, RedactedName
 from kschedctl.objects.node_group_members import NODE_GROUP
 from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
-from kschedctl.sources.redaction.names import Sort
-from kschedctl.sources.redaction.rewriting import Scope
+from kschedctl.sources.redaction.names import Names, Sort
 
 _SORTS: Final = {
     RedactedName.NODE: Sort.NODE,
@@ -47,6 +48,13 @@ _NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
 _NODE_ANNOTATION: Final = "volume.kubernetes.io/selected-node"
 _POD_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
 _DEFAULT_SCHEDULER: Final = "default-scheduler"
+
+
+class Scope(Struct, frozen=True):
+    """The replacements to use and the namespace of the current object, empty if it is cluster-scoped."""
+
+    names: Names
+    namespace: str
 
 
 def object_name(kind: Kind | None, name: str, scope: Scope) -> str:
