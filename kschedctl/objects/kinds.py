@@ -46,6 +46,8 @@ class Kind(Struct, frozen=True):
     if_missing: str = ""
     """The effect on results if its objects could not be read; empty if there is none."""
     redacted_as: RedactedName = RedactedName.OBJECT
+    stored_since: tuple[int, ...] = (0, 1, 0)
+    """The first release whose snapshots store it. A fourth number orders releases that report the same version."""
 
     @property
     def resource(self) -> str:
@@ -69,6 +71,9 @@ class Kind(Struct, frozen=True):
 
 DRA_VERSIONS = ("v1", "v1beta2")
 """The DRA versions that share one schema. v1beta1 has a different structure."""
+
+_E71F75C = (0, 1, 0, 1)
+"""The second release that reports version 0.1.0."""
 
 _SPREADING = "default topology spreading cannot use their selectors"
 _VOLUMES = "results for pods with volumes may be wrong"
@@ -114,6 +119,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         short_names=("quota",),
         if_missing="quotas are not enforced",
+        stored_since=_E71F75C,
     ),
     Kind(
         core.PriorityClass,
@@ -317,6 +323,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         ("v1beta1", "v1alpha3", "v1alpha2"),
         if_missing="pods in a group stay pending",
+        stored_since=_E71F75C,
     ),
     Kind(
         groups.CompositePodGroup,
@@ -326,6 +333,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         ("v1beta1", "v1alpha3"),
         if_missing="pods in child groups stay pending",
+        stored_since=_E71F75C,
     ),
     Kind(
         groups.Workload,
@@ -335,6 +343,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         ("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
         if_missing="on 1.35, gang pods stay pending",
+        stored_since=_E71F75C,
     ),
     Kind(
         autoscaling.HorizontalPodAutoscaler,
@@ -346,6 +355,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         short_names=("hpa",),
         if_missing="their replica bounds are not applied",
+        stored_since=(0, 2, 0),
     ),
     Kind(
         autoscaling.ScaledObject,
@@ -357,6 +367,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         short_names=("so",),
         if_missing="their replica bounds are not applied",
+        stored_since=(0, 2, 0),
     ),
     Kind(
         autoscaling.VerticalPodAutoscaler,
@@ -368,6 +379,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         short_names=("vpa",),
         if_missing="requests are learned from running pods instead",
+        stored_since=(0, 2, 0),
     ),
     Kind(
         platforms.OpenShiftScheduler,
@@ -378,6 +390,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         if_missing="assuming the default scheduler configuration",
         redacted_as=RedactedName.KEPT,
+        stored_since=(0, 2, 0),
     ),
     Kind(
         platforms.AksScheduler,
@@ -389,6 +402,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         if_missing="assuming the default scheduler configuration",
         redacted_as=RedactedName.KEPT,
+        stored_since=(0, 2, 0),
     ),
     Kind(
         karpenter.NodePool,
@@ -399,6 +413,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         if_missing="the nodes that Karpenter would launch are unknown",
         redacted_as=RedactedName.LABEL_VALUE,
+        stored_since=(0, 2, 0),
     ),
     Kind(
         karpenter.NodeClaim,
@@ -408,6 +423,7 @@ KINDS: tuple[Kind, ...] = (
         False,
         auxiliary=True,
         if_missing="the nodes that Karpenter is already launching are unknown",
+        stored_since=(0, 2, 0),
     ),
     Kind(
         karpenter.NodeOverlay,
@@ -418,6 +434,7 @@ KINDS: tuple[Kind, ...] = (
         ("v1alpha1",),
         auxiliary=True,
         if_missing="assuming that none changes Karpenter's instance types",
+        stored_since=(0, 2, 0),
     ),
     Kind(
         karpenter.Ec2NodeClass,
@@ -428,6 +445,7 @@ KINDS: tuple[Kind, ...] = (
         auxiliary=True,
         if_missing="assuming default kubelet settings and the zones of existing nodes",
         redacted_as=RedactedName.LABEL_VALUE,
+        stored_since=(0, 2, 0),
     ),
     Kind(
         karpenter.CapacityBuffer,
@@ -438,6 +456,7 @@ KINDS: tuple[Kind, ...] = (
         ("v1beta1", "v1alpha1"),
         auxiliary=True,
         if_missing="assuming that autoscalers keep no spare capacity",
+        stored_since=(0, 2, 0),
     ),
 )
 """If two groups have a kind of the same name, the name alone means the earlier one."""
@@ -458,6 +477,7 @@ AUTOSCALER_CONFIG_MAPS = Kind(
     True,
     auxiliary=True,
     if_missing="Cluster Autoscaler's node groups, if any, are unknown",
+    stored_since=(0, 2, 0),
 )
 """Not in `KINDS`, because only two ConfigMaps are read, by name."""
 

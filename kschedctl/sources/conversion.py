@@ -18,6 +18,7 @@ from kschedctl.sources.kept_annotations import AnnotationFilter, common_patterns
 from kschedctl.sources.load import Loaded
 from kschedctl.sources.reduction import reduced
 from kschedctl.sources.snapshot import Header, RecordedOrigin, Snapshot
+from kschedctl.sources.stored_kinds import with_unstored_kinds
 
 
 def snapshot_of(loaded: Loaded, source: Sequence[str], keep_annotations: Sequence[str] = ()) -> Snapshot:
@@ -54,7 +55,7 @@ def snapshot_of(loaded: Loaded, source: Sequence[str], keep_annotations: Sequenc
         notes=tuple(dict.fromkeys(notes)),
         kept_annotations=reduce(common_patterns, kept_before, keep.intact),
     )
-    return Snapshot(header, objects)
+    return Snapshot(with_unstored_kinds(header, loaded.unstored), objects)
 
 
 def save_names(originals: Mapping[str, str], path: str) -> None:

@@ -155,6 +155,7 @@ class Intake(Struct):
     def _take_snapshot(self, text: bytes | memoryview | msgspec.Raw, path: FieldPath) -> None:
         """Add a snapshot's objects, validating each pod template once."""
         from kschedctl.sources.snapshot_reader import read_snapshot
+        from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
         try:
             snapshot = read_snapshot(text)
@@ -162,18 +163,21 @@ class Intake(Struct):
             for mismatch in error.mismatches:
                 self._refuse(path + mismatch.path, mismatch.message)
             return
-        self.snapshots.append(snapshot.header)
         known = len(self.problems)
         for i, template in enumerate(snapshot.templates):
             for field_, raw in self._quantities.bad(template):
                 self._refuse((*path, "podTemplates", i, *field_), quantity_message(field_, raw))
         if len(self.problems) > known:
             return
+        first = len(self.objects)
         self.objects += snapshot.pods()
         self.provenance.paths += [(*path, "pods", i) for i in range(len(snapshot.rows))]
         self._in_snapshot = True
         self._take_items(snapshot.items, None, path)
         self._in_snapshot = False
+        # Only the snapshot's own objects show which release wrote it.
+        unstored = unstored_kinds(snapshot.header, set(map(type, self.objects[first:])))
+        self.snapshots.append(with_unstored_kinds(snapshot.header, unstored))
 
     def _take_items(
         self,

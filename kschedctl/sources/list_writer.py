@@ -15,6 +15,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.atomic import Sink, replacing, write_lines
 from kschedctl.sources.snapshot import LIST_HEADER_KEY, Header, RecordedOrigin
+from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
 _encode = msgspec.json.Encoder(order="deterministic").encode
 
@@ -23,7 +24,8 @@ def write_list(objects: Iterable[TopLevel], stream: Sink, header: Header | None 
     """Write a List with one object per line. The header goes in its metadata, so caveats are not lost."""
     stream.write(b'{\n  "apiVersion": "v1",\n  "kind": "List",\n')
     if header is not None:
-        header = replace(header, origin=RecordedOrigin(), resource_versions={})
+        shortened = replace(header, origin=RecordedOrigin(), resource_versions={})
+        header = with_unstored_kinds(shortened, unstored_kinds(header))
         stream.write(b'  "metadata": %s,\n' % _encode({LIST_HEADER_KEY: header}))
     stream.write(b'  "items": [')
     write_lines(stream, (_encode(with_digest(obj, None)) for obj in objects))

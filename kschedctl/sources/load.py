@@ -70,6 +70,16 @@ class Loaded(Struct, frozen=True, dict=True):
         unreported = frozenset(kind.type for kind in KINDS if kind.resource not in reported)
         return unreported - set(map(type, self.objects))
 
+    @cached_property
+    def unstored(self) -> frozenset[type[TopLevel]]:
+        """Kinds that a snapshot's writer did not store and that no input has objects of."""
+        if not self.headers:
+            return frozenset()
+        from kschedctl.sources.stored_kinds import unstored_kinds
+
+        unstored = frozenset(type_ for header in self.headers for type_ in unstored_kinds(header))
+        return unstored and unstored - set(map(type, self.objects))
+
     def place_of(self, obj: TopLevel | int, field: FieldPath = ()) -> Place:
         """Locate an object, given directly or by index, or one of its fields.
 

@@ -85,6 +85,8 @@ class Header(_Part, frozen=True):
     """The resourceVersion of each list, by `plural.group`."""
     kept_annotations: tuple[str, ...] = ()
     """Patterns for the annotations kept in addition to those that kschedctl reads."""
+    stored_kinds: tuple[str, ...] = ()
+    """The kinds that were stored, as `plural.group`. If empty, they are those that the `taken_by` release stores."""
 
     @property
     def is_reduced(self) -> bool:

@@ -67,6 +67,9 @@ def _contents(report: SnapshotInfo) -> Iterator[Block]:
     yield FactList.of([*map(_gap, gaps), *(("note", note.text) for note in report.notes)], apart=True)
     if unserved := [gap.resource for gap in report.missing if not gap.weakens]:
         yield FactList.of([("not served", ", ".join(unserved))], apart=True)
+    if report.unstored:
+        text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
+        yield FactList.of([("not stored", text)], apart=True)
 
 
 def _in_short(report: SnapshotInfo, now: datetime | None) -> str:

@@ -106,6 +106,9 @@ class SnapshotInfo(ReportObject, frozen=True, kw_only=True):
         default_factory=list
     )
     self_check: Annotated[SelfCheck | None, doc("Null if no pending pod could be compared.")] = None
+    unstored: Annotated[
+        list[str], doc("Kinds that the release that wrote a snapshot did not store, as `plural.group`.")
+    ] = []
 
     def brief(self) -> SnapshotInfo:
         """Return a copy without per-node details."""
@@ -122,6 +125,7 @@ def info_of(loaded: Loaded, source: Sequence[str]) -> SnapshotInfo:
         resources=_resources(loaded.objects),
         missing=[_gap(entry) for header in loaded.headers for entry in header.missing],
         notes=[NoteReport(code=n.code, text=n.text) for header in loaded.headers for n in header.notes],
+        unstored=[kind.resource for kind in STORED_KINDS if kind.type in loaded.unstored],
     )
 
 

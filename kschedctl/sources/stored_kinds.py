@@ -1,0 +1,36 @@
+"""Which kinds the writer of a snapshot stored. The cluster may have had objects of any other kind."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from kschedctl.objects.kinds import STORED_KINDS
+from kschedctl.objects.meta import TopLevel
+from kschedctl.sources.snapshot import Header
+
+
+def unstored_kinds(header: Header, types: Collection[type[TopLevel]] = ()) -> frozenset[type[TopLevel]]:
+    """Return the kinds that a snapshot's writer did not store, given the types of the snapshot's own objects.
+
+    If several releases report the same version, the writer is the earliest that knows every kind in the snapshot.
+    """
+    if header.stored_kinds:
+        return frozenset(kind.type for kind in STORED_KINDS if kind.resource not in header.stored_kinds)
+    match = re.fullmatch(r"kschedctl ([0-9]{1,9})\.([0-9]{1,9})\.([0-9]{1,9})", header.taken_by)
+    if match is None:
+        return frozenset()
+    version = tuple(map(int, match.groups()))
+    named = {*header.resource_versions, *(entry.resource for entry in header.missing)}
+    evidence = [kind.stored_since for kind in STORED_KINDS if kind.resource in named or kind.type in types]
+    writer = max((release for release in evidence if release[:3] == version), default=version)
+    return frozenset(kind.type for kind in STORED_KINDS if kind.stored_since > writer)
+
+
+def with_unstored_kinds(header: Header, unstored: frozenset[type[TopLevel]]) -> Header:
+    """Return a header that implies these unstored kinds, listing the stored ones only if necessary."""
+    if unstored_kinds(header) == unstored:
+        return header
+    return replace(header, stored_kinds=tuple(k.resource for k in STORED_KINDS if k.type not in unstored))
