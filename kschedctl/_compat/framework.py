@@ -46,6 +46,15 @@ def load_configuration(
     return load.load_configuration(data, version, gates, IN_TREE, **options)
 
 
+def scheduler_configuration(*args: Any, **fields: Any) -> SchedulerConfiguration:
+    """Build a configuration with the in-tree plugins."""
+    added = ("registry", "ignored_plugins", "percentage_of_placements_to_score")
+    names = [name for name in SchedulerConfiguration.__struct_fields__ if name not in added]
+    return SchedulerConfiguration(
+        registry=IN_TREE, **dict(zip(names[: len(args)], args, strict=True)), **fields
+    )
+
+
 def decode_configuration(data: Mapping[str, Any], version: Version) -> object:
     """Decode a configuration with the in-tree plugins."""
     return decode.decode_configuration(data, version, IN_TREE.args_types)

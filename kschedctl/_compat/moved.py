@@ -12,6 +12,14 @@ and for functions that keep their path, see `signatures.py`.
 from typing import Final
 
 MOVED: Final = {
+    "admission:Admission": "admission.chain",
+    "admission:AdmissionContext": "admission.context",
+    "admission:AdmissionGates": "admission.gates",
+    "admission:AdmittedPod": "admission.admitted",
+    "admission:FieldProblem": "admission.invalid",
+    "admission:Invalid": "admission.invalid",
+    "admission:default_namespace": "admission.defaults",
+    "admission:default_node": "admission.defaults",
     "api": "questions.cluster",
     "api:scheduler_of": "questions.scheduler",
     "asking": "questions.ask",
@@ -409,6 +417,7 @@ MOVED: Final = {
     "whatif.world.provisioning:ready_claim": "_compat.simulation",
     "whatif.world.release": "simulation.apply",
     "whatif.world.release:create_deployed": "_compat.simulation",
+    "whatif.world.release:put_created": "_compat.simulation",
     "whatif.world.removal": "_compat.simulation",
     "whatif.world.removal:remove_nodes": "simulation.nodes",
     "whatif.world.replicas": "whatif.changes.replicas",

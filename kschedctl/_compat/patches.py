@@ -21,6 +21,9 @@ def patch_module(module: ModuleType) -> None:
     for path, (is_old, target) in OLD_CALLS.get(key, {}).items():
         owner, name = _owner_and_name(module, path)
         current = vars(owner)[name]
+        if isinstance(current, type):
+            setattr(owner, name, _accepting_old_fields(current, is_old, target))
+            continue
         wrapper = _accepting_old_calls(getattr(current, "__func__", current), is_old, target)
         setattr(owner, name, classmethod(wrapper) if isinstance(current, classmethod) else wrapper)
 
@@ -40,14 +43,35 @@ def _accepting_old_calls(function: Callable[..., Any], is_old: IsOldCall, target
     def call(*args: Any, **kwargs: Any) -> Any:
         if not is_old(args, kwargs):
             return function(*args, **kwargs)
-        name = f"{function.__module__}.{function.__qualname__}"
-        warnings.warn(f"{name} with these arguments is deprecated", DeprecationWarning, stacklevel=2)
+        _warn_of_arguments(function)
         old, is_renamed, new = target.partition("=")
         if is_renamed:
             return function(*args, **{new: kwargs.pop(old)}, **kwargs)
         return _adapter(target)(*args, **kwargs)
 
     return call
+
+
+def _accepting_old_fields(struct: type, is_old: IsOldCall, target: str) -> type:
+    """Return a subclass to take a struct's place. A struct ignores `__init__`, so only a metaclass sees its calls."""
+    base: Any = type(struct)
+
+    def call(cls: type, *args: Any, **kwargs: Any) -> Any:
+        if not is_old(args, kwargs):
+            return base.__call__(cls, *args, **kwargs)
+        _warn_of_arguments(cls)
+        return _adapter(target)(*args, **kwargs)
+
+    meta = type(base.__name__, (base,), {"__call__": call})
+    subclass: type = meta(
+        struct.__name__, (struct,), {"__module__": struct.__module__, "__doc__": struct.__doc__}
+    )
+    return subclass
+
+
+def _warn_of_arguments(function: Callable[..., Any]) -> None:
+    name = f"{function.__module__}.{function.__qualname__}"
+    warnings.warn(f"{name} with these arguments is deprecated", DeprecationWarning, stacklevel=3)
 
 
 class _OldMember:

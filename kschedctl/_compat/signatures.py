@@ -87,7 +87,14 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         "AdmissionContext.of": (
             lambda args, kwargs: not (args[1:] or kwargs.get("gates")),
             "validation:context_of",
-        )
+        ),
+        "AdmissionContext": (
+            lambda args, kwargs: isinstance(args[0], Mapping) if args else "gates" not in kwargs,
+            "validation:admission_context",
+        ),
+    },
+    "admission.gates": {
+        "AdmissionGates": (lambda _, kwargs: "pod_level_limits" not in kwargs, "validation:admission_gates")
     },
     "admission.validation.affinity": _validators("affinity"),
     "admission.validation.containers": {
@@ -115,6 +122,12 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "framework.configuration.load": {
         "load_configuration": (_lacks(3, "registry"), "framework:load_configuration")
     },
+    "framework.configuration.profile": {
+        "SchedulerConfiguration": (
+            lambda args, kwargs: isinstance(args[2], tuple | list) if args[2:] else "registry" not in kwargs,
+            "framework:scheduler_configuration",
+        )
+    },
     "framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
     "live.trouble": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
@@ -138,4 +151,4 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         )
     },
 }
-"""Module -> function or method -> the test for an old call, and `module:adapter` or `old_keyword=new_keyword`."""
+"""Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""

@@ -32,6 +32,35 @@ _VERSION: Final = parse_version("1.36")
 _GATES: Final = AdmissionGates.of(feature_gates(_VERSION).enabled, _VERSION.facts.admission)
 
 
+def admission_gates(
+    pod_level_resources: bool = True,
+    toleration_comparison_operators: bool = False,
+    user_namespaces_host_network: bool = False,
+    merge_spread_selectors: bool = True,
+) -> AdmissionGates:
+    """Change four of the default gates."""
+    return msgspec.structs.replace(
+        _GATES,
+        pod_level_resources=pod_level_resources,
+        toleration_comparison_operators=toleration_comparison_operators,
+        user_namespaces_host_network=user_namespaces_host_network,
+        merge_spread_selectors=merge_spread_selectors,
+    )
+
+
+def admission_context(
+    priority_classes: Any = (),
+    default_priority_class: Any = None,
+    runtime_classes: Any = (),
+    limit_ranges: Any = (),
+    gates: AdmissionGates = _GATES,
+) -> AdmissionContext:
+    """Build a context from its fields in their first order."""
+    return AdmissionContext(
+        gates, dict(priority_classes), default_priority_class, dict(runtime_classes), dict(limit_ranges)
+    )
+
+
 def context_of(cls: type[AdmissionContext], *, gates: None = None, **objects: Any) -> AdmissionContext:
     """Build a context with the default gates."""
     return cls.of(_GATES, **objects)
