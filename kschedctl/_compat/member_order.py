@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from kschedctl._compat.members import numbered
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.task import Task
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
@@ -31,7 +32,7 @@ class MemberOrder:
         if first is None or self._blocker(first):
             return []
         self._held.remove(first)
-        first.waits_for = ""
+        first.blocked = None
         return [first]
 
     def lost(self, member: Task) -> None:
@@ -41,7 +42,8 @@ class MemberOrder:
     def tell(self) -> None:
         """Set `waits_for` on the held pods."""
         for task in self._held:
-            task.waits_for = self._blocker(task)
+            text = self._blocker(task)
+            task.blocked = BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, None, text) if text else None
 
     def _blocker(self, task: Task) -> str:
         cluster, reference = self._session.cluster, task.pod.metadata.controller

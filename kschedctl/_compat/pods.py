@@ -44,7 +44,7 @@ class QuotaQueue:
         """Count a pod and return True, or hold it back."""
         if task.record is None or task.record.full_name in self._charged:
             return True
-        task.waits_for = self._ledger.rejection(task.record.pod)
+        task.blocked = self._ledger.block_reason(task.record.pod)
         if task.waits_for:
             self._delays.setdefault(task.workload, task.waits_for)
             self._held.append(task)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
+from itertools import product
 
 from msgspec import Struct
 
@@ -25,6 +26,8 @@ class ObjectRejection(Struct, frozen=True):
 
     text: str
     by_quota: bool
+    name: str = ""
+    """The name of the ResourceQuota or LimitRange."""
 
 
 class ObjectLedger:
@@ -47,11 +50,13 @@ class ObjectLedger:
             return None
         usage = self._usage_in(pod.namespace)
         new = {id(obj): obj for obj in self._needed(pod) if obj and usage.get(type(obj), obj.name) is None}
-        for obj in new.values():
-            if isinstance(obj, PersistentVolumeClaim) and (problem := claim_problem(obj, limit_ranges)):
-                return ObjectRejection(f"a PVC that a LimitRange rejects ({problem})", by_quota=False)
-        if new and (exceeded := usage.rejection(quotas, list(new.values()))):
-            return ObjectRejection(exceeded, by_quota=True)
+        for obj, limit_range in product(new.values(), limit_ranges):
+            if isinstance(obj, PersistentVolumeClaim) and (problem := claim_problem(obj, [limit_range])):
+                text = f"a PVC that a LimitRange rejects ({problem})"
+                return ObjectRejection(text, by_quota=False, name=limit_range.name)
+        for quota in quotas if new else ():
+            if exceeded := usage.rejection([quota], list(new.values())):
+                return ObjectRejection(exceeded, by_quota=True, name=quota.name)
         for obj in new.values():
             self._put(usage, type(obj), obj.name, obj)
         return None

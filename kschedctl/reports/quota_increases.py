@@ -34,7 +34,7 @@ def quota_increases(limits: Iterable[ExceededLimit]) -> list[QuotaIncrease]:
 def increases_for(tasks: Sequence[Task], quotas: QuotaLedger) -> list[QuotaIncrease]:
     """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
     blocked = {task.workload for task in tasks if task.blocked_by_quota}
-    waiting = (task for task in tasks if task.waits_for and task.workload in blocked)
+    waiting = (task for task in tasks if task.not_created and task.workload in blocked)
     pods = [(task.record.pod, 1 + task.counted) for task in waiting if task.record is not None]
     return quota_increases(quotas.exceeded(pods))
 

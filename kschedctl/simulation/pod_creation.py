@@ -6,7 +6,10 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.limit_range import apply_limit_ranges, limit_range_problems
 from kschedctl.admission.readmission import readmit
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.pods import PodRecord
@@ -16,6 +19,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.kubelet import is_retried
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.simulation.world import OVERDUE, World
@@ -90,13 +94,8 @@ class PodCreation:
         assert pod is not None
         if record is None:
             admitted = self._admit(pod, copied=world.requested[task.key])
-            if isinstance(admitted, Invalid) and world.requested[task.key]:  # the input itself is valid
-                task.waits_for = f"admission, which now rejects its spec ({admitted})"
-                task.blocked_by_admission = True
-                return
             if isinstance(admitted, Invalid):
-                task.outcome, task.message = Outcome.INVALID, str(admitted)
-                task.invalid_field, task.waits_for = admitted.errors[0].path, self._earlier_replica(pod)
+                self._reject(task, pod, admitted)
                 return
             record = task.record = session.cluster.add_pending(admitted)
             if pod.spec.node_name and world.requested[task.key] and world.evictions:
@@ -104,20 +103,13 @@ class PodCreation:
                     task
                 )  # let the preemptor bind first, or the two would alternate forever
                 return
-        task.blocked_by_quota = task.blocked_by_admission = False
-        if waits_for := self._earlier_replica(pod):
-            self._out_of_turn[task.key] = task
-        elif waits_for := session.quotas.rejection(record.pod):
-            task.blocked_by_quota = True
-        elif rejection := session.quotas.admit_objects(record.pod, session.admission.context):
-            waits_for, task.blocked_by_quota = rejection.text, rejection.by_quota
-            task.blocked_by_admission = not rejection.by_quota
-        if task.blocked_by_quota:
-            self._over_quota.setdefault(pod.namespace, []).append(task)
-            if task.origin is PodOrigin.NEW:
-                self._delayed.setdefault(task.workload, waits_for)
-        task.waits_for = waits_for
-        if waits_for:
+        task.blocked = None
+        if reason := (
+            self._earlier_replica(pod)
+            or session.quotas.block_reason(record.pod)
+            or session.quotas.admit_objects(record.pod, session.admission.context)
+        ):
+            self._block(task, reason)
             return
         task.refusal = session.kubelet.refusal(record, session.cluster) if pod.spec.node_name else None
         if task.refusal is not None:
@@ -132,6 +124,29 @@ class PodCreation:
             self._start(task, record)
         else:
             self.schedulable.append(task)
+
+    def _block(self, task: Task, reason: BlockReason) -> None:
+        """Keep a pod from being created, and remember when to retry it."""
+        task.blocked = reason
+        if reason.code == BlockCode.EARLIER_REPLICA:
+            self._out_of_turn[task.key] = task
+        elif reason.code == BlockCode.QUOTA:
+            self._over_quota.setdefault(task.key[0], []).append(task)
+            if task.origin is PodOrigin.NEW:
+                self._delayed.setdefault(task.workload, reason.text)
+
+    def _reject(self, task: Task, pod: Pod, invalid: Invalid) -> None:
+        """Record that the API server rejects a pod. It is not retried."""
+        policy = _rejecting_object(pod, invalid, self._session.admission.context)
+        if self._world.requested[task.key]:  # a copy, so the input itself is valid
+            text = f"admission, which now rejects its spec ({invalid})"
+            task.blocked = BlockReason(Stage.CREATE, BlockCode.ADMISSION, policy, text)
+            return
+        task.outcome, task.message, task.invalid_field = Outcome.INVALID, str(invalid), invalid.errors[0].path
+        stage = Stage.APPLY if policy is None else Stage.CREATE
+        task.blocked = self._earlier_replica(pod) or BlockReason(
+            stage, BlockCode.INVALID, policy or task.workload, task.message
+        )
 
     def _admit(self, pod: Pod, *, copied: bool) -> AdmittedPod | Invalid:
         session = self._session
@@ -168,14 +183,15 @@ class PodCreation:
         pods = f"pods of {names_text(list(map(str, owners)))} have terminated" if owners else "quota is free"
         return f"new pods wait until {pods}. Raise the quota to avoid the wait"
 
-    def _earlier_replica(self, pod: Pod) -> str:
+    def _earlier_replica(self, pod: Pod) -> BlockReason | None:
         """Name the pod that must become ready first under `podManagementPolicy: OrderedReady`, if any."""
         first = self._first_unready(pod)
         if first is None or ordinal_of(first.name) >= ordinal_of(pod.name):
-            return ""
-        if not first.spec.node_name or pod_key(first) in self._world.requested:
-            return first.name
-        return f"{first.name}, which is {'terminating' if first.is_terminating else 'not ready'}"
+            return None
+        key, text = pod_key(first), first.name
+        if first.spec.node_name and key not in self._world.requested:
+            text += f", which is {'terminating' if first.is_terminating else 'not ready'}"
+        return BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, WorkloadKey("Pod", *key), text)
 
     def _first_unready(self, pod: Pod) -> Pod | None:
         world, owner = self._world, self._ordered_set(pod)
@@ -202,6 +218,20 @@ class PodCreation:
                 owner = self._world.find(StatefulSet, reference.name, pod.namespace)
                 return owner if owner is not None and creates_in_order(owner) else None
         return None
+
+
+def _rejecting_object(pod: Pod, invalid: Invalid, context: AdmissionContext) -> WorkloadKey | None:
+    """Return the class or LimitRange because of which admission rejects a pod, or None if validation does."""
+    path, ranges = invalid.errors[0].path, context.limit_ranges.get(pod.namespace, ())
+    if path == "spec.priorityClassName":
+        return WorkloadKey("PriorityClass", "", pod.spec.priority_class_name)
+    if path == "spec.runtimeClassName":
+        return WorkloadKey("RuntimeClass", "", pod.spec.runtime_class_name or "")
+    if path or not ranges:
+        return None
+    spec = apply_limit_ranges(default_pod_spec(pod.spec), ranges)
+    violated = next((r for r in ranges if limit_range_problems(spec, [r])), ranges[0])
+    return WorkloadKey("LimitRange", pod.namespace, violated.name)
 
 
 def uses_quota(pod: Pod) -> bool:

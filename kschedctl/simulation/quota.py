@@ -8,12 +8,14 @@ from functools import cached_property
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.quota import QuotaShortage, counts, demanded, shortage, use_of_all
-from kschedctl.cluster.object_ledger import ObjectLedger, ObjectRejection
+from kschedctl.cluster.object_ledger import ObjectLedger
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.quantity import ZERO, Quantity, parse
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.workloads import WorkloadKey
 
 _Usage = dict[str, Quantity]
 ExceededLimit = tuple[ResourceQuota, QuotaShortage]
@@ -85,15 +87,24 @@ class QuotaLedger:
 
     def rejection(self, pod: AdmittedPod) -> str:
         """Describe what a pod needs before the API server accepts it. Return "" if it is accepted."""
+        reason = self.block_reason(pod)
+        return "" if reason is None else reason.text
+
+    def block_reason(self, pod: AdmittedPod) -> BlockReason | None:
+        """Return the quota that rejects a pod, or None if it is accepted."""
         for quota in self.of(pod.namespace):
             if not counts(quota, pod):
                 continue
             for resource, container in demanded(quota, pod.spec):
-                return f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
+                text = f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
+                return _over_quota(quota.namespace, quota.name, text)
             if (short := shortage(quota, self.used(quota), use_of_all(quota, [pod]))) is not None:
                 limit, used, requested = short.texts
-                return f"ResourceQuota {quota.full_name} ({short.name}: {used} of {limit} used, {requested} requested)"
-        return ""
+                amounts = f"{short.name}: {used} of {limit} used, {requested} requested"
+                return _over_quota(
+                    quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts})"
+                )
+        return None
 
     def exceeded(self, pods: Sequence[tuple[AdmittedPod, int]]) -> list[ExceededLimit]:
         """Return every limit that creating each pod the given number of times would exceed."""
@@ -112,13 +123,18 @@ class QuotaLedger:
                         limits.append((quota, QuotaShortage(name, hard, used, wanted)))
         return limits
 
-    def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> ObjectRejection | None:
+    def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> BlockReason | None:
         """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
-        return self.objects.admit(pod, self.of(pod.namespace), context)
+        if (rejection := self.objects.admit(pod, self.of(pod.namespace), context)) is None:
+            return None
+        if rejection.by_quota:
+            return _over_quota(pod.namespace, rejection.name, rejection.text)
+        limit_range = WorkloadKey("LimitRange", pod.namespace, rejection.name)
+        return BlockReason(Stage.CREATE, BlockCode.ADMISSION, limit_range, rejection.text)
 
     def max_sets(self, pods: Sequence[AdmittedPod], limit: int) -> int:
         """Return how many times a set of pods can be created, up to a limit."""
-        if any(map(self.rejection, pods)):
+        if any(map(self.block_reason, pods)):
             return 0
         for namespace in {pod.namespace for pod in pods}:
             for quota in self.of(namespace):
@@ -134,6 +150,10 @@ class QuotaLedger:
         for record in self._loaded:
             pods.setdefault(record.namespace, []).append(record.pod)
         return dict(pods)
+
+
+def _over_quota(namespace: str, name: str, text: str) -> BlockReason:
+    return BlockReason(Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, name), text)
 
 
 def _times(quantity: Quantity, count: int) -> Quantity:

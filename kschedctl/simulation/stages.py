@@ -1,8 +1,12 @@
-"""The stages that a workload passes on its way to running pods."""
+"""The stages that a workload passes on its way to running pods, and the reasons that block it at one."""
 
 from __future__ import annotations
 
 from enum import StrEnum
+
+from msgspec import Struct
+
+from kschedctl.workloads import WorkloadKey
 
 
 class Stage(StrEnum):
@@ -20,3 +24,54 @@ class Stage(StrEnum):
     """The scheduler finds a node."""
     START = "start"
     """The kubelet admits the pod, and its volumes attach."""
+
+
+class BlockCode(StrEnum):
+    """The codes of the built-in reasons. A controller's `admit_pod` brings its own."""
+
+    DISRUPTION_BUDGET = "disruption-budget"
+    NO_CONTROLLER = "no-controller"
+    INVALID = "invalid"
+    HELM_HOOK = "helm-hook"
+    ADMISSION = "admission-rejected"
+    QUOTA = "quota-exceeded"
+    EARLIER_REPLICA = "earlier-replica"
+    OLD_POD_TERMINATING = "old-pod-terminating"
+    ROLLOUT_STUCK = "rollout-stuck"
+    SCHEDULING_GATE = "scheduling-gate"
+    GATED = "gated"
+    OTHER_SCHEDULER = "other-scheduler"
+    SCHEDULER_ERROR = "scheduler-error"
+    UNSCHEDULABLE = "unschedulable"
+    RETURNS_TO_NODE = "returns-to-node"
+    KUBELET = "kubelet-rejected"
+
+
+class BlockReason(Struct, frozen=True):
+    """Why a pod does not get past a stage.
+
+    Attributes:
+        stage: Where the pod is blocked.
+        code: A stable identifier, usually a `BlockCode`.
+        blocker: The object that blocks it. Its namespace is empty if it is cluster-scoped. None if no single
+            object does, as when every node fails a filter.
+        text: The details. If `is_waiting`, they continue the words "waits for".
+    """
+
+    stage: Stage
+    code: str
+    blocker: WorkloadKey | None
+    text: str
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the pod is valid, but is not created until the blocker changes."""
+        return self.stage in (Stage.APPLY, Stage.CREATE) and self.code not in (
+            BlockCode.INVALID,
+            BlockCode.ROLLOUT_STUCK,
+        )
+
+    @property
+    def message(self) -> str:
+        """The reason as reports print it."""
+        return f"not created: waits for {self.text}" if self.is_waiting else self.text

@@ -8,11 +8,13 @@ from typing import Any
 
 from msgspec import Struct, field
 
+from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.autoscaling.results import NoNodeReason
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.simulation.kubelet import KubeletRefusal
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
 
 
@@ -45,9 +47,7 @@ class Task(Struct, eq=False):
         evicted: The pods that it preempted, as `namespace/name`.
         inspected: What the simulation's `inspect` callback returned for the last decision.
         running_on: The node of the pod that it replaces.
-        waits_for: What blocks its creation. Empty once the pod exists.
-        blocked_by_quota: Whether `waits_for` describes a ResourceQuota.
-        blocked_by_admission: Whether it describes a LimitRange or a deleted PriorityClass.
+        blocked: What keeps it from reaching the scheduler or a kubelet. `reason` also covers the later stages.
         refusal: Why the kubelet of the node in its `spec.nodeName` rejects it.
         counted: The number of additional equivalent pods that cannot fit and were only counted.
         key: The namespace and name under which the pod is stored now.
@@ -67,16 +67,14 @@ class Task(Struct, eq=False):
     evicted: list[str] = field(default_factory=list)
     inspected: Any = None
     running_on: str = ""
-    waits_for: str = ""
+    blocked: BlockReason | None = None
     refusal: KubeletRefusal | None = None
     counted: int = 0
     key: tuple[str, str] = ("", "")
     post_filter: str = ""
     withdrawn: bool = False
     invalid_field: str = ""
-    blocked_by_quota: bool = False
     no_node: tuple[NoNodeReason, ...] = ()
-    blocked_by_admission: bool = False
 
     @property
     def name(self) -> str:
@@ -90,8 +88,42 @@ class Task(Struct, eq=False):
 
     @property
     def pending(self) -> bool:
-        """Whether the pod exists and is waiting for the scheduler."""
-        return not self.placed and not self.waits_for and self.refusal is None
+        """Whether the pod exists and is waiting for the scheduler, or for the controller that holds it."""
+        return self.node is None and not self.not_created and self.refusal is None
+
+    @property
+    def not_created(self) -> bool:
+        """Whether another object keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.is_waiting
+
+    @property
+    def reason(self) -> BlockReason | None:
+        """The stage at which the pod is blocked, and why. None if it is bound."""
+        if self.placed:
+            return None
+        if self.blocked is not None:
+            return self.blocked
+        if self.refusal is not None:
+            node = WorkloadKey("Node", "", self.pod.spec.node_name)
+            return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
+        return outcome_reason(
+            self.outcome, self.pod if self.record is None else self.record.pod, self.message
+        )
+
+    @property
+    def waits_for(self) -> str:
+        """The text of the reason if the pod is not created, and otherwise empty."""
+        return self.blocked.text if self.blocked is not None and self.blocked.is_waiting else ""
+
+    @property
+    def blocked_by_quota(self) -> bool:
+        """Whether a ResourceQuota keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.code == BlockCode.QUOTA
+
+    @property
+    def blocked_by_admission(self) -> bool:
+        """Whether a LimitRange or a deleted PriorityClass keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.code == BlockCode.ADMISSION
 
     @property
     def was_pending(self) -> bool:
@@ -101,7 +133,7 @@ class Task(Struct, eq=False):
     @property
     def why(self) -> str:
         """Why the pod is not bound. Empty if it is."""
-        return f"not created: waits for {self.waits_for}" if self.waits_for else self.message
+        return self.blocked.message if self.blocked and self.blocked.is_waiting else self.message
 
     @property
     def cause(self) -> str:
@@ -113,6 +145,47 @@ class Task(Struct, eq=False):
         """Record a failed scheduling attempt."""
         self.outcome, self.message = decision.outcome, decision.event or decision.message
         self.post_filter = decision.message if decision.event else ""
+
+
+def outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
+    """Return the reason for a pod that the scheduler did not bind."""
+    itself = WorkloadKey("Pod", pod.namespace, pod.name)
+    match outcome:
+        case Outcome.INVALID:
+            return BlockReason(Stage.APPLY, BlockCode.INVALID, itself, message)
+        case Outcome.GATED if pod.spec.scheduling_gates:
+            return BlockReason(Stage.HOLD, BlockCode.SCHEDULING_GATE, itself, message)
+        case Outcome.GATED:
+            return BlockReason(Stage.HOLD, BlockCode.GATED, None, message)
+        case Outcome.NO_PROFILE:
+            return BlockReason(Stage.SCHEDULE, BlockCode.OTHER_SCHEDULER, None, message)
+        case Outcome.ERROR:
+            return BlockReason(Stage.SCHEDULE, BlockCode.SCHEDULER_ERROR, None, message)
+        case _:
+            return BlockReason(Stage.SCHEDULE, BlockCode.UNSCHEDULABLE, None, message)
+
+
+def workload_reason(tasks: Iterable[Task]) -> BlockReason | None:
+    """Return what blocks the pods of one workload at the earliest stage, or None if all are bound.
+
+    A replica that waits for an earlier one counts last, because the earlier one's reason is the cause.
+    """
+    reasons, stages = dict.fromkeys(filter(None, (task.reason for task in tasks))), list(Stage)
+    return min(
+        reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stages.index(r.stage)), default=None
+    )
+
+
+def group_by_reason(tasks: Iterable[Task]) -> list[list[Task]]:
+    """Group unbound pods by their reasons. A replica that waits for an earlier one joins that one's group."""
+    groups: dict[BlockReason | None, list[Task]] = {}
+    first_reasons: dict[WorkloadKey, BlockReason | None] = {}
+    for task in tasks:
+        reason = task.reason
+        first = first_reasons.setdefault(task.workload, reason)
+        follows = reason is not None and reason.code == BlockCode.EARLIER_REPLICA
+        groups.setdefault(first if follows else reason, []).append(task)
+    return list(groups.values())
 
 
 def pod_count(tasks: Iterable[Task]) -> int:

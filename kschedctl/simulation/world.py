@@ -24,6 +24,7 @@ from kschedctl.simulation.claims import admit_claim, bound_volumes
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
 from kschedctl.simulation.replacement import from_current_template, replacement_for, running_pod
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.simulation.task import Deletion, Eviction, PodOrigin, Task
 from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
@@ -240,7 +241,10 @@ class World(Store):
         key = task.key = pod_key(pod)
         self.tasks[task] = None
         if pod.name and key in self._pods and not self._pods[key].is_terminal:
-            task.waits_for = f"the old pod {pod.name} to finish terminating"
+            text = f"the old pod {pod.name} to finish terminating"
+            task.blocked = BlockReason(
+                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *key), text
+            )
             self._waiting_for_name[key] = task
             return
         stored = self.with_claims(pod)
@@ -248,7 +252,7 @@ class World(Store):
             task.pod = stored
         self._write(Pod, key, stored)
         self.task_of[key], self.requested[key] = task, admitted
-        task.record, task.waits_for = None, ""
+        task.record = task.blocked = None
         self.watch.created.append(task)
 
     def enqueue(self, pod: Pod, record: PodRecord | None) -> Task:

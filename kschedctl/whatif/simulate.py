@@ -127,7 +127,7 @@ class SimulationResult:
     @property
     def not_created(self) -> list[Task]:
         """The pods that a quota or another pod keeps from being created."""
-        return [task for task in self.unscheduled if task.waits_for]
+        return [task for task in self.unscheduled if task.not_created]
 
     @property
     def possible(self) -> bool:

@@ -14,14 +14,19 @@ from kschedctl.reports.simulate.build import (
     not_created_groups,
     pending_groups,
     refused_groups,
+    stuck_reasons,
     timeline_event,
+    workload_placements,
 )
 from kschedctl.reports.simulate.groups import groups_of_pods
 from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
 from kschedctl.simulation.controllers.node_drainer import Drained
 from kschedctl.simulation.disruption_budgets import Budget
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.task import Task
 from kschedctl.whatif.disruption.after_removal import AfterRemoval
 from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 
 
@@ -46,6 +51,7 @@ def drain_report(
         effects=plan.effects.value,
         waves=plan.waves,
         pods=[_pod(drained) for drained in plan.pods],
+        workloads=workload_placements(_tasks(plan), {}, _other_reasons(plan)),
         deadlocks=[_held(deadlock, [held[name] for name in deadlock.pods]) for deadlock in plan.deadlocks],
         groups=groups_of_pods(plan.tasks, plan.session.cluster, plan.group_messages),
         pending=pending_groups(plan.unscheduled),
@@ -69,6 +75,33 @@ def drain_report(
     )
 
 
+def _tasks(plan: DrainPlan) -> list[Task]:
+    """Return the pods that count for the verdict."""
+    unscheduled = set(plan.unscheduled)
+    return [task for task in plan.tasks if task.placed or task in unscheduled]
+
+
+def _other_reasons(plan: DrainPlan) -> dict[WorkloadKey, BlockReason]:
+    """Return what blocks workloads even if every new pod is bound. Later entries take precedence."""
+    reasons = stuck_reasons(plan.stuck)
+    for task in plan.returning:
+        node, text = (
+            WorkloadKey("Node", "", task.node or ""),
+            f"{task.name} returns to the drained node {task.node}",
+        )
+        reasons[task.workload] = BlockReason(Stage.SCHEDULE, BlockCode.RETURNS_TO_NODE, node, text)
+    for drained in plan.unmanaged:
+        pod = WorkloadKey("Pod", drained.pod.namespace, drained.pod.name)
+        text = f"{drained.pod.full_name} has no controller; --force would delete it permanently"
+        reasons[drained.workload] = BlockReason(Stage.EVICT, BlockCode.NO_CONTROLLER, pod, text)
+    for drained in plan.held:
+        for budget in drained.waited_for[:1]:
+            pdb = WorkloadKey("PodDisruptionBudget", budget.source.namespace, budget.source.name)
+            text = SEVERAL_BUDGETS if drained.waited_for[1:] else f"PDB {budget.name} allows no disruption"
+            reasons[drained.workload] = BlockReason(Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb, text)
+    return reasons
+
+
 def _pod(drained: Drained) -> DrainedPod:
     return DrainedPod(
         namespace=drained.pod.namespace,
@@ -79,7 +112,7 @@ def _pod(drained: Drained) -> DrainedPod:
         wave=drained.wave or None,
         waited_for=[budget.name for budget in drained.waited_for],
         placed_on=drained.task.node if drained.task else None,
-        not_created=drained.task is not None and bool(drained.task.waits_for),
+        not_created=drained.task is not None and drained.task.not_created,
         refused=drained.task is not None and drained.task.refusal is not None,
     )
 

@@ -20,6 +20,7 @@ from kschedctl.reports.simulate.model import (
     RefusedGroup,
     ResourceLoad,
     TimelineEvent,
+    WorkloadPlacement,
 )
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.upgrade.model import UpgradeReport
@@ -108,6 +109,10 @@ class Drain(ReportObject, frozen=True, kw_only=True):
     ] = "immediate"
     waves: Annotated[int, doc("How many waves of evictions it takes.")]
     pods: Annotated[list[DrainedPod], doc("Every pod on the nodes, by node, namespace and name.")]
+    workloads: Annotated[
+        list[WorkloadPlacement],
+        doc("The workloads that get new pods, then those with pods that cannot be evicted."),
+    ] = []
     deadlocks: Annotated[list[HeldByBudget], doc("PDBs that block evictions indefinitely.")]
     groups: Annotated[
         list[GroupOfPods], doc("PodGroups of the replacement pods. Empty if gang scheduling is disabled.")

@@ -8,6 +8,7 @@ from typing import Final
 
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.explain.build import ReportHead, explanation_of
 from kschedctl.reports.explain.model import Explanation, NodeReport, OutcomeName, ReasonGroup
 from kschedctl.reports.explain.reasons import group_reasons
@@ -37,8 +38,10 @@ from kschedctl.reports.summaries import pod_summary
 from kschedctl.run.story import RunEvent
 from kschedctl.scheduling.cycle import with_every_failure
 from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.simulation.controllers.rollout import RollingUpdate
 from kschedctl.simulation.kubelet import KubeletRefusal
-from kschedctl.simulation.task import Eviction, Task, pod_count
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.task import Eviction, Task, pod_count, workload_reason
 from kschedctl.whatif import simulate
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon
@@ -102,7 +105,7 @@ def simulation_report(
         order=ORDER,
         seconds=found.seconds,
         passes=found.passes,
-        workloads=workload_placements(tasks, places or {}),
+        workloads=workload_placements(tasks, places or {}, stuck_reasons(found.stuck)),
         groups=groups_of_pods(tasks, found.session.cluster, found.group_messages),
         pending=pending_groups(tasks),
         not_created=not_created_groups(tasks),
@@ -152,12 +155,26 @@ def timeline_event(event: RunEvent) -> TimelineEvent:
     )
 
 
-def workload_placements(tasks: Iterable[Task], places: Places) -> list[WorkloadPlacement]:
-    """Count pods by workload, in order of arrival."""
+def stuck_reasons(rollouts: Iterable[RollingUpdate]) -> dict[WorkloadKey, BlockReason]:
+    """Return a reason for each stuck rollout. Its controller creates no further pods."""
+    return {
+        u.workload: BlockReason(
+            Stage.CREATE, BlockCode.ROLLOUT_STUCK, u.workload, f"the rollout is stuck: {u.stuck}"
+        )
+        for u in rollouts
+    }
+
+
+def workload_placements(
+    tasks: Iterable[Task], places: Places, other_reasons: Mapping[WorkloadKey, BlockReason] | None = None
+) -> list[WorkloadPlacement]:
+    """Count pods by workload, in order of arrival. `other_reasons` block the workloads whose pods are all bound."""
+    others = other_reasons or {}
     groups: dict[WorkloadKey, list[Task]] = {}
     for task in tasks:
         groups.setdefault(task.workload, []).append(task)
-    return [_workload(key, group, places.get(key)) for key, group in groups.items()]
+    groups |= {key: [] for key in others if key not in groups}
+    return [_workload(key, group, places.get(key), others.get(key)) for key, group in groups.items()]
 
 
 def pending_groups(tasks: Iterable[Task]) -> list[PendingGroup]:
@@ -211,20 +228,21 @@ def _other_scheduler(task: Task) -> str | None:
 
 def not_created_groups(tasks: Iterable[Task]) -> list[NotCreatedGroup]:
     """Group the pods that were not created by workload and blocker."""
-    groups: dict[tuple[WorkloadKey, str], list[Task]] = {}
+    groups: dict[tuple[WorkloadKey, BlockReason], list[Task]] = {}
     for task in tasks:
-        if task.waits_for:
-            groups.setdefault((task.workload, task.waits_for), []).append(task)
+        if task.blocked is not None and task.not_created:
+            groups.setdefault((task.workload, task.blocked), []).append(task)
     return [
         NotCreatedGroup(
             workload=str(key),
             pods=[task.name for task in group],
             counted=_counted(group),
-            waits_for=before,
-            blocked_by_quota=group[0].blocked_by_quota,
-            blocked_by_admission=group[0].blocked_by_admission,
+            waits_for=reason.text,
+            blocked_by_quota=reason.code == BlockCode.QUOTA,
+            blocked_by_admission=reason.code == BlockCode.ADMISSION,
+            blocked_by=blocked_by(reason),
         )
-        for (key, before), group in groups.items()
+        for (key, reason), group in groups.items()
     ]
 
 
@@ -270,7 +288,7 @@ def placement(task: Task, *, detail: bool = False) -> PodPlacement:
         workload=str(task.workload),
         origin=task.origin.value,
         priority=None if task.record is None else task.record.priority,
-        outcome="NotCreated" if task.waits_for else "Refused" if task.refusal else _outcome(task),
+        outcome="NotCreated" if task.not_created else "Refused" if task.refusal else _outcome(task),
         node=task.node,
         came_from=task.running_on or None,
         message=task.why,
@@ -279,13 +297,15 @@ def placement(task: Task, *, detail: bool = False) -> PodPlacement:
     )
 
 
-def _workload(key: WorkloadKey, tasks: Sequence[Task], place: Place | None) -> WorkloadPlacement:
+def _workload(
+    key: WorkloadKey, tasks: Sequence[Task], place: Place | None, other_reason: BlockReason | None
+) -> WorkloadPlacement:
     nodes: dict[str, int] = {}
     wanted = pending = not_created = refused = 0
     for task in tasks:  # one pass, because every bare pod is a workload
         wanted += (count := 1 + task.counted)
         pending += count if task.pending else 0
-        not_created += count if task.waits_for else 0
+        not_created += count if task.not_created else 0
         refused += count if task.refusal is not None else 0
         if task.node is not None:
             nodes[task.node] = nodes.get(task.node, 0) + 1
@@ -300,6 +320,9 @@ def _workload(key: WorkloadKey, tasks: Sequence[Task], place: Place | None) -> W
         not_created=not_created,
         refused=refused,
         nodes=dict(sorted(nodes.items())),
+        blocked_by=blocked_by(
+            (workload_reason(tasks) if pending or not_created or refused else None) or other_reason
+        ),
     )
 
 

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import Explanation, OutcomeName, ReasonGroup
 from kschedctl.reports.model import (
     API_VERSION,
@@ -75,6 +76,9 @@ class WorkloadPlacement(ReportObject, frozen=True, kw_only=True):
     not_created: Annotated[int, doc("Number of pods that cannot be created.")]
     refused: Annotated[int, doc("Number of pods with spec.nodeName that the kubelet rejects.")] = 0
     nodes: Annotated[dict[str, int], doc("Number of scheduled pods by node.")]
+    blocked_by: Annotated[
+        BlockedBy | None, doc("What blocks the workload at the earliest stage. Null if it is complete.")
+    ] = None
 
     @property
     def title(self) -> str:
@@ -122,6 +126,7 @@ class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
     blocked_by_admission: Annotated[
         bool, doc("Whether a LimitRange or a deleted PriorityClass blocks them.")
     ] = False
+    blocked_by: Annotated[BlockedBy | None, doc("The stage and the object that blocks them.")] = None
 
 
 class RefusedGroup(CountedPods, frozen=True, kw_only=True):

@@ -28,6 +28,7 @@ from kschedctl.simulation.bulk.copies import (
 from kschedctl.simulation.placement import run_cycle
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason
 
 _PodSet = Sequence[tuple[int, PodRecord]]
 """The pods of one set, each with the index of its supply."""
@@ -87,7 +88,7 @@ class Filling(Struct):
         message: Why it was not scheduled.
         inspected: What `inspect` returned for its decision.
         exhausted: Whether a supply ran out before the cluster was full.
-        blocked_by_quota: Whether a ResourceQuota ended the count.
+        reason: What kept it from reaching the scheduler, if anything did.
     """
 
     sets: int = 0
@@ -97,7 +98,21 @@ class Filling(Struct):
     message: str = ""
     inspected: Any = None
     exhausted: bool = False
-    blocked_by_quota: bool = False
+    reason: BlockReason | None = None
+
+    @property
+    def blocked_by_quota(self) -> bool:
+        """Whether a ResourceQuota ended the count."""
+        return self.reason is not None and self.reason.code == BlockCode.QUOTA
+
+    def block(self, kind: int, reason: BlockReason) -> None:
+        """Record a pod that does not reach the scheduler."""
+        self.blocking, self.outcome, self.message, self.reason = (
+            kind,
+            Outcome.UNSCHEDULABLE,
+            reason.message,
+            reason,
+        )
 
     def unblock(self) -> None:
         """Forget the pod that was unschedulable."""
@@ -134,10 +149,8 @@ def fill(
         for _, pod in pods:
             session.quotas.charge(pod, allowed)
         for kind, pod in pods:
-            if not filling.message and (quota := session.quotas.rejection(pod)):
-                filling.blocking, filling.outcome = kind, Outcome.UNSCHEDULABLE
-                filling.message = f"not created: waits for {quota}"
-                filling.blocked_by_quota = True
+            if not filling.message and (reason := session.quotas.block_reason(pod)):
+                filling.block(kind, reason)
             session.quotas.charge(pod)
     return filling
 
@@ -148,11 +161,10 @@ def _first_rejected_object(session: Session, supplies: Sequence[Supply], limit: 
         for kind, supply in enumerate(supplies):
             records = supply.records[sets * supply.share : (sets + 1) * supply.share]
             for pod in [supply.model] if supply.model else [record.pod for record in records]:
-                if why := session.quotas.admit_objects(pod, session.admission.context):
-                    message = f"not created: waits for {why.text}"
-                    return Filling(
-                        sets, {}, kind, Outcome.UNSCHEDULABLE, message, blocked_by_quota=why.by_quota
-                    )
+                if reason := session.quotas.admit_objects(pod, session.admission.context):
+                    filling = Filling(sets)
+                    filling.block(kind, reason)
+                    return filling
     return None
 
 

@@ -14,6 +14,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.apply import apply_manifests, delete_old_pods, delete_workload, release
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.task import PodOrigin, Task
 from kschedctl.simulation.world import Deployed, World
 from kschedctl.workloads import WORKLOADS, WorkloadKey, expand, key_of
@@ -122,6 +123,7 @@ class HelmController(Controller):
         return bool(world.release_steps)
 
     def _not_created(self, world: World) -> Iterator[Task]:
+        reason = BlockReason(Stage.APPLY, BlockCode.HELM_HOOK, self._hook, f"Helm hook {self._hook}")
         for obj in (obj for step in world.release_steps for obj in step if key_of(obj) != self._hook):
             pods: Sequence[Pod] = [obj] if isinstance(obj, Pod) else []
             if (applied := self._held.get(key_of(obj))) and (
@@ -131,4 +133,4 @@ class HelmController(Controller):
                 pods = expand(workload, nodes=world.nodes, taken=world.names_in(obj.namespace)).pods
                 pods = pods[len(world.pods_of(workload)) if keeps_pods else 0 :]
             for pod in pods:
-                yield Task(pod, None, known_as(obj), PodOrigin.NEW, waits_for=f"Helm hook {self._hook}")
+                yield Task(pod, None, known_as(obj), PodOrigin.NEW, blocked=reason)
