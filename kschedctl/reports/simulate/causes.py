@@ -108,15 +108,14 @@ def common_causes(groups: Sequence[PendingGroup], more: str = " below") -> Itera
 
 
 def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -> Reasons:
-    """Tabulate the reasons. A brief table of many groups shows one example for each main reason."""
+    """Tabulate the reasons. A brief table of many groups shows one example for each set of reasons."""
     similar: dict[object, list[tuple[PendingGroup, Concerned]]] = {}
     for index, group in enumerate(groups):
         reasons = eligible_first(group.reasons) if brief else group.reasons
         merges = brief and reasons and reasons[0].cause.code and len(groups) > _MAX_GROUPS_WITH_FIXES
         row = Concerned(sentences.who(group), sentences.who(group, 0), reasons, pending_message(group))
-        similar.setdefault((reasons[0].cause.code, reasons[0].cause.key) if merges else index, []).append(
-            (group, row)
-        )
+        own = frozenset((reason.cause.code, reason.cause.key, reason.too_large) for reason in reasons)
+        similar.setdefault((reasons[0].cause.code, own) if merges else index, []).append((group, row))
     rows = []
     for (first, row), *others in similar.values():
         pods = plural(first.count + sum(group.count for group, _ in others), "pod")

@@ -6,9 +6,11 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.task import pod_count
+from kschedctl.simulation.task import group_by_reason, pod_count
 from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
 from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
 from kschedctl.whatif.scenarios.context import CheckContext
@@ -34,8 +36,11 @@ def _check_survival(survival: Survival, context: CheckContext) -> Check:
     title = f"survives the loss of {lost} ({survival.mode.assumption})"
     fatal = survival.failures(context.result.simulator, context.observer, context.workers)
     losses = list(islice(fatal, _MAX_LOSSES + 1))
+    explained = (survival.explained(context.result.simulator, loss) for loss in losses[:_MAX_LOSSES])
     findings = [
-        _loss(survival.explained(context.result.simulator, loss), unit.one) for loss in losses[:_MAX_LOSSES]
+        _loss(replace(loss, pending=tuple(tasks)), unit.one)
+        for loss in explained
+        for tasks in group_by_reason(loss.pending) or [[]]
     ]
     if len(losses) > _MAX_LOSSES:
         findings.append(Finding(f"more than {_MAX_LOSSES} failures leave pods unscheduled"))
