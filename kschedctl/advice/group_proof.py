@@ -13,6 +13,7 @@ from kschedctl.advice.proof import Proof, Prover
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.gangs.decision import GroupOutcome
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.explain import judging, take_out
 
@@ -62,9 +63,11 @@ class GroupProver(Prover):
         if answer is None or answer.outcome not in _PLACED or not (node := answer.node_of(subject.full_name)):
             return None
         nodes = {member.pod: member.node for member in answer.members if member.node is not None}
-        for member in members:
-            if member.full_name in nodes and not isinstance(entered := self.session.enter(member), Invalid):
-                cluster.assume(entered.id, cluster.nodes.row_of[nodes[member.full_name]])
+        for entered in NewPods(self.session).enter(
+            [member for member in members if member.full_name in nodes]
+        ):
+            if isinstance(entered, PodRecord):
+                cluster.assume(entered.id, cluster.nodes.row_of[nodes[entered.full_name]])
         return Proof(node, tuple(dict.fromkeys(nodes.values())), answer.victims, remaining=0)
 
     def _members_like(self, pod: Pod) -> list[Pod]:

@@ -22,11 +22,13 @@ from kschedctl.advice.measure import (
     Reference,
     Replacement,
 )
+from kschedctl.cluster.pods import PodRecord
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.kinds import BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.placement import run_cycle
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.session import Session
@@ -163,9 +165,10 @@ class Prover:
         return replace(proof, moves=moves)
 
     def _place(self, pod: Pod, *, preempting: bool) -> Proof | None:
-        """Assign the pod to a node. Return None if it is rejected or unschedulable."""
-        cluster, record = self.session.cluster, self.session.enter(pod)
-        if isinstance(record, Invalid) or self._adds_unknown_mutation(record.pod):
+        """Assign the pod to a node. Return None if it is rejected, held or unschedulable."""
+        session, cluster = self.session, self.session.cluster
+        (record,) = [session.enter(pod)] if self._is_pending(pod) else NewPods(session).enter([pod])
+        if not isinstance(record, PodRecord) or self._adds_unknown_mutation(record.pod):
             return None
         result = run_cycle(self._scheduler, cluster, record, preempt=preempting)
         if result.node is None:
@@ -174,6 +177,11 @@ class Prover:
         victims = () if result.preempted is None else result.preempted.victims
         names = tuple(cluster.pods.records[victim].full_name for victim in victims)
         return Proof(result.node, tuple(cluster.nodes.names[row] for row in feasible), names)
+
+    def _is_pending(self, pod: Pod) -> bool:
+        """Return whether this is a pending pod of the input, unchanged. It exists, so no hook sees it again."""
+        record = self.session.find(pod.namespace, pod.name)
+        return record is not None and record.pod.source is pod
 
     def _adds_unknown_mutation(self, edited: AdmittedPod) -> bool:
         """Return whether a fix edits something that a webhook may override, so that it cannot be verified."""

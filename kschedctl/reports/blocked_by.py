@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from kschedctl.reports.model import ReportObject, doc
-from kschedctl.simulation.stages import BlockReason
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.stages import BlockReason
 
 StageName = Literal["evict", "apply", "create", "hold", "schedule", "start"]
 

@@ -24,6 +24,7 @@ UNTRIED: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProxyType(
             "are gated: kube-scheduler will not schedule them yet",
         ),
         "Invalid": ("would be rejected by the API server",) * 2,
+        "NotCreated": ("cannot be created",) * 2,
         "NoProfile": (
             "cannot be evaluated: it uses another scheduler",
             "cannot be evaluated: they use another scheduler",

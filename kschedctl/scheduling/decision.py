@@ -47,6 +47,8 @@ class Outcome(StrEnum):
     """No profile handles the pod's schedulerName."""
     TERMINATING = "Terminating"
     """The pod is being deleted and is not scheduled."""
+    NOT_CREATED = "NotCreated"
+    """A controller refuses the pod."""
 
 
 class Decision(Struct, frozen=True):

@@ -22,8 +22,10 @@ from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.effects import place
 from kschedctl.scheduling.group_answer import GroupAnswer, GroupPlacementAnswer, MemberAnswer
 from kschedctl.simulation.gang_cycle import gang_members, judging_gang_member
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import OTHERS_GATED
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.task import BlockedDecision
 
 
 @contextmanager
@@ -33,16 +35,22 @@ def judging_new_member(session: Session, pod: Pod, asked: Sequence[Pod]) -> Iter
     `asked` lists the pods that are created with it, in order, and may include the pod itself.
     """
     with session.cluster.fork():
-        entered = {id(one): session.enter(one) for one in (asked if pod in asked else (*asked, pod))}
-        found = entered[id(next((one for one in asked if one == pod), pod))]
-        if isinstance(found, Invalid):
-            yield found
+        pods = asked if pod in asked else (*asked, pod)
+        entered = NewPods(session).enter(pods)
+        if not isinstance(own := entered[pods.index(pod)], PodRecord):
+            yield own.with_() if isinstance(own, BlockedDecision) else own
             return
-        for record in entered.values():
-            if not isinstance(record, Invalid):
+        for record in entered:
+            if isinstance(record, PodRecord):
                 GroupMembers.of(session.cluster).arrive(record)
-        with judging_member(session, found) as decision:
-            yield decision
+        blocked = [
+            d
+            for d in entered
+            if isinstance(d, BlockedDecision) and d.pod.pod.spec.pod_group == own.pod.spec.pod_group
+        ]
+        with judging_member(session, own) as decision:
+            # A group that lacks members is kept out of the queue by whatever blocks them.
+            yield blocked[0].with_(pod=own) if blocked and decision.outcome is Outcome.GATED else decision
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""The steps between requesting a pod and scheduling it: admission, StatefulSet order, quota and the kubelet."""
+"""The steps between requesting a pod and scheduling it: admission, StatefulSet order, hooks, quota and the kubelet."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from kschedctl.objects.phrases import names_text
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.kubelet import is_retried
+from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Key, pod_key
@@ -39,11 +40,14 @@ class PodCreation:
 
     Attributes:
         schedulable: The created pods that have not entered the scheduling queue yet.
+        hooks: The controllers that may change, refuse or hold a pod.
     """
 
     def __init__(self, world: World, session: Session, start: Callable[[Task, PodRecord], None]) -> None:
         self._world, self._session, self._start = world, session, start
         self.schedulable: list[Task] = []
+        self.hooks = PodHooks(world)
+        self._blocked_by_hook: dict[Task, None] = {}
         self._over_quota: dict[str, list[Task]] = {}
         self._delayed: dict[WorkloadKey, str] = {}
         self._freed_by: dict[str, dict[WorkloadKey, None]] = {}
@@ -68,7 +72,12 @@ class PodCreation:
                 if pod.namespace in self._over_quota:
                     self._freed_by.setdefault(pod.namespace, {})[self._world.workload_of(pod)] = None
         self._forget_replicas(pod)
-        return [*self._over_quota.pop(pod.namespace, ()), *self.next_replica(pod)]
+        held = self._take_blocked_by_hook() if new is None else ()
+        return [*self._over_quota.pop(pod.namespace, ()), *held, *self.next_replica(pod)]
+
+    def _take_blocked_by_hook(self) -> list[Task]:
+        tasks, self._blocked_by_hook = list(self._blocked_by_hook), {}
+        return tasks
 
     def next_replica(self, pod: Pod) -> list[Task]:
         """Return the waiting pod of the same StatefulSet whose turn it is, if any."""
@@ -97,13 +106,15 @@ class PodCreation:
             if isinstance(admitted, Invalid):
                 self._reject(task, pod, admitted)
                 return
-            record = task.record = session.cluster.add_pending(admitted)
+            if (hooked := self._run_hooks(task, pod, admitted)) is None:
+                return
+            record = task.record = session.cluster.add_pending(hooked)
             if pod.spec.node_name and world.requested[task.key] and world.evictions:
                 self._rejected.append(
                     task
                 )  # let the preemptor bind first, or the two would alternate forever
                 return
-        task.blocked = None
+        task.unblock()
         if reason := (
             self._earlier_replica(pod)
             or session.quotas.block_reason(record.pod)
@@ -125,9 +136,22 @@ class PodCreation:
         else:
             self.schedulable.append(task)
 
+    def _run_hooks(self, task: Task, pod: Pod, admitted: AdmittedPod) -> AdmittedPod | None:
+        """Return the pod with the hooks' changes, or None if it is blocked."""
+        if not self.hooks.selects(admitted) or (self._world.requested[task.key] and _is_put_back(pod)):
+            return admitted
+        if reason := self._earlier_replica(pod):  # no hook sees a pod before its turn
+            self._block(task, reason)
+            return None
+        if isinstance(result := self.hooks.admit(admitted), BlockReason):
+            task.block(result)
+            self._blocked_by_hook[task] = None
+            return None
+        return result
+
     def _block(self, task: Task, reason: BlockReason) -> None:
         """Keep a pod from being created, and remember when to retry it."""
-        task.blocked = reason
+        task.block(reason)
         if reason.code == BlockCode.EARLIER_REPLICA:
             self._out_of_turn[task.key] = task
         elif reason.code == BlockCode.QUOTA:
@@ -150,8 +174,7 @@ class PodCreation:
 
     def _admit(self, pod: Pod, *, copied: bool) -> AdmittedPod | Invalid:
         session = self._session
-        # A pod with a creation time is the same pod, put back by a transaction.
-        is_new_copy = copied and not pod.metadata.creation_timestamp
+        is_new_copy = copied and not _is_put_back(pod)
         new = (
             readmit(pod, template_of(pod, self._world.find), session.admission.context)
             if is_new_copy
@@ -160,11 +183,19 @@ class PodCreation:
         return new if isinstance(new, Invalid) else session.admit(new, existing=copied)
 
     def on_idle(self) -> bool:
-        """Retry the pods that a kubelet or a StatefulSet holds back. Return whether one was created."""
+        """Retry the pods that a kubelet, a StatefulSet or a hook holds back. Return whether one was created."""
         rejected, self._rejected = self._rejected, []
-        waiting, self._out_of_turn = list(self._out_of_turn.values()), {}
+        waiting, self._out_of_turn = [*self._out_of_turn.values(), *self._take_blocked_by_hook()], {}
         self.create([], [*rejected, *waiting])
         return bool(self.schedulable) or any(task.placed for task in (*rejected, *waiting))
+
+    def release_held(self) -> None:
+        """Create the pods that the hooks' controllers release without waiting for the scheduler."""
+        while self._blocked_by_hook:
+            self.hooks.run_until_idle()
+            self.create([], tasks := self._take_blocked_by_hook())
+            if len(self._blocked_by_hook) == len(tasks):
+                return
 
     @property
     def notes(self) -> list[str]:
@@ -218,6 +249,11 @@ class PodCreation:
                 owner = self._world.find(StatefulSet, reference.name, pod.namespace)
                 return owner if owner is not None and creates_in_order(owner) else None
         return None
+
+
+def _is_put_back(copy: Pod) -> bool:
+    """Return whether a copy is the same pod, put back by a transaction. Only those have a creation time."""
+    return bool(copy.metadata.creation_timestamp)
 
 
 def _rejecting_object(pod: Pod, invalid: Invalid, context: AdmissionContext) -> WorkloadKey | None:

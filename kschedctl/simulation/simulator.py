@@ -5,25 +5,23 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from functools import cached_property, partial
+from functools import cached_property
 from itertools import cycle
 from typing import Final
 
-import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.cluster.start_times import NO_START, start_of
-from kschedctl.cluster.state import ClusterState
 from kschedctl.errors import EndlessError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_autoscalers import NodeAutoscalers
-from kschedctl.simulation.controllers.registry import CONTROLLERS
+from kschedctl.simulation.controllers.registry import CONTROLLERS, has_hook
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.informer import Informer
+from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
@@ -58,6 +56,7 @@ class Simulator:
         self.make_loop: Callable[[Informer, Reporting], SchedulerLoop] = InFlightLoop
         self.reporting = Reporting()
         self.informer = Informer(world, session)
+        self.informer.creation.hooks = PodHooks(world, (c for c in self.controllers if has_hook(type(c))))
         self._node_autoscalers = NodeAutoscalers()
         self._kept = False
 
@@ -94,10 +93,7 @@ class Simulator:
     @classmethod
     def attach(cls, session: Session) -> Simulator:
         """Wrap a session in its current state, without its pending pods. Change the result only in forks."""
-        cluster = session.cluster
-        return cls(
-            World([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster)), session
-        )
+        return cls(World.of_cache(session.cluster), session)
 
     def enqueue_pending(self) -> None:
         """Include the pods that are pending in the input, and its deferred resizes."""
@@ -215,12 +211,6 @@ class Simulator:
                 used = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
                 world.put(replace(quota, status=replace(quota.status, used={**quota.status.used, **used})))
             return world.objects_except(world.requested)
-
-
-def _bound_pods(cluster: ClusterState) -> Iterator[Pod]:
-    rows, names = cluster.pods.node, cluster.nodes.names
-    for index in np.flatnonzero(rows >= 0).tolist():
-        yield running_pod(cluster.pods.records[index].pod, names[rows[index]])
 
 
 def _arrival_order(task: Task) -> tuple[int, int, str]:

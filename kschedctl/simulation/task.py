@@ -106,7 +106,7 @@ class Task(Struct, eq=False):
         if self.refusal is not None:
             node = WorkloadKey("Node", "", self.pod.spec.node_name)
             return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
-        return outcome_reason(
+        return _outcome_reason(
             self.outcome, self.pod if self.record is None else self.record.pod, self.message
         )
 
@@ -141,13 +141,40 @@ class Task(Struct, eq=False):
         cause = self.why.removesuffix(self.post_filter).rstrip(". ")
         return f"{cause}. No scale-up: {'; '.join(map(str, self.no_node[:3]))}" if self.no_node else cause
 
+    def block(self, reason: BlockReason) -> None:
+        """Record why the pod does not reach the scheduler. A held pod is reported as gated."""
+        self.unblock()
+        self.blocked = reason
+        if reason.stage is Stage.HOLD:
+            self.outcome, self.message = Outcome.GATED, reason.text
+
+    def unblock(self) -> None:
+        """Forget what blocked the pod."""
+        if self.blocked is not None and self.blocked.stage is Stage.HOLD:
+            self.outcome, self.message = None, ""
+        self.blocked = None
+
     def fail(self, decision: Decision) -> None:
         """Record a failed scheduling attempt."""
         self.outcome, self.message = decision.outcome, decision.event or decision.message
         self.post_filter = decision.message if decision.event else ""
 
 
-def outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
+class BlockedDecision(Decision, frozen=True, kw_only=True):
+    """The result for a pod that a controller refuses or holds, so that the scheduler never sees it."""
+
+    reason: BlockReason
+
+
+def decision_reason(decision: Decision) -> BlockReason | None:
+    """Return what keeps an evaluated pod from the scheduler: a controller or a gate."""
+    if isinstance(decision, BlockedDecision):
+        return decision.reason
+    gated = decision.outcome is Outcome.GATED
+    return _outcome_reason(decision.outcome, decision.pod.pod, decision.message) if gated else None
+
+
+def _outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
     """Return the reason for a pod that the scheduler did not bind."""
     itself = WorkloadKey("Pod", pod.namespace, pod.name)
     match outcome:

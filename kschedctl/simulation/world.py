@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from enum import Enum, auto
+from functools import partial
 from typing import Final
 
+import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
 from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -124,6 +127,11 @@ class World(Store):
         self.max_equivalent: int | None = None
         self.loaded = self.snapshot()
         self._reset()
+
+    @classmethod
+    def of_cache(cls, cluster: ClusterState) -> World:
+        """Return the objects of a scheduler's cache, without its pending pods. Bound pods are read on demand."""
+        return cls([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster))
 
     def _reset(self) -> None:
         self.watch = Watch()
@@ -260,6 +268,13 @@ class World(Store):
         task = Task(self.remember(pod), record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod))
         self.tasks[task], self.task_of[task.key] = None, task
         self.watch.created.append(task)
+        return task
+
+    def track(self, pod: Pod) -> Task:
+        """Store a requested pod that the caller creates itself. It replaces any pod of the same name."""
+        task = Task(pod, None, self.workload_of(pod), PodOrigin.NEW, key=pod_key(pod))
+        self._write(Pod, task.key, pod)
+        self.tasks[task], self.task_of[task.key], self.requested[task.key] = None, task, False
         return task
 
     def with_claims(self, pod: Pod) -> Pod:
@@ -422,3 +437,9 @@ class World(Store):
         for (kind, key), obj in updates.items():
             if (kind, key) not in self.watch.objects and self._kinds[kind].get(key) is not obj:
                 self._update(kind, key, obj)
+
+
+def _bound_pods(cluster: ClusterState) -> Iterator[Pod]:
+    rows, names = cluster.pods.node, cluster.nodes.names
+    for index in np.flatnonzero(rows >= 0).tolist():
+        yield running_pod(cluster.pods.records[index].pod, names[rows[index]])

@@ -13,7 +13,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.bulk.pod_limit import most_to_make
+from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, most_to_make
 from kschedctl.simulation.controllers.helm import install
 from kschedctl.simulation.controllers.rollout import RollingUpdate
 from kschedctl.simulation.controllers.workloads import WorkloadController
@@ -205,7 +205,7 @@ def changed_world(
     for change in plan.changes:
         change.apply(world)
     if configuration and plan.counts and plan.replay is None and (world.deployed or world.resized):
-        limit = most_to_make(world.nodes, configuration)
+        limit = None if has_hooked_workload(world) else most_to_make(world.nodes, configuration)
         world.max_equivalent = None if limit is None else max(limit, plan.at_least)
     return world
 

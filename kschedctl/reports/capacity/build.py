@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.capacity.model import AskedPod, Capacity, DaemonsFirst, NodeCapacity, Target
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation, ReasonGroup
@@ -46,6 +47,7 @@ def capacity_report(
         blocking=None if blocking is None else str(blocking.key),
         message=filling.message,
         blocked_by_quota=filling.blocked_by_quota,
+        blocked_by=blocked_by(filling.reason),
         quota_increases=quota_increases(found.exceeded),
         reasons=reasons_of(found),
         nodes=_nodes(question, found),

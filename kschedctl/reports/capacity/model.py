@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
 from kschedctl.reports.quota_increases import QuotaIncrease
@@ -90,6 +91,10 @@ class Capacity(ReportObject, frozen=True, kw_only=True):
     ]
     message: Annotated[str, doc("Why the next pod is not scheduled or created.")]
     blocked_by_quota: Annotated[bool, doc("Whether a ResourceQuota ended the count.")] = False
+    blocked_by: Annotated[
+        BlockedBy | None,
+        doc("The quota, LimitRange or controller that keeps the next pod from the scheduler."),
+    ] = None
     quota_increases: Annotated[
         list[QuotaIncrease],
         doc("The ResourceQuota limits that are too low for the target, or else for one set."),

@@ -74,7 +74,7 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         rows.append(
             ("next step", f"{quota_advice(report.quota_increases)}. Then check whether the nodes suffice")
         )
-    elif missing and report.target and not report.target.shapes:
+    elif missing and report.target and not report.target.shapes and report.blocked_by is None:
         rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
     elif not report.sets and report.target is None:
         rows += [("next step", text) for text in next_steps(report.reasons)]

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.invalid import Invalid
 from kschedctl.objects.fault import Fault
+from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.explain.background import background_report
 from kschedctl.reports.explain.closest import closest_node, nearest_nodes
 from kschedctl.reports.explain.comparison import comparison_of
@@ -26,6 +27,7 @@ from kschedctl.reports.explain.surprises import surprises
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.options import TieBreak
+from kschedctl.simulation.task import decision_reason
 
 _HOLDERS: Final = 8
 """How many of the closest nodes have their pods listed."""
@@ -69,6 +71,7 @@ def explanation_of(decision: Decision, head: ReportHead, pod: PodSummary) -> Exp
         surprises=surprises(decision),
         advice=decision.advice(),
         event=event_of(decision),
+        blocked_by=blocked_by(decision_reason(decision)),
         preemption=preemption_report(decision),
         suggestions=[],
         searched=None,

@@ -8,6 +8,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.framework.cause import Cause
+from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.background import BackgroundReport
 from kschedctl.reports.explain.groups import GroupReport
 from kschedctl.reports.explain.queue_state import QueueState
@@ -24,7 +25,9 @@ from kschedctl.reports.model import (
 from kschedctl.reports.rooms.model import NodeRoom
 from kschedctl.reports.suggest.model import SuggestionReport
 
-OutcomeName = Literal["Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating"]
+OutcomeName = Literal[
+    "Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"
+]
 
 
 class FailureDetail(ReportObject, frozen=True, kw_only=True):
@@ -409,6 +412,9 @@ class Explanation(ReportObject, frozen=True, kw_only=True):
     unrequested_devices: Annotated[
         list[str], doc("Extended resources that the pod does not request, and that nodes are tainted for.")
     ] = []
+    blocked_by: Annotated[
+        BlockedBy | None, doc("For outcomes Gated and NotCreated: what keeps the pod from the scheduler.")
+    ] = None
 
     @property
     def needs_preemption(self) -> bool:

@@ -91,6 +91,8 @@ def _next_steps(report: Explanation) -> list[str]:
         return caveat_steps(report.cluster.caveats)
     if report.advice or report.predecessors or report.needs_preemption:
         return []
+    if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
+        return [f"Check {blocker.kind} {blocker.name}, which keeps the pod from the scheduler"]
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
         return [ADVICE_BY_OUTCOME[report.outcome]]
     holder = sentences.not_preempted(report)

@@ -129,6 +129,7 @@ def _left(overview: Overview, *nowhere: str) -> list[str]:
 _UNTRIED: Final[Mapping[str, str]] = MappingProxyType(
     {
         "Gated": "gated",
+        "NotCreated": "not created",
         "NoProfile": "uses another scheduler",
         "Terminating": "being deleted",
         "Error": "plugin error",

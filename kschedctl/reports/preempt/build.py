@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from kschedctl.admission.invalid import Invalid
+from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.events import event_of
 from kschedctl.reports.explain.groups import group_report
@@ -14,6 +15,7 @@ from kschedctl.reports.preempt.model import Aftermath, EvictedPod, OutcomeName, 
 from kschedctl.reports.preempt.obstacles import no_candidates
 from kschedctl.reports.preempt.victims import PodFacts, displaced, evicted_pod
 from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.simulation.task import decision_reason
 from kschedctl.whatif.evaluation.cascade import Cascade
 from kschedctl.whatif.evaluation.preemption import PreemptionStudy
 
@@ -45,6 +47,7 @@ def answer_of(
         event=None if event is None else event.message,
         group=group_report(decision.group),
         resize=decision.is_resize,
+        blocked_by=blocked_by(decision_reason(decision)),
     )
 
 

@@ -8,6 +8,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.framework.cause import Cause
+from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.groups import GroupReport
 from kschedctl.reports.model import (
     API_VERSION,
@@ -29,6 +30,7 @@ OutcomeName = Literal[
     "Invalid",
     "NoProfile",
     "Terminating",
+    "NotCreated",
 ]
 FateName = Literal["Moves", "Preempts", "Pending", "Gone", "Leaving", "Static", "Unknown"]
 HindranceName = Literal["NotHelpful", "NoVictims", "StillUnfit", "UnfitByEviction"]
@@ -214,6 +216,9 @@ class Preemption(ReportObject, frozen=True, kw_only=True):
         list[NodeRoom],
         doc("Every node's capacity. Empty with -q or when all pending pods are evaluated."),
     ] = field(default_factory=list)
+    blocked_by: Annotated[
+        BlockedBy | None, doc("For outcomes Gated and NotCreated: what keeps the pod from the scheduler.")
+    ] = None
 
     def brief(self) -> Preemption:
         """Return a copy without per-node capacity."""

@@ -24,7 +24,7 @@ from kschedctl.reports.simulate.allocation import AllocationSample
 from kschedctl.reports.simulate.groups import GroupOfPods
 from kschedctl.reports.suggest.model import SuggestionReport
 
-PlacementOutcome = OutcomeName | Literal["NotCreated", "Refused"]
+PlacementOutcome = OutcomeName | Literal["Refused"]
 OriginName = Literal["pending", "new", "displaced", "preempted", "daemon"]
 
 

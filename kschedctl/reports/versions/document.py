@@ -38,6 +38,7 @@ _ENDS: Final = MappingProxyType(
     {
         "Unschedulable": "is unschedulable",
         "Gated": "is gated",
+        "NotCreated": "is not created",
         "Error": "fails with an error",
         "Invalid": "is rejected by the API server",
         "NoProfile": "uses another scheduler",

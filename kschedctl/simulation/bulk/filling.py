@@ -25,10 +25,12 @@ from kschedctl.simulation.bulk.copies import (
     sets_that_fit,
     worlds_with,
 )
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.placement import run_cycle
 from kschedctl.simulation.scheduler.loop import Inspect
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason
+from kschedctl.simulation.task import BlockedDecision
 
 _PodSet = Sequence[tuple[int, PodRecord]]
 """The pods of one set, each with the index of its supply."""
@@ -126,19 +128,26 @@ def fill(
     inspect: Inspect | None,
     grow: Callable[[Filling, int], bool] | None = None,
 ) -> Filling:
-    """Schedule complete sets until a pod is unschedulable, a quota is used up, or `limit` is reached.
+    """Schedule complete sets until a pod is blocked or unschedulable, a quota is used up, or `limit` is reached.
 
     A partly scheduled set is undone. When the cluster is full, `grow` gets the result so far and the limit, and
     returns whether it added nodes.
     """
     models = [supply.model or supply.records[0].pod for supply in supplies]
     pods = [(kind, models[kind]) for kind, supply in enumerate(supplies) for _ in range(supply.share)]
-    allowed = session.quotas.max_sets([pod for _, pod in pods], limit)
+    hooked = any(map(NewPods(session).selects, models))
+    # A hook may change what a pod requests, so quota is then charged pod by pod.
+    allowed = limit if hooked else session.quotas.max_sets([pod for _, pod in pods], limit)
     if rejected := _first_rejected_object(session, supplies, allowed):
         allowed = rejected.sets
-    filling = _fill(session, supplies, allowed, inspect) if allowed else Filling()
-    while grow is not None and filling.outcome is Outcome.UNSCHEDULABLE and grow(filling, allowed):
-        earlier, filling = filling, _fill(session, supplies, allowed - filling.sets, inspect)
+    filling = _fill(session, supplies, allowed, inspect, hooked=hooked) if allowed else Filling()
+    while (
+        grow is not None
+        and filling.outcome is Outcome.UNSCHEDULABLE
+        and not filling.reason
+        and grow(filling, allowed)
+    ):
+        earlier, filling = filling, _fill(session, supplies, allowed - filling.sets, inspect, hooked=hooked)
         filling.sets += earlier.sets
         for node, counts in earlier.by_node.items():
             added = filling.by_node.get(node, [0] * len(counts))
@@ -168,19 +177,25 @@ def _first_rejected_object(session: Session, supplies: Sequence[Supply], limit: 
     return None
 
 
-def _fill(session: Session, supplies: Sequence[Supply], limit: int, inspect: Inspect | None) -> Filling:
-    filling = Filling()
+def _fill(
+    session: Session, supplies: Sequence[Supply], limit: int, inspect: Inspect | None, *, hooked: bool
+) -> Filling:
+    filling, new_pods = Filling(), NewPods(session)
     kinds = [kind for kind, supply in enumerate(supplies) for _ in range(supply.share)]
-    equivalent = all(supply.model is not None and not supply.in_groups for supply in supplies)
+    equivalent = not hooked and all(supply.model is not None and not supply.in_groups for supply in supplies)
     if equivalent and len(kinds) == 1:
         _fill_in_lockstep(session, supplies[0], limit, filling)
     last_node, streak, next_try = "", 0, _SHORT
     while filling.sets < limit:
         pods = [(kind, record) for kind in kinds if (record := supplies[kind].next(session)) is not None]
         filling.exhausted, mark = len(pods) < len(kinds), session.cluster.mark()
-        if filling.exhausted or (nodes := _place_set(session, supplies, pods, filling, inspect)) is None:
+        if hooked and not filling.exhausted:
+            pods = _create_set(session, new_pods, pods, filling)
+        if len(pods) < len(kinds) or (nodes := _place_set(session, supplies, pods, filling, inspect)) is None:
             session.cluster.undo_to(mark)
             break
+        for (_, record), node in zip(pods, nodes, strict=True) if hooked else ():
+            new_pods.bind(record, node)
         sets = 1
         if nodes.count(last_node) < len(nodes):
             last_node, streak, next_try = nodes[0], 0, _SHORT
@@ -192,6 +207,23 @@ def _fill(session: Session, supplies: Sequence[Supply], limit: int, inspect: Ins
         for kind, node in zip(kinds, nodes, strict=True):
             filling.by_node.setdefault(node, [0] * len(supplies))[kind] += sets
     return filling
+
+
+def _create_set(
+    session: Session, new_pods: NewPods, pods: _PodSet, filling: Filling
+) -> list[tuple[int, PodRecord]]:
+    """Pass a set through the hooks and quotas. Return its pods up to the first blocked one, and record that one."""
+    created: list[tuple[int, PodRecord]] = []
+    for (kind, _), result in zip(pods, new_pods.admit([record for _, record in pods]), strict=True):
+        if isinstance(result, BlockedDecision):
+            filling.block(kind, result.reason)
+            break
+        if reason := session.quotas.block_reason(result.pod):
+            filling.block(kind, reason)
+            break
+        session.quotas.charge(result.pod)
+        created.append((kind, result))
+    return created
 
 
 def _repeat_set(session: Session, supplies: Sequence[Supply], pods: _PodSet, limit: int) -> int:

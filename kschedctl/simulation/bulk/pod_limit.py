@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from kschedctl.admission.defaults import default_node
 from kschedctl.cluster.mutation.fargate import is_fargate_node
 from kschedctl.framework.configuration.profile import SchedulerConfiguration
@@ -12,6 +14,10 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import PODS
 from kschedctl.objects.quantity import parse
 from kschedctl.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.simulation.controllers.registry import hook_controllers
+from kschedctl.simulation.store import Store
+from kschedctl.workloads import WORKLOADS
+from kschedctl.workloads.workload import pod_template
 
 
 def most_to_make(nodes: Iterable[Node], configuration: SchedulerConfiguration) -> int | None:
@@ -26,6 +32,16 @@ def most_to_make(nodes: Iterable[Node], configuration: SchedulerConfiguration) -
         return None
     nodes = list(nodes)
     return None if any(map(is_fargate_node, nodes)) else 1 + pods_for_all(nodes)
+
+
+def has_hooked_workload(store: Store) -> bool:
+    """Return whether a hook applies to any workload. Its pods are then not equivalent, and cannot be counted."""
+    return any(
+        controller.selects(replace(pod_template(workload).metadata, namespace=workload.namespace))
+        for controller in hook_controllers()
+        for workload in store.objects
+        if isinstance(workload, WORKLOADS)
+    )
 
 
 def pods_for_all(nodes: Iterable[Node]) -> int:

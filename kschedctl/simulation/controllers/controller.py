@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.world import World
 
 
 class Controller:
-    """Reads and writes API objects, as a Kubernetes controller does. Override either method or both.
+    """Reads and writes API objects, as a Kubernetes controller does. Override any of the methods.
 
     Each simulation and each fork gets new instances of the classes in `registry.CONTROLLERS`.
     """
@@ -24,3 +27,24 @@ class Controller:
             Whether it changed anything. If any controller did, the scheduler runs again.
         """
         return False
+
+    def admit_pod(self, pod: Pod, world: World) -> Pod | BlockReason:
+        """Change, refuse or hold a new pod, after built-in admission and before quota.
+
+        A refused or held pod is passed again whenever the simulation is idle or a pod is deleted. To release it,
+        return it then. A replacement pod already has the changes made to its predecessor, so this must be
+        idempotent. Pods that have not been let through are in `world.requested`.
+
+        Returns:
+            The pod or a changed copy, a reason with `Stage.CREATE` to refuse it, or one with `Stage.HOLD` to keep it
+            from the scheduler. Reports put the name of the blocker before the reason's text.
+        """
+        return pod
+
+    @classmethod
+    def selects(cls, metadata: ObjectMeta) -> bool:
+        """Return whether `admit_pod` applies to a pod or pod template, as a webhook's selectors do.
+
+        It may depend on the namespace, labels and annotations. Other pods keep the bulk shortcuts.
+        """
+        return True

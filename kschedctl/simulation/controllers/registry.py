@@ -20,3 +20,13 @@ CONTROLLERS: Final[list[type[Controller]]] = [
     PersistentVolumeController,
     FargateScheduler,
 ]
+
+
+def has_hook(controller: type[Controller]) -> bool:
+    """Return whether a controller overrides `admit_pod`."""
+    return controller.admit_pod is not Controller.admit_pod
+
+
+def hook_controllers() -> list[type[Controller]]:
+    """Return the registered controllers that may change, refuse or hold new pods."""
+    return list(filter(has_hook, CONTROLLERS))

@@ -10,9 +10,11 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.cluster.group_members import GroupMembers
+from kschedctl.cluster.pods import PodRecord
 from kschedctl.run.entries import as_written
 from kschedctl.simulation.bulk.filling import Filling, Supply
 from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.nodes import start_nodes
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -86,8 +88,9 @@ class ClusterGrowth:
             if any(record is None for record in drawn):
                 filling.exhausted = True
                 return []
+            created = NewPods(session).admit(list(filter(None, drawn)))
             with Simulator.attach(session).fork() as fork:
-                for record in filter(None, drawn):
+                for record in (record for record in created if isinstance(record, PodRecord)):
                     GroupMembers.of(session.cluster).arrive(record)
                     fork.world.enqueue(as_written(record.pod), record)
                 fork.settle()

@@ -11,8 +11,10 @@ from kschedctl.cluster.mutation.fargate import fargate_node, pinned_to
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Decision
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_others
 from kschedctl.simulation.session import Session, placed_anew
+from kschedctl.simulation.task import BlockedDecision
 
 
 @contextmanager
@@ -22,6 +24,7 @@ def judging(
     """Yield a pod's decision, or `Invalid` if the API server would reject it, then restore the cluster.
 
     A new pod replaces an existing pod of the same name. A running pod is evaluated as if it were recreated.
+    If a controller refuses or holds the pod, the decision is a `BlockedDecision`.
 
     A group member is evaluated with its group unless `others` is None. `others` lists the new pods being
     evaluated, in order, including this one.
@@ -42,12 +45,23 @@ def judging(
                 evaluation = judging_new_member(session, pod, others or ())
             else:
                 evaluation = judging_member(session, pod)
-        elif isinstance(record := session.enter(pod) if isinstance(pod, Pod) else pod, Invalid):
-            evaluation = nullcontext(record)
-        else:
+        elif isinstance(record := _created(session, pod), PodRecord):
             evaluation = session.deciding(_prepared(session, record, is_new=record is not pod))
+        else:
+            evaluation = nullcontext(record)
         with evaluation as decision:
             yield decision
+
+
+def _created(session: Session, pod: Pod | PodRecord) -> PodRecord | Invalid | BlockedDecision:
+    """Create a new pod, or recreate a running one if a hook applies to it. A pending pod already exists."""
+    new_pods = NewPods(session)
+    if isinstance(pod, Pod):
+        return new_pods.enter([pod])[0]
+    if not (pod.pod.node_name and new_pods.selects(pod.pod)):
+        return pod
+    take_out(session, pod)
+    return new_pods.admit([session.cluster.add_pod(placed_anew(pod).pod)])[0]
 
 
 def _prepared(session: Session, record: PodRecord, *, is_new: bool) -> PodRecord:

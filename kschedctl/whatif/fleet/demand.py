@@ -17,6 +17,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.session import Session, placed_anew
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import pod_key
@@ -111,6 +112,7 @@ class SampleCluster:
         self._rows = np.array([cluster.nodes.row_of[name] for name in names], np.int64)
         self._existing = np.setdiff1d(np.arange(cluster.nodes.count), self._rows)
         self.nodes = [cluster.nodes.objects[row] for row in self._rows]
+        self._new_pods = NewPods(self._session)
         self._records: dict[str, PodRecord | None] = {}
         self._masks: dict[int, tuple[Mask, Mask]] = {}
         self._daemons = list(self._daemon_pods(world, set(names), bare.nodes))
@@ -251,7 +253,10 @@ class SampleCluster:
 
     def _enter(self, pod: Pod, *, existing: bool) -> PodRecord | None:
         admitted = self._session.admit(pod, existing=existing)
-        return None if isinstance(admitted, Invalid) else self._cluster.add_pod(admitted)
+        if isinstance(admitted, Invalid):
+            return None
+        (result,) = self._new_pods.admit([self._cluster.add_pod(admitted)])
+        return result if isinstance(result, PodRecord) else result.pod  # it may be released in the simulation
 
     def _usable(self, record: PodRecord) -> tuple[Mask, Mask]:
         if record.pod_class.template not in self._masks:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.admission.invalid import Invalid
 from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.run.entries import as_written
 from kschedctl.simulation.group_cycle import waiting_members
+from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_others
 from kschedctl.simulation.session import Session, placed_anew
 from kschedctl.simulation.simulator import Simulator
@@ -36,17 +36,18 @@ def scale_up_for_pod(
 def _pending_records(session: Session, pod: Pod | PodRecord, others: Sequence[Pod]) -> list[PodRecord]:
     """Make the pod pending, and return it with the pending members of its group."""
     together = waits_for_others(session, pod)
+    entered: Sequence[object]
     if isinstance(pod, PodRecord):
         if not pod.pod.node_name:
             return waiting_members(session, pod) if together else [pod]
         take_out(session, pod)
-        records = [session.cluster.add_pod(placed_anew(pod).pod)]
+        entered = NewPods(session).admit([session.cluster.add_pod(placed_anew(pod).pod)])
     else:
-        records = []
-        for new in (pod, *(other for other in others if together and other != pod)):
+        pods = (pod, *(other for other in others if together and other != pod))
+        for new in pods:
             take_out(session, session.find(new.namespace, new.name))
-            if not isinstance(record := session.enter(new), Invalid):
-                records.append(record)
+        entered = NewPods(session).enter(pods)
+    records = [record for record in entered if isinstance(record, PodRecord)]
     for record in records:
         GroupMembers.of(session.cluster).arrive(record)
     return waiting_members(session, records[0]) if together and records else records

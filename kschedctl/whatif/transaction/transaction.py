@@ -196,6 +196,8 @@ class Transaction(NodeChanges):
         """
         self._check_open()
         scope, task = self._rows(nodes), self._pending(pod)
+        if task.record is None and task.blocked is not None and task.outcome is not Outcome.INVALID:
+            raise UsageError(f"{task.name} does not reach the scheduler: {task.why}")
         if task.record is None:
             raise UsageError(f"the API server would reject {task.name}: {task.message}")
         if task.placed:  # by its spec.nodeName
@@ -309,6 +311,7 @@ class Transaction(NodeChanges):
         else:
             raise UsageError(f"pod {name} not found")
         self._simulator.informer.sync()
+        self._simulator.informer.creation.release_held()
         return task
 
     def _place(self, scope: Ints | None, task: Task, *, preempt: bool = False) -> PlacementAnswer:

@@ -1,0 +1,79 @@
+"""Passes new pods to the controllers that may change, refuse or hold them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.errors import EndlessError
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.pod import Pod
+from kschedctl.run.entries import as_written
+from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.world import World
+
+_MAX_ROUNDS = 10_000
+
+
+class PodHook(Protocol):
+    """The methods of `Controller` that decide about new pods."""
+
+    @classmethod
+    def selects(cls, metadata: ObjectMeta) -> bool:
+        """Return whether `admit_pod` applies."""
+
+    def admit_pod(self, pod: Pod, world: World) -> Pod | BlockReason:
+        """Return the pod to create, or why it is refused or held."""
+
+    def reconcile(self, world: World) -> None:
+        """React to changed objects."""
+
+    def on_idle(self, world: World) -> bool:
+        """Return whether the controller changed anything."""
+
+
+class PodHooks:
+    """The hooks of one simulation, in the order in which they act."""
+
+    def __init__(self, world: World, hooks: Iterable[PodHook] = ()) -> None:
+        self._world, self._hooks = world, list(hooks)
+
+    def selects(self, pod: AdmittedPod) -> bool:
+        """Return whether any hook applies to a pod."""
+        return bool(self._hooks) and any(hook.selects(pod.metadata) for hook in self._hooks)
+
+    def admit(self, pod: AdmittedPod) -> AdmittedPod | BlockReason:
+        """Return the pod with the hooks' changes, or the first refusal or hold. Its text names the blocker."""
+        session = self._world.session
+        assert session is not None
+        original = current = as_written(pod)
+        for hook in self._hooks:
+            result = hook.admit_pod(current, self._world) if hook.selects(current.metadata) else current
+            if isinstance(result, BlockReason):
+                return _naming_blocker(result, result.blocker or type(hook).__name__)
+            current = result
+        if current is original:
+            return pod
+        return replace(session.admission.admit_existing(current), source=pod.source, mutations=pod.mutations)
+
+    def run_until_idle(self) -> None:
+        """Let the hooks' controllers act without the scheduler, so that they can release the pods that they hold.
+
+        Raises:
+            EndlessError: They do not converge.
+        """
+        for _ in range(_MAX_ROUNDS):
+            for hook in self._hooks:
+                hook.reconcile(self._world)
+            if not sum(hook.on_idle(self._world) for hook in self._hooks):
+                return
+        raise EndlessError(f"the controllers are still changing the cluster after {_MAX_ROUNDS} rounds")
+
+
+def _naming_blocker(reason: BlockReason, blocker: object) -> BlockReason:
+    if reason.stage is Stage.HOLD:
+        return replace(reason, text=f"held by {blocker}: {reason.text}")
+    return replace(reason, text=f"admission by {blocker}, which rejects it ({reason.text})")
