@@ -10,12 +10,10 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.reports.caveats.not_judged import not_judged
 from kschedctl.whatif.capacity.capacity import MOST_SETS
 from kschedctl.writers.catalogue import CATALOGUE
 
 from .change_options import ChangeOptions
-from .errors import ExitCode
 from .option_groups import grouped
 from .options import (
     CandidateOptions,
@@ -30,7 +28,6 @@ from .ordered import OrderedVerb, option_order
 from .verb import HELP
 
 if TYPE_CHECKING:
-    from kschedctl.reports.capacity.model import Capacity
     from kschedctl.whatif.changes.changes import AddNode
 
 WRITERS = CATALOGUE["Capacity"].writers
@@ -133,7 +130,7 @@ def capacity(
     from kschedctl.whatif.evaluation.references import resolve_reference
 
     from .inputs import load_cluster, split_arguments
-    from .output import emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
     from .timings import measuring
 
@@ -143,15 +140,19 @@ def capacity(
     texts = changes.texts(option_order(context))
     with measuring(timing) as timings, progressing(report) as observer:
         loaded = load_cluster(
-            cluster, scheduler, observer, beside=paths, namespace=candidates.namespace, timings=timings
+            cluster,
+            scheduler,
+            observer,
+            beside=paths,
+            namespace=candidates.namespace,
+            timings=timings,
+            allowed=report.allowed,
         )
         question = CapacityQuestion(
-            manifests=paths,
+            **changes.change_set(texts, paths, candidates.namespace),
             references=[
                 str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references
             ],
-            changes=changes.parse(texts, candidates.namespace),
-            change_texts=changes.change_texts(texts),
             proportions=[] if proportions == _REPLICAS else _proportions(proportions),
             by_replicas=proportions == _REPLICAS,
             limit=limit,
@@ -159,19 +160,10 @@ def capacity(
             shapes=wanted.shapes(),
             headroom=[parse_headroom(text) for text in headroom or []],
             place_pending=pending,
-            namespace=candidates.namespace,
         )
         answer = ask(loaded, question, stdin=sys.stdin.buffer, observer=observer)
     emit_pieces(write([answer], look_of(report)), report)
-    return with_caveats(exit_code(answer), [answer.cluster], report)
-
-
-def exit_code(answer: Capacity) -> ExitCode:
-    """Return YES if the target fits, or one replica if there is no target."""
-    enough = answer.sets > 0 if answer.target is None else not answer.target.missing
-    if enough:
-        return ExitCode.YES
-    return ExitCode.FAILED if not_judged(answer.cluster) else ExitCode.NO
+    return exit_code(answer, report)
 
 
 def _proportions(text: str) -> list[int]:

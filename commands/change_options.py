@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 
 import typer
 from msgspec import Struct
@@ -19,6 +19,21 @@ if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change
 
 Texts = list[str] | None
+
+
+class ChangeSetFields(TypedDict):
+    """The arguments of `ChangeSet`."""
+
+    manifests: Sequence[str]
+    namespace: str | None
+    changes: Sequence[Change]
+    change_texts: Sequence[str] | None
+
+
+class SimulationFields(ChangeSetFields):
+    """The arguments of `SimulationOptions` that `ChangeOptions` sets."""
+
+    rollout: RolloutMode
 
 
 def _option(kind: str, description: str) -> Any:
@@ -91,6 +106,23 @@ class ChangeOptions(Struct, frozen=True):
         from kschedctl.whatif.changes.change_text import told_change
 
         return [told_change(kind, text, self._context(None)) for kind, text in texts]
+
+    def change_set(
+        self, texts: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
+    ) -> ChangeSetFields:
+        """Return the request fields that every simulating command has. See `parse` for the errors."""
+        return {
+            "manifests": paths,
+            "namespace": namespace,
+            "changes": self.parse(texts, namespace),
+            "change_texts": self.change_texts(texts),
+        }
+
+    def simulation(
+        self, texts: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
+    ) -> SimulationFields:
+        """Like `change_set`, for the commands whose request is a `SimulationOptions`."""
+        return {**self.change_set(texts, paths, namespace), "rollout": self.rollout}
 
     def _context(self, namespace: str | None) -> ChangeContext:
         from kschedctl.whatif.changes.change_context import ChangeContext

@@ -21,7 +21,7 @@ from .ordered import OrderedVerb, option_order
 from .verb import HELP
 
 if TYPE_CHECKING:
-    from kschedctl.reports.compare.model import SideBySide
+    pass
 
 WRITERS = CATALOGUE["SideBySide"].writers
 
@@ -128,13 +128,14 @@ def compare(
 
     Runs the simulation twice. The --to-* options and cluster changes apply only to the second run.
 
-    Exit codes: 0 the runs were compared, 1 they differ and --fail-on-change is set, 2 error or no verdict.
+    Exit codes: 0 the runs were compared, 1 a check blocks one, or they differ and --fail-on-change is set, 2 error
+    or no verdict.
     """
     from kschedctl.questions.compare import ComparisonQuestion
     from kschedctl.questions.compare import compare as ask
 
     from .inputs import load_cluster
-    from .output import emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
 
     write = writer_for(WRITERS, report.output)
@@ -142,30 +143,25 @@ def compare(
     paths = candidates.paths(manifests)
     labels = ("now", other.label(changed=bool(texts)))
     with progressing(report) as observer:
-        first = load_cluster(cluster, scheduler, observer, beside=paths, namespace=candidates.namespace)
+        first = load_cluster(
+            cluster, scheduler, observer, beside=paths, namespace=candidates.namespace, allowed=report.allowed
+        )
         second = load_cluster(
             other.cluster_like(cluster),
             other.scheduler_like(scheduler),
             observer,
             beside=[*paths, *(other.to_cluster or ())],
             namespace=candidates.namespace,
+            allowed=report.allowed,
         )
         question = ComparisonQuestion(
-            manifests=paths,
-            changes=changes.parse(texts, candidates.namespace),
-            change_texts=changes.change_texts(texts),
+            **changes.simulation(texts, paths, candidates.namespace),
             labels=labels,
             anew=anew,
-            rollout=changes.rollout,
             preemption=preemption,
-            namespace=candidates.namespace,
         )
         stdin = sys.stdin.buffer.read() if "-" in paths else b""
         answer = ask(first, second, question, stdin=stdin, observer=observer)
     emit_pieces(write([answer], look_of(report)), report)
-    return with_caveats(exit_code(answer, fail_on_change=fail_on_change), [answer.cluster], report)
-
-
-def exit_code(answer: SideBySide, *, fail_on_change: bool) -> ExitCode:
-    """Return NO only if the runs differ and `--fail-on-change` is set."""
-    return ExitCode.NO if fail_on_change and not answer.same else ExitCode.YES
+    code = exit_code(answer, report)
+    return ExitCode.NO if code is ExitCode.YES and fail_on_change and not answer.same else code

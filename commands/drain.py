@@ -11,7 +11,6 @@ from kschedctl.simulation.modes import EffectsModel
 from kschedctl.writers.catalogue import CATALOGUE
 
 from .change_options import ChangeOptions
-from .errors import ExitCode
 from .option_groups import grouped
 from .options import (
     ClusterOptions,
@@ -134,7 +133,7 @@ def drain(
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
     from .inputs import load_cluster
-    from .output import emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
     from .timings import measuring
 
@@ -147,11 +146,10 @@ def drain(
     write = writer_for(WRITERS, report.output)
     texts = changes.texts(option_order(context))
     with measuring(timing) as timings, progressing(report) as observer:
-        loaded = load_cluster(cluster, scheduler, observer, timings=timings)
+        loaded = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed)
         question = DrainQuestion(
             nodes=targets,
-            changes=changes.parse(texts, namespace),
-            change_texts=changes.change_texts(texts),
+            **changes.simulation(texts, (), namespace),
             force=force,
             preemption=preemption,
             effects=effects,
@@ -165,5 +163,4 @@ def drain(
         )
         answer = ask(loaded, question, observer=observer)
     emit_pieces(write([answer], look_of(report)), report)
-    code = ExitCode.YES if answer.possible else ExitCode.FAILED if answer.undecided else ExitCode.NO
-    return with_caveats(code, [answer.cluster], report)
+    return exit_code(answer, report)

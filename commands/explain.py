@@ -134,7 +134,7 @@ def explain(
     Pass a manifest, or name a pod or workload in the cluster. A running pod is evaluated as if it were
     recreated. For a workload, one additional replica is evaluated.
 
-    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable, 2 error or no verdict.
+    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error or no verdict.
     """
     from kschedctl.advice.limits import FULL, brief_for
     from kschedctl.questions.explain import explain_question
@@ -152,7 +152,7 @@ def explain(
         from .versions import tell_of_versions
 
         answers_of_both = asked_in_versions(
-            pods or [], candidates, cluster, scheduler, versions, observer, prepared, selector
+            pods or [], candidates, cluster, scheduler, versions, observer, prepared, selector, report.allowed
         )
         return tell_of_versions(answers_of_both, report)
     write = writer_for(WRITERS, report.output)
@@ -169,6 +169,7 @@ def explain(
             selector=selector,
             timings=timings,
             with_not_started=True,
+            allowed=report.allowed,
         )
         count = found.question[0].cluster.session.cluster.nodes.count if found.question else 0
         limits = FULL if suggestions.suggest else brief_for(len(found.question), count)
@@ -181,4 +182,4 @@ def explain(
                 rooms=report.tells_nodes and not found.pending,
             )
         )
-        return tell(found, chain(answers, found.not_started), write, explained, {"Scheduled"}, report)
+        return tell(found, chain(answers, found.not_started), write, explained, report)

@@ -15,7 +15,6 @@ from kschedctl.parallel import Workers
 from kschedctl.writers.catalogue import CATALOGUE
 from kschedctl.writers.formats import Format, Look
 
-from .errors import ExitCode
 from .option_groups import grouped
 from .options import (
     FOLDER_VARIABLE,
@@ -33,7 +32,6 @@ from .verb import HELP, Verb
 
 if TYPE_CHECKING:
     from kschedctl.questions.cluster import Cluster
-    from kschedctl.reports.gate.model import Gate
 
 WRITERS = CATALOGUE["Gate"].writers
 
@@ -83,12 +81,13 @@ def gate(
 
     --cluster applies to scenarios that name no cluster. -f and -k apply to scenarios that name no manifests.
 
-    Exit codes: 0 all expectations are met, 1 an expectation fails, 2 a scenario could not run or has no verdict.
+    Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
+    run or has no verdict.
     """
     from kschedctl.questions.gate import gate as run_gate
 
     from .inputs import check_stdin, load_cluster, scheduling_options
-    from .output import allowing, emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
 
     write = writer_for(WRITERS, report.output)
@@ -99,7 +98,7 @@ def gate(
 
         def load(paths: tuple[str, ...]) -> Cluster:
             given = ClusterOptions([Path(path) for path in paths]) if paths else cluster
-            return load_cluster(given, scheduler, observer)
+            return load_cluster(given, scheduler, observer, allowed=report.allowed)
 
         answer = run_gate(
             files,
@@ -114,23 +113,7 @@ def gate(
     for to_file, path in outputs:
         _write(path, to_file([answer], Look(width=120, allowed_caveats=look_of(report).allowed_caveats)))
     emit_pieces(write([answer], look_of(report)), report)
-    clusters = [
-        allowing(s.simulation.cluster, s.allowed_caveats)
-        for s in answer.scenarios
-        if s.simulation is not None
-    ]
-    return with_caveats(exit_code(answer), clusters, report)
-
-
-def exit_code(answer: Gate) -> ExitCode:
-    """Return the exit code of the worst scenario. A pod that the API server would reject is an error."""
-    refused = any(
-        s.simulation is not None and (s.simulation.failed or (s.simulation.not_judged and not s.passed))
-        for s in answer.scenarios
-    )
-    if answer.errors or refused:
-        return ExitCode.FAILED
-    return ExitCode.YES if answer.passed else ExitCode.NO
+    return exit_code(answer, report)
 
 
 def _output(text: str) -> tuple[Format, Path]:

@@ -48,6 +48,7 @@ def load_cluster(
     every_failure: bool = False,
     namespace: str | None = None,
     timings: Timings | None = None,
+    allowed: Sequence[str] = (),
 ) -> Cluster:
     """Load the cluster from files, the live cluster, or both.
 
@@ -59,6 +60,7 @@ def load_cluster(
         every_failure: Run every filter on every node instead of stopping at the first failure.
         namespace: The namespace to list if cluster-wide listing is forbidden.
         timings: Collects plugin timings.
+        allowed: The ids of the accepted caveats.
 
     Raises:
         KschedError: The options conflict, or the cluster or configuration is invalid.
@@ -77,6 +79,7 @@ def load_cluster(
         every_failure=every_failure,
         namespace=namespace,
         timings=timings,
+        allowed=allowed,
     )
     return found[0]
 
@@ -91,6 +94,7 @@ def load_clusters(
     every_failure: bool = False,
     namespace: str | None = None,
     timings: Timings | None = None,
+    allowed: Sequence[str] = (),
 ) -> list[Cluster]:
     """Read the cluster once and return it with each scheduler version (see `load_cluster`)."""
     check_stdin(cluster, scheduler, beside)
@@ -101,7 +105,10 @@ def load_clusters(
     options = replace(scheduling_options(scheduler, every_failure=every_failure), timings=timings)
     with_autoscaling = _autoscaling(scheduler)
     loaded, source = _load(cluster, namespace, observer, read)
-    found = [with_autoscaling(Cluster.of(loaded, source, one, options)) for one in written]
+    found = [
+        with_autoscaling(Cluster.of(loaded, source, one, options)).with_allowed_caveats(*allowed)
+        for one in written
+    ]
     if len(source) > len(cluster.cluster or ()) and (origin := loaded.snapshots[-1].origin):
         found = [replace(one, live_context=origin.context or "") for one in found]
     if cluster.pod_templates is not None:
@@ -113,7 +120,7 @@ def load_clusters(
 
 
 def cluster_maker(
-    cluster: ClusterOptions, scheduler: SchedulerOptions, observer: Observer
+    cluster: ClusterOptions, scheduler: SchedulerOptions, observer: Observer, allowed: Sequence[str] = ()
 ) -> Callable[[tuple[str, ...], WrittenScheduler], Cluster]:
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
     options, with_autoscaling = scheduling_options(scheduler), _autoscaling(scheduler)
@@ -125,7 +132,7 @@ def cluster_maker(
         if paths not in read:
             given = ClusterOptions([Path(path) for path in paths]) if paths else cluster
             read[paths] = _load(given, None, observer, written)
-        found = with_autoscaling(Cluster.of(*read[paths], written, options))
+        found = with_autoscaling(Cluster.of(*read[paths], written, options)).with_allowed_caveats(*allowed)
         asked = bool(found.scheduler.extenders)
         if asked not in transports:
             transports[asked] = transport_of(scheduler, found.scheduler)

@@ -14,7 +14,6 @@ from msgspec.structs import fields, force_setattr
 
 from kschedctl.errors import UsageError
 from kschedctl.framework.versions import DEFAULT, SUPPORTED
-from kschedctl.reports.caveats.registry import check_caveat_id
 from kschedctl.scheduling.options import Sampling, TieBreak
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.writers.formats import Format
@@ -392,16 +391,21 @@ class ReportOptions(PageOptions, frozen=True):
     )
     allow_caveat: Annotated[
         list[str] | None,
-        typer.Option(
-            "--allow-caveat", metavar="ID", help="Accept this caveat under --strict-caveats. Can be repeated."
-        ),
+        typer.Option("--allow-caveat", metavar="ID", help="Accept this blocker or unknown; repeatable."),
     ] = None
 
     def __post_init__(self) -> None:
         """Reject unknown caveat ids."""
         super().__post_init__()
-        for name in self.allow_caveat or ():
+        for name in self.allowed:
+            from kschedctl.findings.registry import check_caveat_id  # slow to import
+
             check_caveat_id(name)
+
+    @property
+    def allowed(self) -> list[str]:
+        """The ids of the accepted caveats."""
+        return self.allow_caveat or []
 
 
 class TimingOptions(Struct, frozen=True):

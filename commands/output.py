@@ -5,18 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import sys
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Final, TypeVar
 
-from msgspec.structs import replace
-
 from kschedctl.errors import UsageError
 from kschedctl.observer import Observer
-from kschedctl.reports.caveats.cluster import OTHER_VERSION
-from kschedctl.reports.caveats.not_judged import not_judged
-from kschedctl.reports.caveats.registry import CORRECTIONS
-from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, worst_answer
 from kschedctl.writers.formats import Format, Look
 
 from .errors import ExitCode
@@ -27,6 +22,12 @@ from .streams import use_utf8
 W = TypeVar("W")
 _TERMINAL_FORMATS: Final = (Format.TABLE, Format.WIDE)
 """Formats that follow the encoding of the terminal. All others are UTF-8."""
+_EXIT_CODES: Final = {
+    "yes": ExitCode.YES,
+    "no": ExitCode.NO,
+    "undecided": ExitCode.FAILED,
+    "error": ExitCode.FAILED,
+}
 _WIDEST: Final = 1_000
 """Maximum table width. A larger COLUMNS would only add padding."""
 _UNBROKEN: Final = 100_000
@@ -86,44 +87,53 @@ def writer_for(writers: Mapping[Format, Callable[[], W]], wanted: Format) -> W:
     return writers[wanted]()
 
 
-def with_caveats(code: ExitCode, clusters: Iterable[ClusterSummary], options: ReportOptions) -> ExitCode:
-    """Return `code`, or FAILED if `--strict-caveats` is set and a caveat that is not allowed could change the verdict.
+class ReportedAnswers:
+    """Collects what the exit code depends on, without keeping the reports."""
 
-    Pods that could not be evaluated and version mismatches go to stderr, so that `-q` cannot hide them.
-    """
-    clusters = list(clusters)
-    unjudged = dict.fromkeys(text for cluster in clusters for text in not_judged(cluster))
-    for text in unjudged:
-        say(text, "error" if code is ExitCode.FAILED else "warning")
-    if unjudged:
-        say("`kschedctl snapshot rbac` prints the required permissions", "hint")
-    if options.quiet:
-        others = (c.message for cluster in clusters for c in cluster.caveats if c.code == OTHER_VERSION)
-        for text in dict.fromkeys(others):
+    def __init__(self, reports: Iterable[Report] = ()) -> None:
+        self._answers: set[SimulatedAnswer] = set()
+        self._caveats: dict[Caveat, None] = {}
+        for report in reports:
+            self.add(report)
+
+    def add(self, report: Report) -> None:
+        """Count a report."""
+        self._answers.add(report.simulated_answer())
+        self._caveats.update(dict.fromkeys(report.all_caveats()))
+
+    def exit_code(self, options: ReportOptions) -> ExitCode:
+        """Return the exit code of the worst report. In strict mode, an unknown leaves no answer unless a check blocks.
+
+        Pods that could not be evaluated and version mismatches go to stderr, so that `-q` cannot hide them.
+        """
+        answer, is_blocked = worst_answer(self._answers), any(caveat.blocks for caveat in self._caveats)
+        code = ExitCode.NO if is_blocked and answer != "error" else _EXIT_CODES[answer]
+        unevaluated = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
+        for text in unevaluated:
+            say(text, "error" if code is ExitCode.FAILED else "warning")
+        if unevaluated:
+            say("`kschedctl snapshot rbac` prints the required permissions", "hint")
+        for text in dict.fromkeys(
+            c.message for c in self._caveats if options.quiet and c.code == "other-version"
+        ):
             say(text, "warning")
-    grave = [
-        caveat
-        for cluster in clusters
-        for caveat in cluster.caveats
-        if caveat.may_change_answer and caveat.code not in (options.allow_caveat or ())
-    ]
-    if not options.strict_caveats or not grave:
-        return code
-    for text in dict.fromkeys(map(_strict_error, grave)):
-        say(text, "error")
-    return ExitCode.FAILED
+        unknowns = [caveat for caveat in self._caveats if caveat.is_open]
+        if not options.strict_caveats or not unknowns or is_blocked:
+            return code
+        for text in dict.fromkeys(map(_strict_error, unknowns)):
+            say(text, "error")
+        return ExitCode.FAILED
+
+
+def exit_code(report: Report, options: ReportOptions) -> ExitCode:
+    """Return the exit code for one report."""
+    return ReportedAnswers([report]).exit_code(options)
 
 
 def _strict_error(caveat: Caveat) -> str:
     if caveat.code == "unknown-fields":  # a warning has already named each field
-        return f"the answer may be wrong (caveat {caveat.code}). {CORRECTIONS[caveat.code]}"
+        return f"the answer may be wrong (caveat {caveat.code}). {caveat.next_step}"
     return f"the answer may be wrong: {caveat.message} (to accept: --allow-caveat {caveat.code})"
-
-
-def allowing(cluster: ClusterSummary, ids: Collection[str]) -> ClusterSummary:
-    """Return a summary for `with_caveats` in which the caveats with these ids do not count."""
-    caveats = [replace(c, may_change_answer=False) if c.code in ids else c for c in cluster.caveats]
-    return replace(cluster, caveats=caveats)
 
 
 def observer_for(options: ReportOptions) -> Observer:

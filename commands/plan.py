@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import TYPE_CHECKING, Annotated, Final, TypedDict
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.reports.caveats.not_judged import not_judged
-from kschedctl.simulation.modes import FailMode, RolloutMode
+from kschedctl.simulation.modes import FailMode
 from kschedctl.writers.catalogue import CATALOGUE
 
-from .change_options import ChangeOptions
-from .errors import ExitCode
+from .change_options import ChangeOptions, SimulationFields
 from .option_groups import grouped
 from .options import (
     CandidateOptions,
@@ -30,14 +28,11 @@ from .ordered import OrderedVerb, option_order
 from .verb import HELP
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from kschedctl.observer import Observer
     from kschedctl.questions.cluster import Cluster
     from kschedctl.reports.consolidation.model import Consolidation
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.whatif.capacity.headroom import Headroom
-    from kschedctl.whatif.changes.changes import Change
 
 WRITERS = CATALOGUE["NodePlan"].writers
 
@@ -161,7 +156,7 @@ def plan(
     from kschedctl.whatif.capacity.headroom import parse_headroom
 
     from .inputs import load_cluster
-    from .output import emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
 
     _check(prices, smaller, scheduler)
@@ -171,35 +166,33 @@ def plan(
     survived = {kind: room.survived(kind) for kind in ("nodes", "zones")}
     beside = [*filter(None, [prices.catalogue]), *paths]
     with progressing(report) as observer:
-        loaded = load_cluster(cluster, scheduler, observer, beside=beside, namespace=candidates.namespace)
+        loaded = load_cluster(
+            cluster,
+            scheduler,
+            observer,
+            beside=beside,
+            namespace=candidates.namespace,
+            allowed=report.allowed,
+        )
         asked: _Asked = {
-            "manifests": paths,
-            "changes": changes.parse(texts, candidates.namespace),
-            "change_texts": changes.change_texts(texts),
+            **changes.simulation(texts, paths, candidates.namespace),
             "headroom": [parse_headroom(text) for text in room.headroom or []],
             "survive_nodes": survived["nodes"],
             "survive_zones": survived["zones"],
-            "namespace": candidates.namespace,
             "fail_mode": changes.fail_mode,
-            "rollout": changes.rollout,
         }
         answer = _answer(loaded, asked, prices, smaller, observer, ignore_pending=ignore_pending)
     emit_pieces(write([answer], look_of(report)), report)
-    return with_caveats(exit_code(answer), [answer.cluster], report)
+    return exit_code(answer, report)
 
 
-class _Asked(TypedDict):
+class _Asked(SimulationFields):
     """Arguments shared by `PlanQuestion` and `ConsolidationQuestion`."""
 
-    manifests: list[str]
-    changes: list[Change]
-    change_texts: Sequence[str] | None
     headroom: list[Headroom]
     survive_nodes: int
     survive_zones: int
-    namespace: str | None
     fail_mode: FailMode
-    rollout: RolloutMode
 
 
 def _answer(
@@ -244,10 +237,3 @@ def _check(prices: PriceOptions, smaller: ShrinkOptions, scheduler: SchedulerOpt
             "--catalogue is required unless --shrink is set",
             hint="Pass a file of node types and prices with --catalogue FILE or --instance-types FILE.",
         )
-
-
-def exit_code(answer: NodePlan | Consolidation) -> ExitCode:
-    """Return YES if a plan was found."""
-    if answer.possible:
-        return ExitCode.YES
-    return ExitCode.FAILED if not_judged(answer.cluster) else ExitCode.NO

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from io import BytesIO
 from typing import TYPE_CHECKING, BinaryIO, Generic, TypeVar
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import names_text
@@ -22,12 +22,11 @@ from kschedctl.questions.ask import (
     questions_of_resizes,
 )
 from kschedctl.questions.explain import explain_not_started
-from kschedctl.reports.caveats.made_up import PodReport, practical_outcome
-from kschedctl.reports.caveats.not_judged import not_judged
 from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.overview import HeadlineOf, overview_document
+from kschedctl.reports.model import Report
 from kschedctl.reports.tone import Tone
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.evaluation.equal_pods import equal_pods
@@ -38,21 +37,16 @@ from .change_options import PreparedChanges
 from .errors import ExitCode
 from .inputs import load_cluster, load_clusters, split_arguments
 from .options import CandidateOptions, ClusterOptions, ReportOptions, SchedulerOptions
-from .output import emit_pieces, look_of, with_caveats
+from .output import ReportedAnswers, emit_pieces, look_of
 
 if TYPE_CHECKING:
     from kschedctl.cluster.pods import PodRecord
     from kschedctl.framework.timings import Timings
     from kschedctl.observer import Observer
     from kschedctl.questions.cluster import Cluster
-    from kschedctl.reports.model import ClusterSummary
     from kschedctl.reports.versions.model import ExplanationVersions
 
-_NO_ANSWER = ("Invalid", "Error")
-_NOT_JUDGED = "NotJudged"
-
-
-A = TypeVar("A", bound=PodReport)
+A = TypeVar("A", bound=Report)
 
 
 class PodArguments(Struct, frozen=True):
@@ -85,13 +79,11 @@ class _Recorded(Struct, Generic[A], frozen=True):
     """Passes results to the writer and records what the exit code depends on."""
 
     answers: Iterable[A]
-    outcomes: list[str] = field(default_factory=list)
-    clusters: list[ClusterSummary] = field(default_factory=list)
+    verdicts: ReportedAnswers
 
     def __iter__(self) -> Iterator[A]:
         for answer in self.answers:
-            self.outcomes.append(_NOT_JUDGED if not_judged(answer.cluster) else practical_outcome(answer))
-            self.clusters.append(answer.cluster)
+            self.verdicts.add(answer)
             yield answer
 
 
@@ -108,6 +100,7 @@ def asked_for(
     timings: Timings | None = None,
     with_not_started: bool = False,
     with_resizes: bool = False,
+    allowed: Sequence[str] = (),
 ) -> PodArguments:
     """Load the cluster and select pods by manifest, name or label. The default is all pending pods.
 
@@ -123,6 +116,7 @@ def asked_for(
         every_failure=every_failure,
         namespace=_fallback_namespace(candidates),
         timings=timings,
+        allowed=allowed,
     )
     loaded = changes.made_in(loaded, candidates.namespace, candidates=bool(paths))
     namespace = None if candidates.all_namespaces else candidates.namespace
@@ -151,6 +145,7 @@ def asked_in_versions(
     observer: Observer,
     changes: PreparedChanges,
     selector: str | None = None,
+    allowed: Sequence[str] = (),
 ) -> list[ExplanationVersions]:
     """Select pods as `asked_for` does and explain them with two scheduler versions."""
     from kschedctl.questions.versions import api_changes_of, explain_in_versions, questions_of_both_pending
@@ -164,6 +159,7 @@ def asked_in_versions(
         beside=paths,
         every_failure=True,
         namespace=_fallback_namespace(candidates),
+        allowed=allowed,
     )
     before, after = (
         changes.made_in(one, candidates.namespace, candidates=bool(paths)) for one in (before, after)
@@ -262,10 +258,9 @@ def tell(
     answers: Iterable[A],
     write: Writer[A],
     headline: HeadlineOf,
-    yes: Collection[str],
     report: ReportOptions,
 ) -> ExitCode:
-    """Print the results and return the exit code. `yes` lists the outcomes that count as success.
+    """Print the results and return the exit code.
 
     A list of several pending pods starts with an overview.
     """
@@ -280,16 +275,6 @@ def tell(
         if first.cluster.autoscales and (scale_up := first.scale_up()):
             summary, text = scale_up.summarize(summary), f"{text} (with autoscaling)"
         above = [overview_document(overview, text, summary)]
-    recorded = _Recorded(answers)
+    recorded = _Recorded(answers, ReportedAnswers())
     emit_pieces(write(recorded, look_of(report), above), report)
-    return with_caveats(exit_code(recorded.outcomes, yes), recorded.clusters, report)
-
-
-def exit_code(outcomes: Sequence[str], yes: Collection[str]) -> ExitCode:
-    """Return the exit code of the worst outcome. A definite no outranks a pod that was not evaluated."""
-    if any(outcome in _NO_ANSWER for outcome in outcomes):
-        return ExitCode.FAILED
-    left = [outcome for outcome in outcomes if outcome not in yes]
-    if not left:
-        return ExitCode.YES
-    return ExitCode.NO if any(outcome != _NOT_JUDGED for outcome in left) else ExitCode.FAILED
+    return recorded.verdicts.exit_code(report)

@@ -65,7 +65,7 @@ def preempt(
 
     Select pods as for explain. The real cluster is never modified.
 
-    Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending, 2 error or no verdict.
+    Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error or no verdict.
     """
     from kschedctl.questions.preempt import preempt_question
     from kschedctl.reports.explain.overview import preempted
@@ -86,13 +86,13 @@ def preempt(
             selector=selector,
             timings=timings,
             with_resizes=True,
+            allowed=report.allowed,
         )
         rooms = (report.tells_nodes or not report.quiet) and not found.pending
         answers = found.answers(partial(preempt_question, rooms=rooms))
-        yes = {"Scheduled", "Preempts"}
         if graph is None:
-            return tell(found, answers, write, preempted, yes, report)
+            return tell(found, answers, write, preempted, report)
         from kschedctl.reports.preempt.graph import graph_of_answers
 
         with graph_of_answers(graph) as passed:
-            return tell(found, passed(answers), write, preempted, yes, report)
+            return tell(found, passed(answers), write, preempted, report)

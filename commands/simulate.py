@@ -11,12 +11,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.simulation.modes import EffectsModel, QueueMode, RolloutMode
+from kschedctl.simulation.modes import EffectsModel, QueueMode
 from kschedctl.writers.catalogue import CATALOGUE
 
 from .change_options import ChangeOptions
 from .durations import parse_seconds
-from .errors import ExitCode
 from .option_groups import grouped
 from .options import (
     CandidateOptions,
@@ -137,14 +136,14 @@ def simulate(
     Manifests are applied first, then the changes in command-line order. A manifest replaces an existing
     workload of the same name. The real cluster is never modified.
 
-    Exit codes: 0 all pods are scheduled, 1 some stay pending, 2 error or no verdict.
+    Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error or no verdict.
     """
     from kschedctl.questions.scheduler import versions_in
     from kschedctl.questions.simulate import simulate as ask
     from kschedctl.questions.versions import simulate_in_versions
 
     from .inputs import load_clusters
-    from .output import emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
     from .timings import measuring
     from .versions import tell_of_versions
@@ -154,7 +153,7 @@ def simulate(
     paths = candidates.paths(manifests)
     written = _scenario(scenario)
     if written is not None:
-        from kschedctl.reports.caveats.allowed import allowed_by
+        from kschedctl.questions.gate import allowed_by
 
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(written)])
     versions = versions_in(scheduler.kubernetes_version)
@@ -167,10 +166,13 @@ def simulate(
             beside=[scenario, replay.arrivals, *paths],
             namespace=candidates.namespace,
             timings=timings,
+            allowed=report.allowed,
         )
-        question = _with_scenario(
-            written, _question(paths, candidates.namespace, changes, texts, attempts, replay)
-        )
+        question = _question(paths, candidates.namespace, changes, texts, attempts, replay)
+        if written is not None:
+            from kschedctl.questions.gate import question_of
+
+            question = question.over(question_of(written))
         if versions is not None:
             stdin = sys.stdin.buffer.read() if "-" in (*paths, replay.arrivals) else b""
             both = simulate_in_versions((loaded[0], loaded[1]), question, stdin, observer)
@@ -179,7 +181,7 @@ def simulate(
         if timings is not None:
             timings.pending = queues(answer)
     emit_pieces(write([answer], look_of(report)), report)
-    return with_caveats(exit_code(answer), [answer.cluster], report)
+    return exit_code(answer, report)
 
 
 def queues(answer: Simulation) -> dict[str, int]:
@@ -188,13 +190,6 @@ def queues(answer: Simulation) -> dict[str, int]:
     for group in answer.pending:
         left[_QUEUES.get(group.outcome, "unschedulable")] += group.count
     return left
-
-
-def exit_code(answer: Simulation) -> ExitCode:
-    """Return the exit code of the worst outcome."""
-    if answer.failed or (answer.undecided and not answer.fits):
-        return ExitCode.FAILED
-    return ExitCode.YES if answer.fits else ExitCode.NO
 
 
 def _scenario(path: str | None) -> Scenario | None:
@@ -224,11 +219,7 @@ def _question(
     from kschedctl.questions.simulate import SimulationQuestion
 
     return SimulationQuestion(
-        manifests=paths,
-        changes=changes.parse(texts, namespace),
-        change_texts=changes.change_texts(texts),
-        rollout=changes.rollout,
-        namespace=namespace,
+        **changes.simulation(texts, paths, namespace),
         single_pass=attempts.single_pass,
         effects=attempts.effects,
         timeline=attempts.timeline,
@@ -238,24 +229,6 @@ def _question(
         preemption=attempts.preemption,
         detail=attempts.detail,
         ignore_pending=attempts.ignore_pending,
-    )
-
-
-def _with_scenario(written: Scenario | None, asked: SimulationQuestion) -> SimulationQuestion:
-    """Merge a scenario into the request. The scenario's manifests and changes come first."""
-    if written is None:
-        return asked
-    return replace(
-        asked,
-        manifests=[*written.manifests, *asked.manifests],
-        changes=[*written.parsed_changes(), *asked.changes],
-        change_texts=[*written.change_texts(), *(asked.change_texts or ())],
-        rollout=written.rollout if asked.rollout is RolloutMode.ROLLING else asked.rollout,
-        ignore_pending=asked.ignore_pending or written.ignore_pending,
-        namespace=asked.namespace or written.namespace,
-        single_pass=asked.single_pass or written.single_pass,
-        effects=asked.effects if asked.effects is EffectsModel.IMMEDIATE else written.effects,
-        preemption=asked.preemption and written.preemption,
     )
 
 

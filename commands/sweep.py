@@ -14,13 +14,12 @@ from kschedctl.errors import UsageError
 from kschedctl.parallel import Backend, Workers
 from kschedctl.writers.catalogue import CATALOGUE
 
-from .errors import ExitCode
 from .option_groups import grouped
 from .options import FOLDER_VARIABLE, ClusterOptions, IgnorePending, ReportOptions, SchedulerOptions, formats
 from .verb import HELP, Verb
 
 if TYPE_CHECKING:
-    from kschedctl.reports.sweep.model import SweepReport
+    pass
 
 WRITERS = CATALOGUE["SweepReport"].writers
 
@@ -119,7 +118,7 @@ def sweep(
     from kschedctl.reports.sweep.model import SweepMap
 
     from .inputs import check_stdin, cluster_maker, written_of
-    from .output import allowing, emit_pieces, look_of, with_caveats, writer_for
+    from .output import emit_pieces, exit_code, look_of, writer_for
     from .progress import progressing
 
     write = writer_for(WRITERS, report.output)
@@ -140,18 +139,11 @@ def sweep(
     with progressing(report) as observer:
         answer = ask(
             file,
-            cluster_maker(cluster, scheduler, observer),
+            cluster_maker(cluster, scheduler, observer, report.allowed),
             question,
             scheduler=written_of(scheduler),
             stdin=sys.stdin.buffer,
             observer=observer,
         )
     emit_pieces(write([answer], look_of(report)), report)
-    return with_caveats(exit_code(answer), [allowing(answer.cluster, answer.allowed_caveats)], report)
-
-
-def exit_code(answer: SweepReport) -> ExitCode:
-    """Return the exit code of the worst scenario."""
-    if answer.errors or any(trial.undecided for trial in answer.trials):
-        return ExitCode.FAILED
-    return ExitCode.NO if answer.failed else ExitCode.YES
+    return exit_code(answer, report)

@@ -7,14 +7,15 @@ from typing import Any, BinaryIO, Final, Protocol
 
 import kschedctl
 from kschedctl import Change, Cluster
+from kschedctl._compat.caveats import with_caveats_of_run
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import adds_nodes
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.ask import PodQuestion
 from kschedctl.questions.explain import explain_question
-from kschedctl.questions.heads import adds_nodes, with_caveats_of_run
 from kschedctl.questions.preempt import preempt_question
 from kschedctl.reports.capacity.model import Capacity
-from kschedctl.reports.caveats.kinds_read import Effects
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation

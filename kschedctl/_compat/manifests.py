@@ -10,7 +10,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.whatif.evaluation.candidates import PodCandidates, candidates_of
 from kschedctl.whatif.manifests import Release, load_release
 from kschedctl.whatif.scenarios import expectations as current
-from kschedctl.whatif.scenarios.checks import Check
+from kschedctl.whatif.scenarios.checks import ExpectationResult
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, key_of
@@ -23,7 +23,7 @@ def load_manifests(paths: Sequence[str], objects: Sequence[TopLevel], **options:
 
 def check_all(
     expectations: Expectations, found: SimulationResult, manifests: Sequence[WorkloadKey] = ()
-) -> list[Check]:
+) -> list[ExpectationResult]:
     """Check expectations, given the keys of the applied objects."""
     applied = tuple(obj for obj in found.plan.manifests if key_of(obj) in manifests)
     return current.check_all(expectations, found, Release(applied, (Place(),) * len(applied)))

@@ -17,7 +17,13 @@ OLD_MEMBERS: Final = {
         "Version.V1_36": "framework:V1_36",
         "Version.value": "minor",
     },
-    "questions.cluster": {"Cluster.absent_kinds": "kinds_caveats"},
+    "questions.cluster": {
+        "Cluster.absent_kinds": "caveats:kinds_caveats",
+        **{
+            f"Cluster.{name}_caveats": f"caveats:{name}_caveats"
+            for name in ("kinds", "pod", "refusal", "scheduler", "version")
+        },
+    },
     "run.run": {"Run.start": "members:start"},
     "scheduling.cycle": {
         "Scheduler.candidate_limits": "_policy.candidate_limits",
@@ -135,7 +141,6 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         for name in ("pod_requests_with_status", "pod_non_zero_requests")
     },
     "questions.ask": {"overview_of": _renamed("asked", "question")},
-    "reports.caveats.candidates": {"candidate_caveats": _renamed("manifests", "found")},
     "scheduling.cycle": {
         "Scheduler.__init__": (_passes("plugins", 3, (Mapping,)), "framework:init_scheduler")
     },

@@ -14,24 +14,22 @@ from kschedctl.advice.manifests import Manifests
 from kschedctl.advice.measure import Reference
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.errors import Place, UsageError
+from kschedctl.findings.subjects import (
+    AppliedObjects,
+    AppliedWorkloads,
+    SinglePod,
+)
+from kschedctl.framework.recorded_message import written_by_scheduler
 from kschedctl.objects.kinds import BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.manifests import read_manifests
-from kschedctl.reports.caveats.candidates import candidate_caveats, node_name_caveat
-from kschedctl.reports.caveats.cluster import (
-    custom_pods_caveat,
-    foreign_kinds_caveat,
-    left_out_caveat,
-    unread_versions_caveats,
-)
-from kschedctl.reports.caveats.custom_resources import custom_field_caveats
-from kschedctl.reports.caveats.groups import pod_groups_caveat, release_groups_caveats
 from kschedctl.reports.explain.model import EventComparison
+from kschedctl.reports.explain.nodes import node_reports
 from kschedctl.reports.explain.overview import Brief, Overview, brief_of, refusal_brief
-from kschedctl.reports.explain.written_event import compare_with_written, written_by_scheduler
+from kschedctl.reports.explain.written_event import compare_with_written
 from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
 from kschedctl.reports.summaries import pod_summary, with_caveats, workload_summary
 from kschedctl.scheduling.decision import Decision
@@ -42,7 +40,7 @@ from kschedctl.whatif.evaluation.equal_pods import equal_pods
 from kschedctl.whatif.evaluation.explain import judging
 from kschedctl.whatif.evaluation.references import find_candidate
 from kschedctl.whatif.manifests import Release
-from kschedctl.workloads import key_of
+from kschedctl.workloads import WORKLOADS, key_of
 
 if TYPE_CHECKING:
     from kschedctl.questions.scale_up import PodScaleUp
@@ -61,6 +59,7 @@ class PodQuestion(Struct, frozen=True):
         others: Requested pods that may be scheduled in a group with it, including itself.
         template: The stand-in workload for a pod template inside a custom resource.
         manifests: The files that define the requested objects.
+        is_update: Whether its manifest updates a workload that is in the cluster.
     """
 
     cluster: Cluster
@@ -72,34 +71,38 @@ class PodQuestion(Struct, frozen=True):
     others: tuple[Pod, ...] = ()
     template: TopLevel | None = None
     manifests: Manifests = Manifests()
+    is_update: bool = False
 
     @property
     def cluster_summary(self) -> ClusterSummary:
         """The report's cluster summary. Read it before the pod is added to the cluster."""
-        pod = self.pod if isinstance(self.pod, Pod) else self.pod.pod
-        return with_caveats(self._summary, pod_groups_caveat([pod], self.cluster.scheduler.gates))
+        return with_caveats(self.cluster.summary, *self.caveats)
 
-    @property
-    def summary_with_others(self) -> ClusterSummary:
-        """The cluster summary for evaluating the pod together with its group, if it has one."""
-        running = isinstance(self.pod, PodRecord) and bool(self.pod.pod.node_name)
-        judged = not running and waits_for_others(self.cluster.session, self.pod)
-        return self._summary if judged else self.cluster_summary
-
-    @property
-    def _summary(self) -> ClusterSummary:
-        bound = node_name_caveat(self.pod) if isinstance(self.pod, Pod) else None
-        return with_caveats(self.cluster.summary, *self.caveats, bound)
+    def subject(
+        self,
+        result: Decision | Invalid,
+        victims: Sequence[PodRecord] | None = None,
+        *,
+        is_resize: bool = False,
+    ) -> SinglePod:
+        """Describe the pod's result for the checks. See `SinglePod` for the arguments."""
+        is_running = isinstance(self.pod, PodRecord) and bool(self.pod.pod.node_name)
+        with_groups = not is_running and waits_for_others(self.cluster.session, self.pod)
+        return SinglePod(
+            self.cluster.input,
+            self.pod,
+            result,
+            node_reports,
+            victims,
+            with_groups,
+            is_resize,
+            self.is_update,
+        )
 
     @property
     def in_cluster(self) -> bool:
         """Whether the pod or its workload was taken from the cluster."""
         return isinstance(self.pod, PodRecord) or (self.workload is not None and self.workload.from_cluster)
-
-    @property
-    def refusal_caveats(self) -> list[Caveat]:
-        """Caveats for a rejected pod that refers to classes that could not be read."""
-        return self.cluster.refusal_caveats(self.pod) if isinstance(self.pod, Pod) else []
 
     def pod_summary(self, *, priority: int | None = None, running_on: str | None = None) -> PodSummary:
         """Build the report's pod summary."""
@@ -129,7 +132,7 @@ class PodQuestion(Struct, frozen=True):
         from kschedctl.questions.scale_up import PodScaleUp
 
         _ = self.cluster.summary  # cache it before any node is added
-        return PodScaleUp(session, self.pod, self.others)
+        return PodScaleUp(self.cluster, self.pod, self.others)
 
     def brief(self) -> Brief:
         """Evaluate the pod and return only its outcome and main reason."""
@@ -173,17 +176,9 @@ def questions_of_manifests(
     applied = cluster.with_objects(found.applied_to(objects, lambda: cluster.session))
     found = one_per_daemon_set(found, applied.session)
     pods = [pod for candidate in found.candidates for pod in (candidate.pod, *candidate.siblings)]
-    others = (
-        foreign_kinds_caveat(release.skipped),
-        custom_pods_caveat(release),
-        left_out_caveat(release.left_out),
-    )
-    about_all = [
-        *custom_field_caveats(release, objects),
-        *unread_versions_caveats(release.skipped),
-        *release_groups_caveats(release.objects, objects, cluster.scheduler.gates),
-        *(caveat for caveat in others if caveat is not None),
-    ]
+    applied_objects = AppliedObjects(cluster.input, release, found)
+    about_all = cluster.caveats(applied_objects)
+    existing = {key_of(obj) for obj in objects if isinstance(obj, WORKLOADS)}
     manifests = manifests_of(release)
     return [
         PodQuestion(
@@ -191,12 +186,20 @@ def questions_of_manifests(
             candidate.pod,
             candidate.place,
             workload_summary(candidate.workload, from_cluster=False) if candidate.workload else None,
-            caveats=(*caveats, *about_all),
+            caveats=(
+                *cluster.caveats(
+                    AppliedWorkloads(
+                        applied_objects, [candidate.workload or candidate.pod], candidate.unknown
+                    )
+                ),
+                *about_all,
+            ),
             others=_others(candidate.pod, pods),
             template=release.template_of(candidate.pod),
             manifests=manifests,
+            is_update=candidate.workload is not None and key_of(candidate.workload) in existing,
         )
-        for candidate, caveats in zip(found.candidates, candidate_caveats(found, objects), strict=True)
+        for candidate in found.candidates
     ]
 
 

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from kschedctl.advice.pdb_fixes import pdb_fixes
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.heads import head_of
 from kschedctl.questions.inspectors import add_suggestions
+from kschedctl.questions.prepared import head_of
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.sentences import drain_steps, surge_step
@@ -23,7 +23,7 @@ from kschedctl.whatif.disruption.drain import DrainPlan
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import Check, Finding
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import Upgradable
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -31,8 +31,12 @@ _MAX_DRAINS_WITH_FIXES: Final = 3
 
 
 def with_drain_advice(
-    check: Check, upgradable: Upgradable | None, result: SimulationResult, cluster: Cluster, release: Release
-) -> Check:
+    check: ExpectationResult,
+    upgradable: Upgradable | None,
+    result: SimulationResult,
+    cluster: Cluster,
+    release: Release,
+) -> ExpectationResult:
     """Add the pods' reasons and the next steps of `drain` to a check whose findings are about drains."""
     findings, reports = check.findings, list[Drain]()
     for nodes in dict.fromkeys(finding.drained for finding in findings if finding.drained):
@@ -70,7 +74,7 @@ def _repeat(
     return trials.run(UpgradeSettings(upgrade.max_surge, upgrade.max_unavailable))
 
 
-def _with_task(finding: Finding, plan: DrainPlan) -> Finding:
+def _with_task(finding: Violation, plan: DrainPlan) -> Violation:
     if (old := finding.task) is None:
         return finding
     same = (task for task in plan.unscheduled if (task.workload, task.cause) == (old.workload, old.cause))

@@ -14,27 +14,29 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    AppliedRelease,
+    CreatedPods,
+    NodeAutoscaling,
+    SettledCluster,
+    adds_nodes,
+)
+from kschedctl.findings.unread_kinds import why_inspected
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.groups import PodGroup
 from kschedctl.objects.kind_names import kind_named
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.heads import adds_nodes, head_of, texts_of, why_unfit, with_caveats_of_pods
-from kschedctl.questions.manifests import read_manifests
+from kschedctl.questions.options import ChangeSet, SimulationOptions
+from kschedctl.questions.prepared import PreparedSimulation, checked_scale_up
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
-from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
-from kschedctl.reports.caveats.drains import bypassed_budget_caveats
-from kschedctl.reports.caveats.groups import groups_named_by
-from kschedctl.reports.caveats.kinds_read import Effects
-from kschedctl.reports.caveats.not_judged import not_judged_caveats
-from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.scale_up.build import NEW_NODES_NOT_COUNTED, with_counted_nodes
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.controllers.horizontal_autoscaler import autoscaled, scale_target
@@ -43,24 +45,26 @@ from kschedctl.simulation.world import World
 from kschedctl.whatif.capacity.capacity import MOST_SETS, FillingQuestion, RepeatedFilling
 from kschedctl.whatif.capacity.capacity import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.changes.changes import AddNode, Change
+from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.replicas import WantedPods
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.manifests import Release
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOADS, Workload, key_of, replicas_of
 from kschedctl.workloads.helm_hooks import ignored_hooks
 from kschedctl.workloads.replica_bounds import Autoscaler, target_of
+from kschedctl.workloads.workload import groups_named_by
 
 
-class CapacityQuestion(Struct, frozen=True, kw_only=True):
-    """Options for `capacity`. It counts sets, each with a fixed number of pods from every workload.
+class CapacityQuestion(ChangeSet, frozen=True, kw_only=True):
+    """Options for `capacity`, in addition to those of `ChangeSet`.
+
+    It counts sets, each with a fixed number of pods from every workload. The pods and workloads of the manifests are
+    counted, and their other objects are applied first.
 
     Attributes:
-        manifests: Files with the pods and workloads to count. Their other objects are applied first.
         references: Pods and workloads in the cluster to count, as KIND/NAME.
-        changes: Changes to apply first, in order.
-        change_texts: How the report describes each change. If None, descriptions are generated.
         proportions: Pods per set for each workload. The default is 1, or minCount for a gang.
         by_replicas: Use replica counts as proportions, skipping workloads with 0 replicas.
         limit: The maximum number of sets to count.
@@ -68,13 +72,9 @@ class CapacityQuestion(Struct, frozen=True, kw_only=True):
         shapes: Node types to add in rotation until the target fits, each with a display name.
         headroom: Resources to keep free on every node.
         place_pending: Schedule the cluster's pending pods first.
-        namespace: The namespace for objects and references that have none.
     """
 
-    manifests: Sequence[str] = ()
     references: Sequence[str] = ()
-    changes: Sequence[Change] = ()
-    change_texts: Sequence[str] | None = None
     proportions: Sequence[int] = ()
     by_replicas: bool = False
     limit: int = MOST_SETS
@@ -82,7 +82,6 @@ class CapacityQuestion(Struct, frozen=True, kw_only=True):
     shapes: Sequence[tuple[str, AddNode]] = ()
     headroom: Sequence[Headroom] = ()
     place_pending: bool = False
-    namespace: str | None = None
 
 
 def capacity(
@@ -102,9 +101,8 @@ def capacity(
     target, changes = question.target, question.changes
     if target is not None and target < 1:
         raise UsageError(f"the target must be at least 1, got {target}")
-    release = read_manifests(
-        cluster, question.manifests, namespace=question.namespace, stdin=stdin, observer=observer
-    )
+    prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
+    release, head = prepared.release, prepared.head
     ignored = ignored_hooks(release.objects, cluster.objects, finished=True)
     lasting = replace(release, objects=tuple(obj for obj in release.objects if id(obj) not in ignored))
     wanted = _wanted(cluster, lasting, question)
@@ -119,11 +117,13 @@ def capacity(
         companions=[obj for obj in lasting.objects if id(obj) not in multiplied],
         target=target,
     )
-    head = head_of(cluster, release)
-    options = replace(cluster.options, every_failure=False, score_single=False)
-    explain = explainer(head, every_failure=True)
-    fillings = RepeatedFilling(cluster.session, options, lambda session: explain)
-    found = fillings.capacity(filling)
+    explain, of_changes = explainer(head, every_failure=True), list[Caveat]()
+
+    def check_changes(result: SimulationResult) -> None:
+        of_changes.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
+
+    fillings = RepeatedFilling(cluster.session, prepared.scheduling, lambda session: explain)
+    found = fillings.capacity(filling, check_changes)
     nodes = [shape for _, shape in question.shapes]
     templates = [shape.template for shape in nodes if shape.template is not None]
     check_resources(question.headroom, [*found.session.cluster.nodes.objects, *templates])
@@ -139,35 +139,28 @@ def capacity(
         for shape in nodes if now >= target else ():  # report an unknown node name even if no node is needed
             shape.apply(World(found.session.objects))
         report = target_report(target, now, [name for name, _ in question.shapes], missing)
-    effects = Effects(new_nodes=adds_nodes([*changes, *nodes]))
     groups = _groups_of(wanted, cluster, release)
-    head = with_caveats_of_pods(
-        head,
-        cluster,
+    group = next(iter(groups)) if len(groups) == 1 and all(map(_names_group, wanted)) else None
+    copies = CreatedPods(
+        cluster.input,
         found.session,
         found.session.entered,
-        effects,
-        groups=schedules_groups(cluster.session) and not any(map(_is_nested, groups.values())),
+        Effects(new_nodes=adds_nodes([*changes, *nodes])),
+        unevaluated=_unevaluated(cluster, filling, found),
         manifests=lasting.objects,
+        with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, groups.values())),
     )
-    head = _with_caveat_of_filling(head, cluster, filling, found)
-    texts = texts_of(changes, question.change_texts)
-    group = next(iter(groups)) if len(groups) == 1 and all(map(_names_group, wanted)) else None
-    if found.world is not None:
-        head = replace(
-            head,
-            cluster=with_caveats(
-                head.cluster,
-                *autoscaler_caveats(found.world, changes, cluster.gaps),
-                *bypassed_budget_caveats(found.world),
-            ),
-        )
-        if cluster.autoscales:
-            enough = found.filling.sets >= (1 if target is None else target)
-            outcome = ScaleUpOutcome(found.world.scale_up, unscheduled=found.no_node, succeeds=enough)
-            head = replace(head, cluster=with_counted_nodes(head.cluster, outcome, found.session))
-    if not cluster.autoscales and found.session.has_autoscaler:
-        head = replace(head, cluster=with_caveats(head.cluster, NEW_NODES_NOT_COUNTED))
+    summary = cluster.checked(
+        with_caveats(head.cluster, *of_changes), AppliedRelease(cluster.input, release), copies
+    )
+    if cluster.autoscales and found.world is not None:
+        enough = found.filling.sets >= (1 if target is None else target)
+        outcome = ScaleUpOutcome(found.world.scale_up, unscheduled=found.no_node, succeeds=enough)
+        summary = checked_scale_up(cluster, summary, outcome, counted=True, session=found.session)
+    elif found.session.has_autoscaler:
+        skipped = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
+        summary = cluster.checked(summary, NodeAutoscaling(found.session, skipped=skipped))
+    head, texts = replace(head, cluster=summary), prepared.change_texts
     result = capacity_report(
         filling, found, head, changes=texts, target=report, group=None if group is None else "/".join(group)
     )
@@ -277,13 +270,9 @@ def _is_nested(group: PodGroup) -> bool:
     return group.spec.parent_composite_pod_group_name is not None
 
 
-def _with_caveat_of_filling(
-    head: ReportHead, cluster: Cluster, question: FillingQuestion, found: Filled
-) -> ReportHead:
-    """Add a caveat if the first unschedulable pod depends on kinds that could not be read."""
-    if found.filling.blocking is None:
-        return head
-    session = found.session
-    why = why_unfit(session.entered, found.filling.inspected, cluster, session)
-    name = str(question.wanted[found.filling.blocking].key)
-    return replace(head, cluster=with_caveats(head.cluster, *not_judged_caveats({name: why})))
+def _unevaluated(cluster: Cluster, question: FillingQuestion, filled: Filled) -> dict[str, str]:
+    """Return the cause if the first unschedulable pod depends on kinds that could not be read."""
+    if filled.filling.blocking is None:
+        return {}
+    cause = why_inspected(cluster.gaps, filled.session, filled.session.entered, filled.filling.inspected)
+    return {str(question.wanted[filled.filling.blocking].key): cause} if cause else {}

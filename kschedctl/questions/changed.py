@@ -6,18 +6,19 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.findings.subjects import (
+    SettledCluster,
+)
 from kschedctl.objects.phrases import plural
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.heads import adds_nodes, texts_of
 from kschedctl.questions.inspectors import newly_closed
-from kschedctl.reports.caveats.autoscalers import autoscaler_caveats
-from kschedctl.reports.caveats.drains import bypassed_budget_caveats
-from kschedctl.reports.caveats.kinds_read import Effects
-from kschedctl.reports.scale_up.build import unmodeled_caveats
+from kschedctl.questions.options import SimulationOptions
+from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Change, Prioritize
 from kschedctl.whatif.changes.targets import is_there
-from kschedctl.whatif.simulate import Plan, start
+from kschedctl.whatif.manifests import Release
+from kschedctl.whatif.simulate import SimulationResult, start
 
 
 def changed(
@@ -43,24 +44,21 @@ def changed(
     """
     if not changes:
         return cluster
-    options = replace(cluster.options, every_failure=False, score_single=False)
-    asked, texts = changes, tuple(texts_of(changes, change_texts))
+    options = SimulationOptions(changes=changes, change_texts=change_texts)
+    prepared = PreparedSimulation(cluster, options, Release())
+    asked, texts = changes, tuple(prepared.change_texts)
     priorities = tuple(one for one in asked if isinstance(one, Prioritize)) if candidates else ()
     if priorities:
         before = World(cluster.objects)
         changes = [one for one in asked if one not in priorities or is_there(before, one.reference)]
-    simulator = start(cluster.session, options, Plan(changes=changes), pending=False)
+    plan = prepared.plan(changes=changes)
+    simulator = start(cluster.session, prepared.scheduling, plan, pending=False)
     simulator.settle()
     objects = simulator.objects()
-    pods = [task.record for task in simulator.tasks if task.record is not None]
-    effects = Effects(new_nodes=adds_nodes(changes), changes=bool(changes))
-    caveats = (
-        *cluster.change_caveats,
-        *cluster.pod_caveats(simulator.session, pods, effects, simulator=simulator),
-        *bypassed_budget_caveats(simulator.world),
-        *autoscaler_caveats(simulator.world, changes, cluster.gaps),
-        *unmodeled_caveats(simulator.world.scale_up),
+    settled = SettledCluster(
+        cluster.input, SimulationResult(simulator, plan, cluster.session), is_preparation=True
     )
+    caveats = (*cluster.change_caveats, *cluster.caveats(settled))
     if added := simulator.world.scale_up.nodes:
         texts += (f"{added[0].autoscaler} adds {plural(len(added), 'node')}",)
     made: Cluster = replace(

@@ -23,53 +23,23 @@ from kschedctl.admission.shown_gates import shown_gates
 from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster, read_instance_types, read_node_groups
 from kschedctl.cluster.mutation.mutator import PodMutator
 from kschedctl.cluster.mutation.platform_admission import detect_platform, platform_named
-from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.start_times import NO_START, start_of
 from kschedctl.errors import KschedError, Place, UsageError, shown_path
 from kschedctl.extenders.call import Transport
+from kschedctl.findings.registry import check_caveat_id, run_checks
+from kschedctl.findings.subjects import (
+    ClusterInput,
+    Subject,
+)
+from kschedctl.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.framework.configuration.platforms import with_platform_profiles
-from kschedctl.objects.autoscaling import ScaledObject
-from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import UNDETECTED
-from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.questions.scheduler import WrittenScheduler, running_version
-from kschedctl.reports.caveats.absent_kinds import absent_kinds_caveats
-from kschedctl.reports.caveats.alpha_features import (
-    alpha_gate_caveats,
-    alpha_object_caveats,
-    alpha_pod_caveats,
-)
-from kschedctl.reports.caveats.assumed_version import KubeletVersion
-from kschedctl.reports.caveats.cluster import caveats_of, left_out_caveat
-from kschedctl.reports.caveats.created_pods import (
-    empty_cluster_caveat,
-    millibyte_caveats,
-    multi_attach_caveat,
-    multi_attach_caveats,
-    namespace_selector_caveats,
-    runtime_class_caveats,
-)
-from kschedctl.reports.caveats.groups import shown_gates_caveats
-from kschedctl.reports.caveats.kinds_read import Effects, readings_of
-from kschedctl.reports.caveats.missing_kinds import (
-    Gaps,
-    gaps_of,
-    missing_kinds_caveats,
-    why_not_judged,
-    why_refusal_not_judged,
-)
-from kschedctl.reports.caveats.mutations import mutation_caveats, scheduler_name_caveats, vpa_update_caveats
-from kschedctl.reports.caveats.not_judged import not_judged_caveats
-from kschedctl.reports.caveats.quotas import quota_caveats
-from kschedctl.reports.caveats.recorded_reasons import scheduler_mismatches
-from kschedctl.reports.caveats.resizes import resize_caveats
-from kschedctl.reports.explain.nodes import node_reports
+from kschedctl.questions.scheduler import WrittenScheduler, kubelet_version, running_version
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
-from kschedctl.reports.summaries import cluster_summary, scheduler_summary
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.sources.completeness import OBJECT_MALFORMED
@@ -81,7 +51,6 @@ if TYPE_CHECKING:
 
     from kschedctl.autoscaling.cluster_autoscaler.files import NodeGroupFile
     from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
-    from kschedctl.simulation.simulator import Simulator
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.whatif.changes.changes import Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
@@ -116,6 +85,9 @@ class Cluster(Struct, frozen=True, dict=True):
         change_caveats: The caveats of simulating `changes`.
         autoscaling: Whether and how node autoscalers act; see `with_autoscaling`.
         live_context: The kubeconfig context, if the last source is a live cluster.
+        unstored: Kinds that the release which wrote the snapshot did not store.
+        kubelet_version: The newest kubelet's version, if it is simulated because the input has no other.
+        allowed_caveats: The ids of the findings that do not affect verdicts; see `with_allowed_caveats`.
     """
 
     objects: Sequence[TopLevel]
@@ -137,6 +109,9 @@ class Cluster(Struct, frozen=True, dict=True):
     change_caveats: tuple[Caveat, ...] = ()
     autoscaling: Autoscaling | None = None
     live_context: str | None = None
+    unstored: frozenset[type[TopLevel]] = frozenset()
+    kubelet_version: str | None = None
+    allowed_caveats: frozenset[str] = frozenset()
 
     @classmethod
     def load(
@@ -169,12 +144,15 @@ class Cluster(Struct, frozen=True, dict=True):
         """
         shown: Mapping[str, str] = {}
         written: WrittenScheduler | None = None
+        kubelet: str | None = None
         settings = scheduler if isinstance(scheduler, WrittenScheduler) else WrittenScheduler()
         headers, platform = loaded.headers, platform_named(settings.platform)
         if platform == UNDETECTED:
             platform = detect_platform(loaded.objects, running_version(loaded) or "")
         if not isinstance(scheduler, SchedulerConfiguration):
-            written = replace(settings, version=settings.version or running_version(loaded))
+            version = settings.version or running_version(loaded)
+            kubelet = None if version else kubelet_version(loaded.objects)
+            written = replace(settings, version=version or kubelet)
             shown = shown_gates(loaded.objects)
             scheduler = written.configuration(shown=shown)
             if (exposed := written.with_exposed(platform, loaded.objects)) is not written:
@@ -200,6 +178,8 @@ class Cluster(Struct, frozen=True, dict=True):
             left_out=loaded.left_out,
             mutator=PodMutator(loaded.objects, platform, learn=settings.learn_mutations),
             autoscaling=Autoscaling(LoadedCluster(loaded.objects)),
+            unstored=loaded.unstored,
+            kubelet_version=kubelet,
         )
 
     @cached_property
@@ -317,104 +297,61 @@ class Cluster(Struct, frozen=True, dict=True):
         other.__dict__["session"] = self.session  # options are passed per decision
         return other
 
+    def with_allowed_caveats(self, *ids: str) -> Cluster:
+        """Return a copy whose reports accept these findings too, as with `--allow-caveat`.
+
+        Raises:
+            UsageError: An id is unknown.
+        """
+        if self.allowed_caveats.issuperset(ids):
+            return self
+        for caveat_id in ids:
+            check_caveat_id(caveat_id)
+        other = replace(self, allowed_caveats=self.allowed_caveats.union(ids))
+        if "session" in self.__dict__:
+            other.__dict__["session"] = self.session
+        return other
+
+    @cached_property
+    def input(self) -> ClusterInput:
+        """What the checks know about the cluster."""
+        return ClusterInput(
+            session=self.session,
+            objects=self.objects,
+            scheduler=self.scheduler,
+            options=self.options,
+            headers=self.headers,
+            absent=self.absent,
+            gaps=self.gaps,
+            unstored=self.unstored,
+            skipped_directories=self.left_out,
+            inferred_gates=self.shown,
+            kubelet_version=self.kubelet_version,
+            has_version=self.written is None or self.written.version is not None,
+            calls_extenders=self.transport is not None,
+        )
+
+    def caveats(self, *subjects: Subject) -> list[Caveat]:
+        """Run the checks on what a command did with this cluster."""
+        return [caveat_of(finding, self.allowed_caveats) for finding in run_checks(*subjects)]
+
+    def checked(self, summary: ClusterSummary, *subjects: Subject) -> ClusterSummary:
+        """Return a report's cluster section with the findings about the subjects."""
+        return with_caveats(summary, *self.caveats(*subjects))
+
     @cached_property
     def summary(self) -> ClusterSummary:
         """The cluster section of reports, computed once before any new pod is added."""
-        state = self.session.cluster
-        caveats = caveats_of(state, self.scheduler, self.headers, extenders_called=self.transport is not None)
-        caveats += shown_gates_caveats(self.shown, self.scheduler.gates)
-        caveats += [*alpha_gate_caveats(self.scheduler.gates), *alpha_object_caveats(self.objects)]
-        caveats += resize_caveats(self.session)
-        empty = empty_cluster_caveat(state, pods_absent=Pod in self.absent)
-        caveats += [] if empty is None else [empty]
-        left_out = left_out_caveat(self.left_out, of_cluster=True)
-        caveats += [] if left_out is None else [left_out]
-        caveats += self.change_caveats
-        summary = cluster_summary(state, self.source, caveats, self.taken_at, self.changes)
-        return replace(summary, live_context=self.live_context)
+        of_changes = [
+            replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
+        ]
+        summary = cluster_summary(self.session.cluster, self.source, of_changes, self.taken_at, self.changes)
+        return self.checked(replace(summary, live_context=self.live_context), self.input)
 
     @cached_property
     def gaps(self) -> Gaps:
         """The kinds that could not be read."""
         return gaps_of(self.headers, self.skipped or {})
-
-    @cached_property
-    def _scheduler_mismatches(self) -> Mapping[str, Caveat]:
-        return scheduler_mismatches(self.objects, self.scheduler)
-
-    def scheduler_caveats(self, pods: Sequence[PodRecord]) -> list[Caveat]:
-        """Return a caveat for each scheduler of these pods whose own messages contradict the configuration."""
-        return [
-            caveat
-            for name, caveat in self._scheduler_mismatches.items()
-            if any(record.pod.spec.scheduler_name == name for record in pods)
-        ]
-
-    @cached_property
-    def _kubelet_version(self) -> KubeletVersion | None:
-        is_default = self.written is not None and self.written.version is None
-        return KubeletVersion.of(self.session) if is_default else None
-
-    def version_caveats(
-        self, pods: Sequence[PodRecord], *, preempts: bool = False, rejected: Sequence[Pod] = ()
-    ) -> list[Caveat]:
-        """Return caveats about the version and the alpha features that admitted and `rejected` pods depend on."""
-        caveats = alpha_pod_caveats([*(record.pod.source for record in pods), *rejected])
-        if self._kubelet_version is not None:
-            caveats.append(self._kubelet_version.caveat(pods, preempts=preempts, rejected=rejected))
-        return caveats
-
-    @cached_property
-    def _vpa_caveats(self) -> list[Caveat]:
-        return vpa_update_caveats(self.session)
-
-    def pod_caveats(
-        self,
-        session: Session,
-        pods: Sequence[PodRecord],
-        effects: Effects,
-        manifests: Sequence[TopLevel] = (),
-        simulator: Simulator | None = None,
-    ) -> list[Caveat]:
-        """Return the caveats of creating and scheduling pods. Every command gets them from this list."""
-        scheduler, state = session.scheduler, session.cluster
-        caveats = absent_kinds_caveats(self.absent, scheduler, state, pods, effects)
-        readings = readings_of(pods, scheduler, state, self.gaps, effects)
-        caveats += missing_kinds_caveats(self.gaps, readings, changes=effects.changes)
-        caveats += namespace_selector_caveats(pods, state)
-        if RuntimeClass not in self.absent and RuntimeClass not in self.gaps:
-            caveats += runtime_class_caveats(pods, state)
-        caveats += self.scheduler_caveats(pods)
-        caveats += self.version_caveats(pods, preempts=effects.preempts)
-        if pods:
-            caveats += self._vpa_caveats if session is self.session else vpa_update_caveats(session)
-        caveats += millibyte_caveats(pods, self.session.loaded_pods)
-        caveats += multi_attach_caveats(pods, state)
-        caveats += [*mutation_caveats(pods), *scheduler_name_caveats(pods, session)]
-        if state.objects.all(ScaledObject):
-            from kschedctl.reports.caveats.autoscalers import keda_fallback_caveats  # slow to import
-
-            caveats += keda_fallback_caveats(state, pods, manifests, simulator)
-        return caveats
-
-    def kinds_caveats(self, decision: Decision) -> list[Caveat]:
-        """Return `pod_caveats` for one decision, plus what a simulation would find by creating and binding the pod."""
-        effects = Effects(preempts=decision.preemption is not None and bool(decision.preemption.candidates))
-        state, pods = decision.cluster, [decision.pod]
-        caveats = [*self.pod_caveats(self.session, pods, effects), *quota_caveats(pods, state)]
-        if decision.selected is not None:
-            shared = multi_attach_caveat(decision.pod, decision.selected, state)
-            caveats += [] if shared is None or shared in caveats else [shared]
-        readings = readings_of(pods, self.session.scheduler, state, self.gaps, effects)
-        if readings and decision.outcome is Outcome.UNSCHEDULABLE:
-            why = why_not_judged(self.gaps, readings, node_reports(decision))
-            caveats += not_judged_caveats({decision.pod.full_name: why})
-        return caveats
-
-    def refusal_caveats(self, pod: Pod) -> list[Caveat]:
-        """Return caveats if a pod may have been rejected only because of an unread class or the version."""
-        unread = not_judged_caveats({pod.full_name: why_refusal_not_judged(self.gaps, pod)})
-        return [*unread, *self.version_caveats((), rejected=[pod])]
 
     def scheduler_summary(self, profile: Profile | None) -> SchedulerSummary:
         """Return the scheduler section of a report."""

@@ -17,16 +17,14 @@ from collections.abc import Callable, Sequence
 from io import BytesIO
 from typing import Any, Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.heads import adds_nodes, head_of, texts_of, with_caveats_of_run
-from kschedctl.questions.manifests import read_manifests
-from kschedctl.reports.caveats.kinds_read import Effects
+from kschedctl.questions.options import SimulationOptions
+from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.reports.compare.build import ComparedSide, moved_pods, side_by_side
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.explain.build import ReportHead
@@ -34,38 +32,26 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.simulate.build import explainer
 from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.decision import Decision
-from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.simulate import Plan, SimulationResult, simulate
+from kschedctl.whatif.simulate import Plan, simulate
 from kschedctl.workloads.controllers import is_daemon, is_static
 
 _MOST_EXPLAINED: Final = 50
 
 
-class ComparisonQuestion(Struct, frozen=True, kw_only=True):
-    """Options for `compare`.
+class ComparisonQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `compare`, in addition to those of `SimulationOptions`.
+
+    The manifests are applied on both sides, and the changes on the second side only.
 
     Attributes:
-        manifests: Manifest files or directories to apply on both sides, or `-` for `stdin`.
-        changes: Changes to apply after the manifests, on the second side only.
-        change_texts: How the report describes each change. If None, descriptions are generated.
         labels: The names of the two sides in the report.
         anew: Also reschedule running pods, oldest first. DaemonSet pods and static pods stay.
-        preemption: Whether pods may preempt others.
-        namespace: The namespace for manifest objects that have none.
-        rollout: What happens to the running pods of workloads that the manifests update.
     """
 
-    manifests: Sequence[str] = ()
-    changes: Sequence[Change] = ()
-    change_texts: Sequence[str] | None = None
     labels: tuple[str, str] = ("before", "after")
     anew: bool = False
-    preemption: bool = True
-    namespace: str | None = None
-    rollout: RolloutMode = RolloutMode.ROLLING
 
 
 _AS_THEY_ARE: Final = ComparisonQuestion()
@@ -92,11 +78,11 @@ def compare(
         _Side(cluster, question, changes, stdin, observer)
         for cluster, changes in ((first, ()), (second, question.changes))
     ]
-    found, plan = _with_the_same_pods(sides)
+    found, counting = _with_the_same_pods(sides)
     names = [moved.pod for moved in moved_pods(found[0], found[1])][:_MOST_EXPLAINED]
     if names:
-        found = [side.run(plan, frozenset(names)) for side in sides]
-    texts = texts_of(question.changes, question.change_texts)
+        found = [side.run(counting, frozenset(names)) for side in sides]
+    texts = sides[1].prepared.change_texts
     return side_by_side(found[0], found[1], changes=texts, anew=question.anew, labels=question.labels)
 
 
@@ -128,44 +114,25 @@ class _Side:
         stdin: bytes,
         observer: Observer,
     ) -> None:
-        self._cluster = cluster.with_objects(placed_anew(cluster.objects)) if question.anew else cluster
-        self._question = question
-        self._changes = changes
-        self._observer = observer
-        self._release: Release = read_manifests(
-            cluster,
-            question.manifests,
-            namespace=question.namespace,
-            stdin=BytesIO(stdin),
-            observer=observer,
+        prepared = PreparedSimulation.read(
+            cluster, replace(question, changes=changes), BytesIO(stdin), observer
         )
+        if question.anew:
+            prepared = replace(prepared, cluster=cluster.with_objects(placed_anew(cluster.objects)))
+        self.prepared, self._observer = prepared, observer
 
-    def run(self, plan: Plan, explained: frozenset[str] = frozenset()) -> ComparedSide:
-        """Simulate this side, and explain the pods named in `explained`."""
-        cluster = self._cluster
-        options = replace(
-            cluster.options, preemption=self._question.preemption, every_failure=False, score_single=False
-        )
-        head = head_of(cluster, self._release)
-        found = simulate(
-            cluster.session,
-            options,
-            replace(
-                plan, manifests=self._release.objects, changes=self._changes, rollout=self._question.rollout
-            ),
-            inspector=_explaining(head, explained) if explained else None,
+    def run(self, counting: Plan, explained: frozenset[str] = frozenset()) -> ComparedSide:
+        """Simulate this side, counting pods as that plan does, and explain the pods named in `explained`."""
+        prepared = self.prepared
+        result = simulate(
+            prepared.cluster.session,
+            prepared.scheduling,
+            prepared.plan(counts=counting.counts, at_least=counting.at_least),
+            inspector=_explaining(prepared.head, explained) if explained else None,
             inspect_all=bool(explained),
             observer=self._observer,
         )
-        return ComparedSide(found, self._head(head, found))
-
-    def _head(self, head: ReportHead, found: SimulationResult) -> ReportHead:
-        effects = Effects(
-            preempts=bool(found.evictions),
-            new_nodes=adds_nodes(self._changes),
-            changes=bool(found.plan.manifests or self._changes),
-        )
-        return with_caveats_of_run(head, self._cluster, found, effects)
+        return ComparedSide(result, prepared.checked(prepared.settled(result)))
 
 
 def _explaining(head: ReportHead, names: frozenset[str]) -> Callable[[Session], Callable[[Decision], Any]]:

@@ -12,32 +12,26 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    DrainedNodes,
+    UpgradedPools,
+)
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.group_advice import with_suggestions
-from kschedctl.questions.heads import (
-    adds_nodes,
-    head_of,
-    texts_of,
-    unjudged,
-    with_caveats_of_run,
-)
 from kschedctl.questions.inspectors import add_suggestions, inspector
-from kschedctl.reports.caveats.drains import drain_wait_caveats
-from kschedctl.reports.caveats.kinds_read import Effects
+from kschedctl.questions.options import SimulationOptions
+from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down import scale_down_report
-from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.upgrade.build import with_upgrade
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
-from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.disruption.after_removal import after_removal
 from kschedctl.whatif.disruption.drain import DrainPlan
@@ -46,19 +40,14 @@ from kschedctl.whatif.disruption.scale_down.nodes import check_scale_down
 from kschedctl.whatif.disruption.upgrade import UpgradePlan
 from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
-from kschedctl.whatif.simulate import Plan
 
 
-class DrainQuestion(Struct, frozen=True, kw_only=True):
-    """Options for `drain`.
+class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `drain`, in addition to those of `SimulationOptions`.
 
     Attributes:
         nodes: The nodes to drain, by name or label selector.
-        changes: Changes to apply first, in order.
-        change_texts: How the report describes each change. If None, descriptions are generated.
         force: Delete pods that have no controller.
-        preemption: Whether pods may preempt others.
-        effects: How long evicted pods hold their resources.
         timeline: Include the event log in the report.
         pod_selector: A label selector for the pods to evict. Empty selects all.
         disable_eviction: Delete pods without checking PodDisruptionBudgets.
@@ -69,11 +58,7 @@ class DrainQuestion(Struct, frozen=True, kw_only=True):
     """
 
     nodes: Sequence[str]
-    changes: Sequence[Change] = ()
-    change_texts: Sequence[str] | None = None
     force: bool = False
-    preemption: bool = True
-    effects: EffectsModel = EffectsModel.IN_FLIGHT
     timeline: bool = False
     pod_selector: str = ""
     disable_eviction: bool = False
@@ -88,16 +73,15 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
 
     Raises:
         UsageError: A node was not found.
+        InputError: The manifests are invalid.
     """
-    head = head_of(cluster)
+    prepared = PreparedSimulation.read(cluster, question, observer=observer)
+    head, options, spec = prepared.head, prepared.scheduling, prepared.plan(tells=question.timeline)
     flags = DrainOptions(
         question.force,
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
         question.disable_eviction,
         None if question.grace_period < 0 else question.grace_period,
-    )
-    options = replace(
-        cluster.options, preemption=question.preemption, every_failure=False, score_single=False
     )
 
     def run(loaded: Session, *, find_surge: bool = False) -> tuple[DrainPlan, int | None]:
@@ -107,9 +91,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
                 options,
                 question.nodes,
                 flags=flags,
-                changes=question.changes,
-                tells=question.timeline,
-                effects=question.effects,
+                plan=spec,
                 inspector=inspector(cluster, head),
                 observer=observer,
             )
@@ -117,7 +99,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         return simulate_upgrade(
             loaded,
             options,
-            Plan(changes=question.changes, effects=question.effects, tells=question.timeline),
+            spec,
             question.nodes,
             question.upgrade,
             find_surge=find_surge,
@@ -129,19 +111,20 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     plan, surge = run(cluster.session, find_surge=True)
     if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
         add_suggestions(plan, cluster, plan.nodes)
-    effects = Effects(
-        preempts=bool(plan.evictions),
-        drains=not question.disable_eviction and any(drained.goes for drained in plan.pods),
-        new_nodes=adds_nodes(question.changes),
-        changes=True,
+    evicts = not question.disable_eviction and any(drained.goes for drained in plan.pods)
+    settled = prepared.settled(plan, Effects(drains=evicts, changes=True))
+    head = prepared.checked(
+        settled,
+        DrainedNodes(plan, question.timeout, question.skip_wait_for_delete_timeout),
+        *([UpgradedPools(plan)] if isinstance(plan, UpgradePlan) else []),
     )
-    whys = unjudged(cluster, plan.session, plan.unscheduled)
-    head = with_caveats_of_run(head, cluster, plan, effects, whys)
-    waits = drain_wait_caveats(plan, question.timeout, question.skip_wait_for_delete_timeout)
-    head = replace(head, cluster=with_caveats(head.cluster, *waits))
-    texts = texts_of(question.changes, question.change_texts)
     report = drain_report(
-        plan, head, texts, list(whys), timeline=question.timeline, after_removal=after_removal(plan)
+        plan,
+        head,
+        prepared.change_texts,
+        list(settled.unevaluated),
+        timeline=question.timeline,
+        after_removal=after_removal(plan),
     )
     if isinstance(plan, UpgradePlan):
         report = with_upgrade(report, plan, surge)
@@ -158,5 +141,5 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     if plan.pending and plan.session.has_autoscaler:
         from kschedctl.questions.scale_up import with_autoscaler_advice
 
-        report = with_autoscaler_advice(report, plan, cluster.session, lambda loaded: run(loaded)[0])
+        report = with_autoscaler_advice(report, plan, cluster, lambda loaded: run(loaded)[0])
     return report

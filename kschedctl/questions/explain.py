@@ -38,18 +38,14 @@ from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.gates import deciding_gates
 from kschedctl.questions.nodes import NodesAskedAbout, stories_of
 from kschedctl.questions.policies import deciding_policies
-from kschedctl.reports.caveats.cluster import sampling_caveat, unsampled_note
-from kschedctl.reports.caveats.made_up import made_up_caveats
-from kschedctl.reports.caveats.node_pools import missing_node_pools_caveat
 from kschedctl.reports.explain.build import ReportHead, bound_explanation, explanation_of, refusal_of
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.rollout import predecessors_report
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.options import Sampling
+from kschedctl.scheduling.node_search import sampling_target
 from kschedctl.volumes.attached_elsewhere import ClaimUsers
 from kschedctl.whatif.evaluation.explain import judging, running_on
 
@@ -163,11 +159,11 @@ def _explain(
     rooms: bool,
     has_new_nodes: bool = False,
 ) -> Explanation:
-    cluster, summary = question.cluster, question.summary_with_others  # before the pod is added
+    cluster, summary = question.cluster, question.cluster_summary  # before the pod is added
     node = running_on(cluster.session, question.pod)
     with judging(cluster.session, question.pod, question.others) as found:
+        summary = cluster.checked(summary, question.subject(found))
         if isinstance(found, Invalid):
-            summary = with_caveats(summary, *question.refusal_caveats)
             head = ReportHead(cluster.scheduler_summary(None), summary)
             refusal = refusal_of(found, head, question.pod_summary(running_on=node))
             fixes = [] if suggest is None else _suggested(question, found, suggest, costs)
@@ -175,12 +171,6 @@ def _explain(
                 refusal, suggestions=fixes, surprises=deciding_gates(question, found)
             )
         profile = found.framework.profile if found.framework else None
-        if profile is not None and cluster.options.sampling is Sampling.OFF:
-            summary = with_caveats(summary, sampling_caveat(found, _percentage(cluster.scheduler, profile)))
-        caveats = [*cluster.kinds_caveats(found), *made_up_caveats(found)]
-        summary = with_caveats(summary, *caveats)
-        if found.outcome is Outcome.UNSCHEDULABLE:
-            summary = with_caveats(summary, missing_node_pools_caveat(cluster.session, cluster.gaps))
         head = ReportHead(cluster.scheduler_summary(profile), summary)
         report = explanation_of(
             found, head, question.pod_summary(priority=found.pod.priority, running_on=node)
@@ -208,7 +198,7 @@ def _explain(
             report = msgspec.structs.replace(report, stories=stories_of(question, found, nodes, costs))
         if node is None and isinstance(question.pod, PodRecord):
             queue = queue_state(found)
-            if report.scheduled and cluster.scheduler_caveats([question.pod]):
+            if report.scheduled and any(caveat.code == "scheduler-differs" for caveat in summary.caveats):
                 queue = under_other_configuration(queue)
             report = msgspec.structs.replace(report, queue=queue)
         if node is None and (written := question.compared_with_written(found)) is not None:
@@ -283,3 +273,10 @@ def _suggested_for_group(
 def _percentage(scheduler: SchedulerConfiguration, profile: Profile) -> int:
     own = profile.percentage_of_nodes_to_score
     return scheduler.percentage_of_nodes_to_score if own is None else own
+
+
+def unsampled_note(nodes: int, percentage: int) -> str:
+    """Return a note if percentageOfNodesToScore has no effect at this cluster size, or an empty string."""
+    if not percentage or sampling_target(nodes, 1) < nodes:
+        return ""
+    return f"percentageOfNodesToScore: {percentage} has no effect on clusters with fewer than 100 nodes"

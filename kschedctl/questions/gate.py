@@ -14,24 +14,25 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache, cached_property
 from io import BytesIO
+from os.path import abspath
 from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.errors import KschedError
+from kschedctl.errors import KschedError, shown_path
+from kschedctl.findings.registry import check_caveat_id
+from kschedctl.findings.subjects import (
+    CheckedScenario,
+)
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.disruption_caveats import scenario_caveats
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
 from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
-from kschedctl.reports.caveats.cluster import unknown_fields_caveat
-from kschedctl.reports.caveats.unused_manifests import unused_manifests_caveats
 from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.model import Caveat
-from kschedctl.reports.summaries import scheduler_summary, with_caveats
+from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
 from kschedctl.whatif.scenarios.expectations import check_all
@@ -82,7 +83,7 @@ def gate(
 
     scenarios = load_scenarios(files, stdin)
     stream = _KeptStream(None if STDIN in files else stdin)
-    results, unused = [], unused_manifests_caveats(manifests, scenarios)
+    results, unused = [], _unused_paths(manifests, scenarios)
     for done, scenario in enumerate(scenarios):
         observer.progress("scenarios", done, len(scenarios))
         try:
@@ -91,7 +92,9 @@ def gate(
             results.append(
                 _run(
                     asked,
-                    cluster_of(scenario.cluster, scenario.autoscaling),
+                    cluster_of(scenario.cluster, scenario.autoscaling).with_allowed_caveats(
+                        *allowed_by(scenario)
+                    ),
                     stream,
                     observer,
                     workers,
@@ -103,6 +106,32 @@ def gate(
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters.values()), None) or scheduler_of()
     return gate_report(results, scheduler_summary(scheduler, options, None))
+
+
+def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[str]:
+    """Return the manifests that every scenario overrides with its own."""
+    used = (
+        {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
+    )
+    return [shown_path(path) for path in paths if abspath(path) not in used]
+
+
+def allowed_by(scenario: Scenario) -> list[str]:
+    """Return the ids in a scenario's `allowCaveats`.
+
+    Raises:
+        UsageError: An id is unknown.
+    """
+    for index, name in enumerate(scenario.allow_caveats):
+        check_caveat_id(name, scenario.place("allowCaveats", index))
+    return list(scenario.allow_caveats)
+
+
+def question_of(scenario: Scenario) -> SimulationQuestion:
+    """Return what a scenario simulates."""
+    return SimulationQuestion.of(
+        scenario, changes=scenario.parsed_changes(), change_texts=scenario.change_texts()
+    )
 
 
 def with_scenario_autoscaling(cluster: Cluster, settings: ScenarioAutoscaling) -> Cluster:
@@ -135,7 +164,7 @@ def _run(
     stream: _KeptStream,
     observer: Observer,
     workers: Workers,
-    extra_caveats: Sequence[Caveat],
+    unused_paths: Sequence[str],
 ) -> ScenarioResult:
     release = read_manifests(
         cluster,
@@ -144,37 +173,32 @@ def _run(
         stdin=stream.again() if STDIN in scenario.manifests else None,
         observer=observer,
     )
-    question = SimulationQuestion(
-        manifests=scenario.manifests,
-        changes=scenario.parsed_changes(),
-        change_texts=scenario.change_texts(),
-        rollout=scenario.rollout,
-        namespace=scenario.namespace,
-        single_pass=scenario.single_pass,
-        preemption=scenario.preemption,
-        effects=scenario.effects,
-        ignore_pending=scenario.ignore_pending,
-    )
+    question = question_of(scenario)
     expectations = scenario.expectations
     run = run_question(cluster, question, release, drains=expectations.drains)
     basis = Basis(cluster.session, options_of(cluster, question), plan_of(question, release))
     checks = check_all(expectations, run.found, release, basis, observer, workers)
-    caveats = [*scenario_caveats(cluster, run.found, expectations, checks), *extra_caveats]
+    summary = cluster.checked(
+        run.report.cluster, CheckedScenario(cluster.input, run.found, expectations, checks, unused_paths)
+    )
     if any(finding.drained for check in checks for finding in check.findings):
         from kschedctl.questions.blocked_drains import with_drain_advice  # slow to import
 
         checks = [with_drain_advice(c, expectations.upgradable, run.found, cluster, release) for c in checks]
-    summary, messages = run.report.cluster, {caveat.message for caveat in caveats}
-    if expectations.no_unread and (repeated := unknown_fields_caveat(release.unknown)):
-        messages.add(repeated.message)  # the fields are findings, so the scenario fails in any case
-    summary = replace(
-        summary, caveats=[caveat for caveat in summary.caveats if caveat.message not in messages]
-    )
-    result = checked_scenario(
-        scenario, checks, replace(run.report, cluster=with_caveats(summary, *caveats)), release
-    )
+    if (
+        expectations.no_unread
+    ):  # the fields are violations of that expectation, so the scenario fails in any case
+        summary = replace(
+            summary, caveats=[caveat for caveat in summary.caveats if caveat.code != "unknown-fields"]
+        )
+    result = checked_scenario(scenario, checks, replace(run.report, cluster=summary), release)
     previewed = summary.scale_up is not None or not run.found.pending
-    if not result.passed and previewed and not cluster.autoscales and run.found.session.has_autoscaler:
+    if (
+        not (result.passed or result.blockers)
+        and previewed
+        and not cluster.autoscales
+        and run.found.session.has_autoscaler
+    ):
         scaling = cluster.with_autoscaling()
         with suppress(KschedError):  # the result for the current nodes still stands
             scaled, basis = run_of(scaling, question, release), replace(basis, loaded=scaling.session)

@@ -14,66 +14,50 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import BinaryIO
 
-from msgspec import Struct
-from msgspec.structs import replace
-
 from kschedctl.autoscaling.instance_types.files import load_instance_types
 from kschedctl.errors import InputError, Place, UsageError
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    Disruptions,
+    PlannedNodes,
+)
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.disruption_caveats import disruption_caveats
-from kschedctl.questions.heads import adds_nodes, head_of, texts_of, with_caveats_of_run
-from kschedctl.questions.manifests import read_manifests
-from kschedctl.reports.caveats.attach_limits import attach_limits_caveat
-from kschedctl.reports.caveats.kinds_read import Effects
+from kschedctl.questions.options import SimulationOptions
+from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.inspection import Inspector
-from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.modes import FailMode, RolloutMode
+from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.disruption.survival import Survival
 from kschedctl.whatif.fleet.catalogue import catalogue_for
 from kschedctl.whatif.fleet.mix import cheapest_fleet
 from kschedctl.whatif.fleet.wish import Wish
-from kschedctl.whatif.simulate import Plan as Changed
 from kschedctl.whatif.simulate import changed_world
 
 
-class PlanQuestion(Struct, frozen=True, kw_only=True):
-    """Options for `plan`.
+class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `plan`, in addition to those of `SimulationOptions`.
 
     Attributes:
         catalogue: The file of node types and prices, or `-` for `stdin`. If empty, the cluster's instance types.
-        manifests: Manifest files or directories to apply, or `-` for `stdin`.
-        changes: Changes to apply after the manifests, in order.
-        change_texts: How the report describes each change. If None, descriptions are generated.
         headroom: Resources to keep free on every node.
         survive_nodes: How many simultaneous node failures the cluster must survive.
         survive_zones: How many simultaneous zone failures the cluster must survive.
         max_cost: The maximum hourly cost, or None for no limit.
         most_trials: The maximum number of node mixes to simulate.
-        namespace: The namespace for manifest objects that have none.
         fail_mode: What happens to the nodes that fail.
-        rollout: What happens to the running pods of workloads that the manifests update.
-        ignore_pending: Keep pods that were already pending out of the verdict.
     """
 
     catalogue: str
-    manifests: Sequence[str] = ()
-    changes: Sequence[Change] = ()
-    change_texts: Sequence[str] | None = None
     headroom: Sequence[Headroom] = ()
     survive_nodes: int = 0
     survive_zones: int = 0
     max_cost: float | None = None
     most_trials: int = 200
-    namespace: str | None = None
     fail_mode: FailMode = FailMode.GONE
-    rollout: RolloutMode = RolloutMode.ROLLING
-    ignore_pending: bool = False
 
 
 def plan(
@@ -93,12 +77,9 @@ def plan(
     )
     if file is None:
         raise UsageError("plan requires a catalogue or instance types")
-    release = read_manifests(
-        cluster, question.manifests, namespace=question.namespace, stdin=stdin, observer=observer
-    )
-    daemons_first = sorted(release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
-    changed = Changed(
-        daemons_first, question.rollout, question.changes, ignore_pending=question.ignore_pending
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    changed = prepared.plan(
+        manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
     )
     # A node type may copy a node that a change adds.
     catalogue = catalogue_for(file, changed_world(cluster.objects, changed).nodes)
@@ -113,9 +94,9 @@ def plan(
         question.most_trials,
         question.fail_mode,
     )
-    head = head_of(cluster, release)
-    options = replace(cluster.options, every_failure=False, score_single=False)
-    fleet = cheapest_fleet(cluster.session, options, wish, Inspector(nodes=False).inspect, observer)
+    fleet = cheapest_fleet(
+        cluster.session, prepared.scheduling, wish, Inspector(nodes=False).inspect, observer
+    )
     if cluster.autoscales and question.headroom and fleet.found.world.scale_up.nodes:
         fleet.found.world.scale_up.assume(["--headroom is not kept on the nodes that an autoscaler adds"])
     if file.partial and not fleet.possible:
@@ -124,21 +105,18 @@ def plan(
             place=Place(file=file.path),
             hint="Save it again without --max-items or --no-paginate.",
         )
-    found = fleet.found
-    effects = Effects(
-        preempts=bool(found.evictions),
-        new_nodes=adds_nodes(question.changes) or bool(templates),
-        changes=True,
-    )
     survival = Survival(question.survive_nodes, question.survive_zones, question.fail_mode)
-    caveats = attach_limits_caveat(found.world), *disruption_caveats(cluster, found, survival)
-    head = replace(head, cluster=with_caveats(head.cluster, *caveats))
+    head = prepared.checked(
+        prepared.settled(fleet.found, Effects(new_nodes=bool(templates), changes=True)),
+        PlannedNodes(cluster.input, fleet.found),
+        Disruptions(cluster.input, fleet.found, survival),
+    )
     return plan_report(
         fleet,
         wish,
         catalogue,
-        with_caveats_of_run(head, cluster, found, effects),
+        head,
         path=file.path,
         max_cost=question.max_cost,
-        changes=texts_of(question.changes, question.change_texts),
+        changes=prepared.change_texts,
     )

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from kschedctl.admission.invalid import Invalid
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.errors import Place
-from kschedctl.framework.configuration import DefaultPreemptionArgs
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.ask import (
@@ -31,17 +30,11 @@ from kschedctl.questions.ask import (
     questions_of_pending,
 )
 from kschedctl.questions.cluster import Cluster
-from kschedctl.reports.caveats.jobs import failed_job_caveats, job_pod_counts
-from kschedctl.reports.caveats.made_up import made_up_caveats
-from kschedctl.reports.caveats.resizes import without_resize_caveat
 from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.model import Caveat
 from kschedctl.reports.preempt.build import answer_of, refusal_answer
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.rooms.build import rooms_now
-from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.options import Sampling
 from kschedctl.whatif.evaluation.explain import evaluating_resize, judging, running_on
 from kschedctl.whatif.evaluation.preemption import PreemptionStudy, study
 
@@ -102,26 +95,22 @@ def preempt_question(question: PodQuestion, *, rooms: bool = True) -> Preemption
 
 
 def _preempt(question: PodQuestion, *, rooms: bool) -> Preemption:
-    cluster, summary = question.cluster, question.summary_with_others  # before the pod is added
+    cluster, summary = question.cluster, question.cluster_summary  # before the pod is added
     node = running_on(cluster.session, question.pod)
     resizing = next((pod for pod in cluster.session.deferred_resizes if pod is question.pod), None)
     evaluation: AbstractContextManager[Decision | Invalid]
     if resizing is None:
         evaluation = judging(cluster.session, question.pod, question.others)
     else:
-        evaluation, summary = evaluating_resize(cluster.session, resizing), without_resize_caveat(summary)
+        evaluation = evaluating_resize(cluster.session, resizing)
     with evaluation as found:
         if isinstance(found, Invalid):
-            summary = with_caveats(summary, *question.refusal_caveats)
+            summary = cluster.checked(summary, question.subject(found))
             head = ReportHead(cluster.scheduler_summary(None), summary)
             return refusal_answer(found, head, question.pod_summary(running_on=node))
-        caveats = [*cluster.kinds_caveats(found), *made_up_caveats(found)]
         analysis = study(cluster.session, found)
-        evicted = job_pod_counts(
-            record.pod for record in _all_victims(analysis) if not record.pod.is_terminating
-        )
-        caveats += failed_job_caveats(found.cluster, evicted)
-        summary = with_caveats(summary, _all_tried(cluster, found), *caveats)
+        subject = question.subject(found, list(_all_victims(analysis)), is_resize=resizing is not None)
+        summary = cluster.checked(summary, subject)
         profile = found.framework.profile if found.framework else None
         head = ReportHead(cluster.scheduler_summary(profile), summary)
         who = question.pod_summary(priority=found.pod.priority, running_on=node)
@@ -139,20 +128,3 @@ def _all_victims(analysis: PreemptionStudy) -> Iterator[PodRecord]:
         victim = remaining.pop()
         remaining += victim.victims
         yield victim.pod
-
-
-def _all_tried(cluster: Cluster, decision: Decision) -> Caveat | None:
-    """Return a caveat if kube-scheduler would compare fewer candidate nodes than were compared here."""
-    if cluster.options.sampling is not Sampling.OFF or decision.framework is None or not decision.preemption:
-        return None
-    args = decision.framework.profile.args_of(DefaultPreemptionArgs)
-    candidates = len(decision.preemption.candidates)
-    potential = candidates + len(decision.preemption.failed)
-    enough = max(potential * args.min_candidate_nodes_percentage // 100, args.min_candidate_nodes_absolute)
-    if candidates <= enough:
-        return None
-    text = (
-        f"kube-scheduler starts at a random node and stops after {enough} candidates, so it may choose another "
-        f"node; all {candidates} were compared here (--sampling off)"
-    )
-    return Caveat(code="all-candidates-compared", message=text, may_change_answer=False)

@@ -15,13 +15,17 @@ from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.errors import KschedError
+from kschedctl.findings.subjects import (
+    NodeAutoscaling,
+)
 from kschedctl.objects.pod import Pod
-from kschedctl.reports.model import Caveat, ClusterSummary
-from kschedctl.reports.scale_up.build import with_counted_nodes, with_scale_up
+from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.prepared import checked_scale_up
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.scale_up.build import with_scale_up
 from kschedctl.reports.scale_up.fixes import AutoscalerFixes, without_new_nodes
 from kschedctl.reports.suggest.build import for_one_of_several
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.nodes import start_nodes
 from kschedctl.simulation.session import Session
@@ -44,12 +48,13 @@ _MAX_PODS: Final = 10_000
 
 
 def with_autoscaler_advice(
-    report: R, result: SimulationResult, loaded: Session, simulate: Callable[[Session], SimulationResult]
+    report: R, result: SimulationResult, cluster: Cluster, simulate: Callable[[Session], SimulationResult]
 ) -> R:
     """Add fixes for the pending pods and, unless new nodes already count, a preview of the scale-up.
 
-    `simulate` repeats the simulation that turned `loaded` into `result`.
+    `simulate` repeats the simulation that turned the cluster's session into `result`.
     """
+    loaded = cluster.session
 
     def rerun(settings: Autoscaling) -> ScaleUpOutcome:
         return ScaleUpOutcome.of(simulate(loaded.with_autoscaling(settings)))
@@ -60,13 +65,14 @@ def with_autoscaler_advice(
             report
             if counted
             else replace(
-                report, cluster=_not_previewed(report.cluster, f"more than {_MAX_PODS:,} pods are pending")
+                report,
+                cluster=_not_previewed(cluster, report.cluster, f"more than {_MAX_PODS:,} pods are pending"),
             )
         )
     try:
         outcome = ScaleUpOutcome.of(result) if counted else rerun(settings)
     except KschedError as error:  # the answer for the current nodes still stands
-        return replace(report, cluster=_not_previewed(report.cluster, error.message))
+        return replace(report, cluster=_not_previewed(cluster, report.cluster, error.message))
     fixes = AutoscalerFixes(None if counted else outcome, *_raised_limits(settings, outcome, rerun))
     workload_of = {task.name: task.workload for task in result.tasks}
 
@@ -79,7 +85,11 @@ def with_autoscaler_advice(
     if outcome.succeeds:
         groups = [replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups]
         report = replace(report, groups=groups)
-    summary = report.cluster if counted else with_scale_up(report.cluster, outcome, counted=False)
+    summary = (
+        report.cluster
+        if counted
+        else checked_scale_up(cluster, report.cluster, outcome, counted=False, session=result.session)
+    )
     return replace(report, cluster=summary, pending=[with_fixes(group) for group in report.pending])
 
 
@@ -94,16 +104,17 @@ def _raised_limits(
     return []
 
 
-def _not_previewed(summary: ClusterSummary, why: str) -> ClusterSummary:
-    message = f"the node autoscaler was not simulated: {why}"
-    return with_caveats(summary, Caveat(code="scale-up-unknown", message=message, may_change_answer=False))
+def _not_previewed(cluster: Cluster, summary: ClusterSummary, reason: str) -> ClusterSummary:
+    skipped = f"the node autoscaler was not simulated: {reason}"
+    return cluster.checked(summary, NodeAutoscaling(cluster.session, skipped=skipped))
 
 
 class PodScaleUp:
     """What autoscalers do for a single pod. See `judging` for the arguments."""
 
-    def __init__(self, session: Session, pod: Pod | PodRecord, others: Sequence[Pod]) -> None:
-        self._session, self._name = session, pod.full_name
+    def __init__(self, cluster: Cluster, pod: Pod | PodRecord, others: Sequence[Pod]) -> None:
+        session = cluster.session
+        self._cluster, self._session, self._name = cluster, session, pod.full_name
         self._counted, self._settings = (
             session.autoscaling.enabled,
             replace(session.autoscaling, enabled=True),
@@ -138,15 +149,15 @@ class PodScaleUp:
         """Add the scale-up to a report's summary. `with_victims` includes nodes for the replacements of victims."""
         if not self._counted and not self._ran:
             return summary
-        if not self._session.has_autoscaler:
-            return with_counted_nodes(summary, self._outcome, self._session)
-        if self._preempts and not with_victims:
+        if self._session.has_autoscaler and self._preempts and not with_victims:
             summary = with_scale_up(summary, ScaleUpOutcome(ScaleUp(), succeeds=False), counted=self._counted)
             assert summary.scale_up is not None
             note = "none for this pod: kube-scheduler preempts other pods before an autoscaler acts"
             return replace(summary, scale_up=replace(summary.scale_up, notes=[note]))
         nodes = summary.nodes + (len(self._outcome.scale_up.nodes) if self.adds_nodes else 0)
-        return with_scale_up(replace(summary, nodes=nodes), self._outcome, counted=self._counted)
+        return checked_scale_up(
+            self._cluster, replace(summary, nodes=nodes), self._outcome, counted=self._counted
+        )
 
     def fixes(self, others: Sequence[SuggestionReport]) -> list[SuggestionReport]:
         """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import BinaryIO, Final
 
@@ -17,12 +18,14 @@ from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.registry import Registry
 from kschedctl.framework.versions import DEFAULT, Version, feature_gates, is_version, parse_version
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import Platform
 from kschedctl.plugins.outside import enabling, with_installed
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.sources.document import Document, load_document
 from kschedctl.sources.load import Loaded
 
+_KUBELET_RELEASE: Final = re.compile(r"v?1\.(\d{1,4})\.(\d{1,4})", re.ASCII)
 _NO_GATES: Final[Mapping[str, bool]] = {}
 
 
@@ -32,7 +35,7 @@ class WrittenScheduler(Struct, frozen=True):
     Attributes:
         path: The KubeSchedulerConfiguration file, or None for the defaults.
         document: The file's content.
-        version: A version such as "1.34". If None, use the cluster's version, or else the default.
+        version: A version such as "1.34". If None, use the cluster's, its newest kubelet's, or the default.
         gates: Feature gate overrides.
         registry: The available plugins.
         ignore_unknown: Skip unknown plugins instead of raising an error.
@@ -184,6 +187,14 @@ def running_version(loaded: Loaded) -> str | None:
     """Return the Kubernetes version that the snapshot or API server reported, if any."""
     written = (header.kubernetes_version for header in loaded.headers)
     return next((text for text in written if is_version(text)), None)
+
+
+def kubelet_version(objects: Sequence[TopLevel]) -> str | None:
+    """Return the newest kubelet's release. A kubelet is never newer than the control plane, and usually as new."""
+    infos = {obj.status.node_info for obj in objects if type(obj) is Node}
+    matches = (_KUBELET_RELEASE.match(info.kubelet_version) for info in infos if info is not None)
+    newest = max(((int(match[1]), int(match[2])) for match in matches if match), default=None)
+    return None if newest is None else "1.{}.{}".format(*newest)
 
 
 def _weighted(configuration: SchedulerConfiguration, weights: Mapping[str, int]) -> SchedulerConfiguration:

@@ -25,14 +25,13 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers, each
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.gate import with_scenario_autoscaling
-from kschedctl.questions.heads import head_of
+from kschedctl.questions.gate import allowed_by, with_scenario_autoscaling
 from kschedctl.questions.manifests import read_manifests
+from kschedctl.questions.prepared import head_of
 from kschedctl.questions.scheduler import WrittenScheduler, written_scheduler
 from kschedctl.questions.simulate import SimulationQuestion
 from kschedctl.questions.trial_results import TrialResults
 from kschedctl.questions.trials import CountedTransport, Keys, SharedInputs, Trial, broken, costs, run_trial
-from kschedctl.reports.caveats.allowed import allowed_by
 from kschedctl.reports.sweep.build import sweep_report
 from kschedctl.reports.sweep.model import ExtenderCost, SweepMap, SweepReport, SweepTrial
 from kschedctl.sources.load import Loaded, load
@@ -137,17 +136,18 @@ def sweep(
                 results.keep(came)
                 done[came.place] = came.trial
                 observer.progress("scenarios", len(done), total)
+    allowed = sorted({*allowed, *_allowed_throughout(trials, done)})
     return sweep_report(
         found,
         home.scheduler_summary(None),
-        head_of(home).cluster,
+        head_of(home.with_allowed_caveats(*allowed)).cluster,
         axes,
         [] if question.plan_only else [done[place] for place in range(total)],
         scenarios=total,
         resumed=len(known),
         extenders=extenders,
         shown=question.shown,
-        allowed_caveats=sorted({*allowed, *_allowed_throughout(trials, done)}),
+        allowed_caveats=allowed,
     )
 
 
@@ -206,21 +206,22 @@ class _Preparing:
         """
         base = self._base
         model = next((one.scenario for one in settings if one.scenario is not None), base)
-        cluster = self._cluster(model.cluster or base.cluster, settings, model.autoscaling)
+        cluster = self._cluster(
+            model.cluster or base.cluster, settings, model.autoscaling, tuple(allowed_by(model))
+        )
         namespace = model.namespace or base.namespace
         manifests, changes = list(base.manifests), self._parsed(base.changes, base.context)
         for one in settings:
             source, context = (one.scenario, one.scenario.context) if one.scenario else (one, base.context)
             manifests += source.manifests
             changes += self._parsed(source.changes, context)
-        question = SimulationQuestion(
+        question = SimulationQuestion.of(
+            model,
+            manifests=(),
             changes=changes,
-            rollout=model.rollout,
-            ignore_pending=model.ignore_pending or base.ignore_pending,
+            change_texts=None,
             namespace=namespace,
-            single_pass=model.single_pass,
-            preemption=model.preemption,
-            effects=model.effects,
+            ignore_pending=model.ignore_pending or base.ignore_pending,
         )
         release = self._release(tuple(manifests), namespace, cluster)
         expectations = next((e for e in (model.expectations, base.expectations) if e != Expectations()), None)
@@ -239,12 +240,17 @@ class _Preparing:
         )
 
     def _cluster(
-        self, paths: tuple[str, ...], settings: Sequence[Setting], autoscaling: ScenarioAutoscaling
+        self,
+        paths: tuple[str, ...],
+        settings: Sequence[Setting],
+        autoscaling: ScenarioAutoscaling,
+        allowed: tuple[str, ...],
     ) -> int:
         chosen = [one for one in settings if one.scheduler or one.version or one.weights]
         key = (
             paths,
             autoscaling,
+            allowed,
             *((one.scheduler, one.version, tuple(one.weights.items())) for one in chosen),
         )
 
@@ -262,7 +268,7 @@ class _Preparing:
                 cluster = with_scenario_autoscaling(cluster, overrides)
             if cluster.transport is not None:
                 cluster = replace(cluster, transport=CountedTransport(cluster.transport))
-            self.shared.clusters.append(cluster)
+            self.shared.clusters.append(cluster.with_allowed_caveats(*self._base.allow_caveats, *allowed))
             return len(self.shared.clusters) - 1
 
         return self._once(key, make)

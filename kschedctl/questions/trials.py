@@ -16,12 +16,16 @@ from kschedctl.admission.invalid import Invalid
 from kschedctl.errors import InputErrors, KschedError
 from kschedctl.extenders.call import Call, ExtenderVerb, Reply, Transport
 from kschedctl.extenders.client import ExtenderClient
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    CheckedScenario,
+)
 from kschedctl.framework.configuration import Extender
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.disruption_caveats import scenario_caveats
-from kschedctl.questions.simulate import SimulationQuestion, caveats_of_run, options_of, plan_of, run_of
+from kschedctl.questions.prepared import PreparedSimulation
+from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of
 from kschedctl.reports.sweep.model import SweepTrial
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.scheduling.options import TieBreak
@@ -48,7 +52,7 @@ class Trial(Struct, frozen=True):
         expectations: The expectations to check.
         seed: The seed for random tie-breaking, or None to keep the cluster's tie-breaking.
         key: Identifies identical scenarios across sweeps.
-        allowed_caveats: The ids of the caveats that its own scenario file accepts.
+        allowed_caveats: The ids of the caveats that its own scenario file accepts. Its cluster accepts them too.
     """
 
     place: int
@@ -106,17 +110,18 @@ def _run(cluster: Cluster, release: Release, trial: Trial) -> SweepTrial:
     found = run_of(decided, trial.question, release)
     basis = Basis(decided.session, options_of(decided, trial.question), plan_of(trial.question, release))
     checks = check_all(trial.expectations, found, release, basis)
-    passed = all(check.passed for check in checks)
-    caveats, unjudged = caveats_of_run(
-        cluster, found, release, trial.question, drains=trial.expectations.drains
-    )
-    caveats += [c for c in scenario_caveats(decided, found, trial.expectations, checks) if c not in caveats]
+    prepared = PreparedSimulation(cluster, trial.question, release)
+    settled = prepared.settled(found, Effects(drains=trial.expectations.drains))
+    scenario = CheckedScenario(cluster.input, found, trial.expectations, checks)
+    caveats = prepared.checked(settled, scenario).cluster.caveats
+    blockers = [caveat.message for caveat in caveats if caveat.blocks]
+    is_met = all(check.passed for check in checks)
     failed = any(task.outcome in (Outcome.INVALID, Outcome.ERROR) for task in found.unscheduled)
     return SweepTrial(
         values=list(trial.values),
-        passed=passed,
+        passed=is_met and not blockers,
         error=None,
-        undecided=failed or (bool(unjudged) and not passed),
+        undecided=failed or (bool(settled.unevaluated) and not is_met),
         nodes=found.session.cluster.nodes.count,
         wanted=pod_count(found.relevant),
         placed=sum(task.placed for task in found.tasks),
@@ -126,8 +131,9 @@ def _run(cluster: Cluster, release: Release, trial: Trial) -> SweepTrial:
         load={name: round(use.share, 6) for name, use in found.after.total().items()},
         placements=_placements(found),
         requests=_sent(cluster) - before,
-        findings=_first([finding.message for check in checks for finding in check.findings]),
-        only_already_pending={f.already_pending for check in checks for f in check.findings} == {True},
+        findings=_first([*blockers, *(finding.message for check in checks for finding in check.findings)]),
+        only_already_pending=not blockers
+        and {f.already_pending for check in checks for f in check.findings} == {True},
         caveats=caveats,
         new_nodes=len(found.world.scale_up.nodes) if cluster.autoscales else None,
     )
@@ -228,6 +234,7 @@ def _rules(cluster: Cluster) -> Iterator[object]:
     yield from (scheduler.percentage_of_nodes_to_score, scheduler.extenders, cluster.transport is not None)
     yield from (scheduler.pod_initial_backoff_seconds, scheduler.pod_max_backoff_seconds)
     yield replace(cluster.options, timings=None)
+    yield sorted(cluster.allowed_caveats), sorted(kind.__name__ for kind in cluster.unstored)
     if (settings := cluster.autoscaling) is not None:
         yield settings.enabled, settings.instance_types, settings.node_groups
 

@@ -2,14 +2,26 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Literal
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Annotated
 
-from kschedctl.reports.model import ReportObject, doc
+from kschedctl.reports.model import (
+    Caveat,
+    ClusterSummary,
+    NamedObject,
+    PodSummary,
+    ReportObject,
+    SimulatedAnswer,
+    SourcePlace,
+    StageName,
+    doc,
+    failure,
+)
+from kschedctl.simulation.stages import BlockCode
+from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.simulation.stages import BlockReason
-
-StageName = Literal["evict", "apply", "create", "hold", "schedule", "start"]
 
 
 class BlockedBy(ReportObject, frozen=True, kw_only=True):
@@ -24,6 +36,15 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     name: Annotated[str | None, doc("Its name.")] = None
     message: Annotated[str, doc("The reason in words.")]
 
+    def failure(self, workloads: Iterable[str] = (), source: SourcePlace | None = None) -> Caveat:
+        """Return it as a finding."""
+        named = (
+            [NamedObject(kind=self.kind, namespace=self.namespace, name=self.name)]
+            if self.kind and self.name
+            else []
+        )
+        return failure(self.code, self.message, self.stage, objects=named, workloads=workloads, source=source)
+
 
 def blocked_by(reason: BlockReason | None) -> BlockedBy | None:
     """Convert an optional reason."""
@@ -37,4 +58,35 @@ def blocked_by(reason: BlockReason | None) -> BlockedBy | None:
         namespace=namespace or None,
         name=name,
         message=reason.message,
+    )
+
+
+def blocked_by_caveat(caveat: Caveat) -> BlockedBy:
+    """Convert the blocker of a check."""
+    assert caveat.stage is not None
+    blocker = next(iter(caveat.objects), None)
+    return BlockedBy(
+        stage=caveat.stage,
+        code=caveat.code,
+        kind=blocker.kind if blocker else None,
+        namespace=blocker.namespace if blocker else None,
+        name=blocker.name if blocker else None,
+        message=caveat.message,
+    )
+
+
+def pod_answer(outcome: str, cluster: ClusterSummary) -> SimulatedAnswer:
+    """Return the answer for a single pod."""
+    if outcome in ("Invalid", "Error") and not cluster.unevaluated:
+        return "error"
+    return cluster.answer(outcome in ("Scheduled", "Preempts"))
+
+
+def pod_failure(outcome: str, message: str, pod: PodSummary, reason: BlockedBy | None) -> Caveat:
+    """Return why a single pod gets no node."""
+    owner = pod.workload or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
+    workloads = [str(WorkloadKey(owner.kind, pod.namespace, owner.name))]
+    code = BlockCode.OTHER_SCHEDULER if outcome == "NoProfile" else BlockCode.UNSCHEDULABLE
+    return (reason or BlockedBy(stage="schedule", code=code.value, message=message)).failure(
+        workloads, pod.source
     )

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from kschedctl.objects.phrases import names_text
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.sentences import taken
+from kschedctl.reports.verdicts import caveat_facts
 
 if TYPE_CHECKING:
     from kschedctl.reports.capacity.model import Capacity
@@ -35,8 +36,7 @@ def head(
 
 def cluster_facts(cluster: ClusterSummary, *, only_cause: bool = False) -> list[tuple[str, str]]:
     """Return the rows that follow the fixes: the pods that were already pending, and the caveats."""
-    caveats = [("caveat", caveat.message) for caveat in cluster.caveats]
-    return [*already_pending_facts(cluster, only_cause=only_cause), *caveats]
+    return [*already_pending_facts(cluster, only_cause=only_cause), *caveat_facts(cluster.caveats)]
 
 
 def already_pending_facts(cluster: ClusterSummary, *, only_cause: bool = False) -> list[tuple[str, str]]:

@@ -1,10 +1,12 @@
-"""The parts that all reports share: scheduler, cluster, pod and caveats."""
+"""The parts that all reports share: scheduler, cluster, pod, findings and verdict."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import Annotated, Final, Literal, cast
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from kschedctl.errors import Place
 from kschedctl.framework.status import Code as StatusCode
@@ -39,12 +41,141 @@ class SchedulerSummary(ReportObject, frozen=True, kw_only=True):
     feature_gates: Annotated[dict[str, bool], doc("Feature gates that differ from the version's defaults.")]
 
 
+class SourcePlace(ReportObject, frozen=True, kw_only=True):
+    """An object's location in the input."""
+
+    file: Annotated[str | None, doc("The file as given.")]
+    document: Annotated[int | None, doc("YAML document number, from 1. Null if the file has only one.")]
+    line: Annotated[int | None, doc("Line, from 1.")]
+    template: Annotated[str | None, doc("The Helm template it was rendered from, if known.")] = None
+
+    @classmethod
+    def of(cls, place: Place) -> SourcePlace:
+        """Convert a source location."""
+        return cls(file=place.file, document=place.document, line=place.line, template=place.template)
+
+    def __str__(self) -> str:
+        return str(Place(self.file, self.document, self.line, template=self.template))
+
+
+StageName = Literal["evict", "apply", "create", "hold", "schedule", "start"]
+WeightName = Literal["blocker", "unknown", "note"]
+
+
+class NamedObject(ReportObject, frozen=True, kw_only=True):
+    """An API object."""
+
+    kind: Annotated[str, doc("Kind.")]
+    namespace: Annotated[str | None, doc("Namespace. Null if it is cluster-scoped.")] = None
+    name: Annotated[str, doc("Name.")]
+
+
 class Caveat(ReportObject, frozen=True, kw_only=True):
-    """An assumption or limitation behind the result."""
+    """A finding: a failure, or an assumption or limitation behind the result."""
 
     code: Annotated[str, doc("A stable identifier for scripts.")]
-    message: Annotated[str, doc("The caveat as a sentence.")]
-    may_change_answer: Annotated[bool, doc("Whether it could change the verdict.")]
+    message: Annotated[str, doc("The evidence as a sentence.")]
+    may_change_answer: Annotated[bool, doc("Whether it is a blocker or an unknown.")]
+    weight: Annotated[
+        WeightName, doc("A blocker makes the verdict no, an unknown could change it, and a note cannot.")
+    ] = "note"
+    accepted: Annotated[
+        bool, doc("Whether its code was allowed, so that it does not affect the verdict.")
+    ] = False
+    stage: Annotated[StageName | None, doc("Where it stops or may stop a workload, if at one stage.")] = None
+    objects: Annotated[list[NamedObject], doc("What it concerns. Empty if that is the whole result.")] = []
+    workloads: Annotated[list[str], doc("Kind/name of the workloads that it blocks.")] = []
+    source: Annotated[SourcePlace | None, doc("The responsible line in the manifests, if known.")] = None
+    summary: Annotated[str, doc("A clause for headlines. May be empty.")] = ""
+    next_step: Annotated[str, doc("What to do about it. May be empty.")] = ""
+
+    def __post_init__(self) -> None:
+        # Reports of earlier releases have no weight.
+        if self.may_change_answer and self.weight == "note":
+            force_setattr(self, "weight", "unknown")
+
+    def __hash__(self) -> int:
+        return hash((self.code, self.message))
+
+    @property
+    def blocks(self) -> bool:
+        """Whether it makes the verdict no."""
+        return self.weight == "blocker" and not self.accepted
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it keeps the verdict from being yes without making it no."""
+        return self.weight == "unknown" and not self.accepted
+
+
+def failure(
+    code: str,
+    message: str,
+    stage: StageName | None = None,
+    *,
+    objects: Iterable[NamedObject] = (),
+    workloads: Iterable[str] = (),
+    source: SourcePlace | None = None,
+) -> Caveat:
+    """Return a blocker that is part of the simulated result. Unlike those of checks, it cannot be accepted."""
+    return Caveat(
+        code=code,
+        message=message,
+        may_change_answer=True,
+        weight="blocker",
+        stage=stage,
+        objects=list(objects),
+        workloads=list(workloads),
+        source=source,
+    )
+
+
+VerdictName = Literal["yes", "no", "unknown"]
+Verdict = Annotated[
+    VerdictName, doc("No if a finding blocks, unknown if one could change the result, else yes.")
+]
+Findings = Annotated[list[Caveat], doc("The failures of the simulation, then the caveats.")]
+SimulatedAnswer = Literal["yes", "no", "undecided", "error"]
+"""`undecided` if it fails only for pods that were not evaluated, and `error` if a pod or scenario is invalid."""
+
+
+class Report(ReportObject, frozen=True, kw_only=True):
+    """Base class of the reports that answer yes or no.
+
+    Each declares the fields `verdict` and `findings`. They are derived from its other fields whenever it is built,
+    copied or read, so they cannot disagree with them.
+    """
+
+    def __post_init__(self) -> None:
+        answer, caveats = self.simulated_answer(), self.all_caveats()
+        findings = [*(self.failures() if answer == "no" else ()), *caveats]
+        if answer == "error":
+            verdict = "unknown"
+        elif answer == "no" or any(caveat.blocks for caveat in caveats):
+            verdict = "no"
+        else:
+            verdict = (
+                "unknown" if answer == "undecided" or any(caveat.is_open for caveat in caveats) else "yes"
+            )
+        force_setattr(self, "verdict", verdict)
+        force_setattr(self, "findings", list(dict.fromkeys(findings)))
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """Return the answer without the caveats."""
+        raise NotImplementedError
+
+    def failures(self) -> Iterable[Caveat]:
+        """Return why the simulated answer is no."""
+        return ()
+
+    def all_caveats(self) -> Sequence[Caveat]:
+        """Return the findings of the checks."""
+        return cast("ClusterSummary", getattr(self, "cluster")).caveats  # noqa: B009
+
+
+def worst_answer(answers: Iterable[SimulatedAnswer]) -> SimulatedAnswer:
+    """Combine answers. A definite no outranks a pod that was not evaluated."""
+    return max(answers, key=("yes", "undecided", "no", "error").index, default="yes")
 
 
 AutoscalerTitle = Literal["Karpenter", "Cluster Autoscaler"]
@@ -117,7 +248,7 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[int, doc("Number of nodes.")]
     pods: Annotated[int, doc("Number of pods bound to a node.")]
     pending: Annotated[int, doc("Number of pods without a node.")]
-    caveats: Annotated[list[Caveat], doc("Assumptions and limitations behind the result.")]
+    caveats: Annotated[list[Caveat], doc("The findings of the checks: blockers, unknowns, then notes.")]
     changes: Annotated[list[str], doc("Changes applied before single pods were evaluated, in order.")] = []
     already_pending: Annotated[
         list[str],
@@ -131,22 +262,14 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
         doc("If the last source is a live cluster: its kubeconfig context, or empty if it has none."),
     ] = None
 
+    @property
+    def unevaluated(self) -> list[str]:
+        """The messages about pods that cannot be evaluated, because objects that they need could not be read."""
+        return [caveat.message for caveat in self.caveats if caveat.code == "not-judged"]
 
-class SourcePlace(ReportObject, frozen=True, kw_only=True):
-    """An object's location in the input."""
-
-    file: Annotated[str | None, doc("The file as given.")]
-    document: Annotated[int | None, doc("YAML document number, from 1. Null if the file has only one.")]
-    line: Annotated[int | None, doc("Line, from 1.")]
-    template: Annotated[str | None, doc("The Helm template it was rendered from, if known.")] = None
-
-    @classmethod
-    def of(cls, place: Place) -> SourcePlace:
-        """Convert a source location."""
-        return cls(file=place.file, document=place.document, line=place.line, template=place.template)
-
-    def __str__(self) -> str:
-        return str(Place(self.file, self.document, self.line, template=self.template))
+    def answer(self, succeeds: bool) -> SimulatedAnswer:
+        """Return the answer to a question about this cluster, which is open if it fails for such pods."""
+        return "yes" if succeeds else "undecided" if self.unevaluated else "no"
 
 
 class WorkloadSummary(ReportObject, frozen=True, kw_only=True):

@@ -10,7 +10,6 @@ from typing import Final, Protocol
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.again import ask_again
-from kschedctl.reports.caveats.made_up import NOWHERE, REFUSED, PodReport, practical_outcome
 from kschedctl.reports.explain.model import OutcomeName
 from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
 
@@ -49,17 +48,6 @@ class Snapshotted(Protocol):
     @property
     def cluster(self) -> ClusterSummary:
         """The cluster."""
-
-
-def but(report: PodReport) -> str:
-    """Return a clause that explains why a schedulable pod still would not run, or an empty string."""
-    match practical_outcome(report):
-        case outcome if outcome == NOWHERE:
-            return ", which is not in the cluster"
-        case outcome if outcome == REFUSED:
-            return ", but a ResourceQuota prevents its creation"
-        case _:
-            return ""
 
 
 def subject(pod: PodSummary) -> str:

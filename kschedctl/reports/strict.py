@@ -3,48 +3,43 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.reports.caveats.registry import CORRECTIONS
+from kschedctl.findings.registry import all_checks
 from kschedctl.reports.document import Headline, ReportDocument
-from kschedctl.reports.gate.model import Gate
+from kschedctl.reports.model import Caveat, Report
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import allow_flags
 
 
 def strict_documents(
-    reports: Iterable[Any],
-    layout: Callable[[Iterable[Any]], Iterable[ReportDocument]],
+    reports: Iterable[Report],
+    layout: Callable[[Iterable[Report]], Iterable[ReportDocument]],
     allowed: Collection[str],
 ) -> Iterator[ReportDocument]:
-    """Lay out reports. A document passes only if the reports that were read for it have no blocking caveat."""
-    ids: dict[str, None] = {}
+    """Lay out reports. A document passes only if the reports that were read for it have no unknown."""
+    unknowns: list[Caveat] = []
 
-    def watched() -> Iterator[Any]:
+    def watched() -> Iterator[Report]:
         for report in reports:
-            ids.update((code, None) for code in _blocking(report) if code not in allowed)
+            unknowns.extend(c for c in report.all_caveats() if c.is_open and c.code not in allowed)
             yield report
 
     for document in layout(watched()):
-        yield _withdrawn(document, ids) if ids and document.verdict.tone is Tone.YES else document
-        ids.clear()
+        yield _withdrawn(document, unknowns) if unknowns and document.verdict.tone is Tone.YES else document
+        unknowns.clear()
 
 
-def _blocking(report: Any) -> list[str]:
-    parts = (
-        [(scenario.caveats, scenario.allowed_caveats) for scenario in report.scenarios]
-        if isinstance(report, Gate)
-        else [(report.cluster.caveats, getattr(report, "allowed_caveats", []))]
-    )
-    return [
-        c.code for caveats, allowed in parts for c in caveats if c.may_change_answer and c.code not in allowed
-    ]
+def is_mistake(caveat: Caveat) -> bool:
+    """Return whether a caveat should be corrected and not accepted."""
+    check = all_checks().get(caveat.code)
+    return check is not None and check.is_mistake
 
 
-def _withdrawn(document: ReportDocument, ids: Collection[str]) -> ReportDocument:
-    steps = [CORRECTIONS[code] for code in ids if code in CORRECTIONS]
-    if flags := " ".join(f"--allow-caveat {code}" for code in ids if code not in CORRECTIONS):
+def _withdrawn(document: ReportDocument, unknowns: Collection[Caveat]) -> ReportDocument:
+    steps = list(dict.fromkeys(caveat.next_step for caveat in unknowns if is_mistake(caveat)))
+    if flags := allow_flags(caveat for caveat in unknowns if not is_mistake(caveat)):
         steps.append(f"Resolve the {'other ' if steps else ''}caveats below, or accept them with {flags}")
     return replace(
         document,

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from typing import get_args
 
 from msgspec.structs import replace
 
 from kschedctl.cluster.state import ClusterState
 from kschedctl.errors import Place
+from kschedctl.findings.finding import Finding, Weight
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.objects.apps import Job
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
+    NamedObject,
     PodSummary,
     SchedulerSummary,
     SourcePlace,
+    StageName,
+    WeightName,
     WorkloadSummary,
 )
 from kschedctl.scheduling.options import SchedulingOptions
@@ -61,10 +66,39 @@ def cluster_summary(
     )
 
 
+def caveat_of(finding: Finding, allowed: Collection[str] = ()) -> Caveat:
+    """Convert a finding, given the ids that the user accepts."""
+    is_note = finding.weight is Weight.NOTE
+    return Caveat(
+        code=finding.check.id,
+        message=finding.message,
+        may_change_answer=not is_note,
+        weight=finding.weight.value,
+        accepted=finding.check.id in allowed,
+        stage=finding.check.stage.value,
+        objects=[
+            NamedObject(kind=kind, namespace=namespace or None, name=name)
+            for kind, namespace, name in finding.objects
+        ],
+        workloads=list(map(str, finding.blocks)),
+        source=None if finding.place is None else SourcePlace.of(finding.place),
+        summary=finding.summary,
+        next_step="" if is_note else finding.check.next_step,
+    )
+
+
 def with_caveats(cluster: ClusterSummary, *caveats: Caveat | None) -> ClusterSummary:
-    """Return the summary with caveats appended, skipping None and those that it already has."""
-    added = (caveat for caveat in caveats if caveat is not None and caveat not in cluster.caveats)
-    return replace(cluster, caveats=[*cluster.caveats, *added])
+    """Return the summary with more caveats, the gravest first. Of those with the same text, the gravest stays."""
+    distinct: dict[tuple[str, str], Caveat] = {}
+    for caveat in sorted(filter(None, (*cluster.caveats, *caveats)), key=_rank):
+        distinct.setdefault((caveat.code, caveat.message), caveat)
+    return replace(cluster, caveats=list(distinct.values()))
+
+
+def _rank(caveat: Caveat) -> tuple[int, bool, int]:
+    """Order by weight, and blockers by stage, since the earliest one is the cause."""
+    stage = get_args(StageName).index(caveat.stage) if caveat.blocks else 0
+    return get_args(WeightName).index(caveat.weight), caveat.accepted, stage
 
 
 def pod_summary(

@@ -252,5 +252,9 @@ def tolerates_forever(spec: PodSpec, taint: Taint) -> bool:
 def shutdown_of(world: World, pod: Pod) -> Shutdown:
     """Return how a gracefully deleted pod terminates: never, if its node is unreachable."""
     node = world.find(Node, pod.spec.node_name)
-    stuck = node is not None and any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
-    return Shutdown.STUCK if stuck else Shutdown.GRACEFUL
+    return Shutdown.STUCK if node is not None and is_unreachable(node) else Shutdown.GRACEFUL
+
+
+def is_unreachable(node: Node) -> bool:
+    """Return whether the node controller has lost contact with a node's kubelet."""
+    return any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)

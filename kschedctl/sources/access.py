@@ -22,16 +22,6 @@ _CONFIG_MAP_RULE = PolicyRule(
 )
 
 
-def without(kind: Kind) -> str:
-    """Return `Kind.if_missing`."""
-    return kind.if_missing
-
-
-def resource_of(kind: Kind) -> str:
-    """Return `Kind.resource`."""
-    return kind.resource
-
-
 def _weakens(kind: Kind) -> str:
     effects = [kind.if_missing, "they cannot be looked up by name" if kind.is_workload else ""]
     return "; ".join(filter(None, effects))

@@ -10,7 +10,7 @@ import numpy as np
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.storage import CsiDriver, PersistentVolume, PersistentVolumeClaim, StorageClass
 
 _ONCE: Final = "ReadWriteOnce"
 _SHARED: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
@@ -46,13 +46,39 @@ class ClaimUsers:
         cluster = self._cluster
         for key in _claims(pod.pod.spec, pod.namespace):
             claim = cluster.objects.find(PersistentVolumeClaim, key[1], key[0])
-            modes = claim.spec.access_modes if claim is not None else ()
-            if _ONCE not in modes or _SHARED & set(modes):
+            if claim is None:
+                continue
+            # Upstream's IsMultiAttachAllowed reads the modes of the PersistentVolume, which may exceed the PVC's.
+            volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
+            modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
+            if _ONCE not in modes or _SHARED & set(modes) or requires_attachment(cluster, *key) is False:
                 continue
             for row, other in self._first.get(key, {}).items():
                 if row != node:
                     return key[1], cluster.pods.records[other]
         return None
+
+
+def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> bool | None:
+    """Return whether the attach/detach controller handles a PVC's volume, or None if the input does not say."""
+    objects = cluster.objects
+    if (claim := objects.find(PersistentVolumeClaim, name, namespace)) is None:
+        return None
+    if (volume := objects.find(PersistentVolume, claim.spec.volume_name)) is None:
+        storage_class = objects.find(StorageClass, claim.spec.storage_class_name or "")
+        driver_name = storage_class.provisioner if storage_class else ""
+    elif volume.spec.csi is None:
+        spec = volume.spec
+        if spec.local or spec.host_path or spec.azure_file:
+            return False
+        disks = (spec.aws_elastic_block_store, spec.gce_persistent_disk, spec.azure_disk, spec.cinder)
+        return any((*disks, spec.iscsi, spec.rbd, spec.vsphere_volume)) or None
+    else:
+        driver_name = volume.spec.csi.driver
+    if (driver := objects.find(CsiDriver, driver_name)) is not None:
+        return driver.spec.attach_required is not False
+    # Upstream's skipAttach attaches the volumes of a driver that has no CSIDriver object.
+    return True if volume is not None else None
 
 
 def _claims(spec: PodSpec, namespace: str) -> list[tuple[str, str]]:

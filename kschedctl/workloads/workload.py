@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
@@ -19,7 +20,7 @@ from kschedctl.objects.apps import (
 )
 from kschedctl.objects.kinds import BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import OwnerReference, TopLevel
-from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 
 Workload = Deployment | ReplicaSet | StatefulSet | DaemonSet | Job | CronJob | ReplicationController
 Replicated = Deployment | ReplicaSet | StatefulSet | ReplicationController
@@ -35,9 +36,9 @@ class WorkloadKey(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        """Format as `Kind/name`, prefixed with the namespace unless it is `default`."""
+        """Format as `Kind/name`, prefixed with the namespace unless it is `default` or empty."""
         plain = f"{self.kind}/{self.name}"
-        return plain if self.namespace == "default" else f"{self.namespace}/{plain}"
+        return plain if self.namespace in ("default", "") else f"{self.namespace}/{plain}"
 
 
 class Expansion(Struct, frozen=True):
@@ -101,3 +102,18 @@ def replicas_of(workload: Workload) -> int | None:
 def pod_template(workload: Workload) -> PodTemplateSpec:
     """Return a workload's pod template."""
     return (workload.spec.job_template.spec if isinstance(workload, CronJob) else workload.spec).template
+
+
+def groups_named_by(obj: TopLevel) -> Iterator[tuple[str, str]]:
+    """Yield the namespace and name of the group that a pod or a workload's template refers to."""
+    match obj:
+        case Pod():
+            spec: PodSpec | None = obj.spec
+        case CronJob():
+            spec = obj.spec.job_template.spec.template.spec
+        case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job():
+            spec = obj.spec.template.spec if obj.spec.template is not None else None
+        case _:
+            spec = None
+    if spec is not None and spec.scheduling_group is not None:
+        yield obj.namespace, spec.scheduling_group.pod_group_name

@@ -6,21 +6,21 @@ from typing import Final
 
 from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult
 from kschedctl.reports.gate.sentences import advice, where
-from kschedctl.reports.model import SourcePlace
+from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.writers.headings import sentence_case
 
 _STREAM: Final = "stdin"
 
 
-def annotated(finding: GateFinding, expectation: Expectation) -> tuple[SourcePlace, str]:
+def annotated(finding: GateFinding | Caveat, owner: Expectation | ScenarioResult) -> tuple[SourcePlace, str]:
     """Return a finding's location and message.
 
-    Annotations need a real file, so a finding in stdin or kustomize output is attached to its expectation.
+    Annotations need a real file, so a finding in stdin or kustomize output is attached to its expectation or scenario.
     """
-    source = finding.source
+    source = finding.source or owner.source
     if source.file == _STREAM or (source.file or "").startswith(KUSTOMIZE_PREFIX):
-        return expectation.source, f"{finding.message}, at {where(source)}"
+        return owner.source, f"{finding.message}, at {where(source)}"
     template = f" ({source.template})" if source.template else ""
     return source, finding.message + template
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from kschedctl.reports.document import CAVEAT
 from kschedctl.reports.gate.model import Gate
-from kschedctl.reports.gate.sentences import verdict
+from kschedctl.reports.gate.sentences import headline
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.annotation import advice_text, annotated
@@ -28,6 +28,9 @@ def _lines(report: Gate, root: Path) -> Iterator[str]:
             yield _command(
                 "error", scenario.source, f"{scenario.name} could not be run", scenario.error, root
             )
+        for blocker in scenario.blockers:
+            source, message = annotated(blocker, scenario)
+            yield _command("error", source, f"{scenario.name}: {blocker.summary}", message, root)
         for expectation in scenario.expectations:
             title = f"{scenario.name}: not met: {expectation.title}"
             for finding in expectation.findings:
@@ -35,11 +38,11 @@ def _lines(report: Gate, root: Path) -> Iterator[str]:
                 yield _command("error", source, title, message, root)
         if advice := advice_text(scenario):
             yield _command("notice", scenario.source, scenario.name, advice, root)
-        for caveat in scenario.caveats:
+        for caveat in (caveat for caveat in scenario.caveats if not caveat.blocks):
             level = "warning" if caveat.may_change_answer else "notice"
             yield _command(level, scenario.source, f"{scenario.name}: {CAVEAT}", caveat.message, root)
     if report.passed:
-        yield f"::notice title=kschedctl gate::{_data(verdict(report))}"
+        yield f"::notice title=kschedctl gate::{_data(headline(report).text)}"
 
 
 def _command(level: str, source: SourcePlace, title: str, message: str, root: Path) -> str:

@@ -9,6 +9,7 @@ from xml.etree import ElementTree as Xml
 from kschedctl.reports.document import CAVEAT
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.gate.sentences import where
+from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.annotation import advice_text
 from kschedctl.writers.formats import Look
@@ -19,9 +20,9 @@ _NO_XML = re.compile("[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 def junit_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
     """Render the reports as one document.
 
-    A failed expectation is a failure, and a scenario that could not run is an error. Caveats are the output of the
-    suite. GitLab does not show that, so each caveat that may change the verdict is also a skipped case, or an error
-    if strict mode does not accept it.
+    A failed expectation or a blocker is a failure, and a scenario that could not run is an error. Caveats are the
+    output of the suite. GitLab does not show that, so each unknown is also a skipped case, or an error if strict mode
+    does not accept it.
     """
     root = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
@@ -44,13 +45,21 @@ def _suite(scenario: ScenarioResult, allowed: Collection[str] | None) -> Xml.Ele
         error = Xml.SubElement(case, "error", message=_clean(scenario.error), type="error")
         error.text = _clean(scenario.error)
     for caveat in scenario.caveats:
-        if caveat.may_change_answer:
+        if caveat.blocks:
+            case = Xml.SubElement(
+                suite, "testcase", name=_clean(caveat.summary), classname=_clean(scenario.name)
+            )
+            text = _clean(f"{where(caveat.source or scenario.source)}: {caveat.message}")
+            Xml.SubElement(case, "failure", message=_clean(caveat.message), type=caveat.code).text = text
+        elif caveat.may_change_answer:
             text = _clean(f"{CAVEAT}: {caveat.message}")
             case = Xml.SubElement(suite, "testcase", name=text, classname=_clean(scenario.name))
-            accepted = allowed is None or caveat.code in (*allowed, *scenario.allowed_caveats)
+            accepted = (
+                caveat.accepted or allowed is None or caveat.code in (*allowed, *scenario.allowed_caveats)
+            )
             Xml.SubElement(case, "skipped" if accepted else "error", message=text).text = text
     suite.set("tests", str(len(suite)))
-    lines = [advice_text(scenario), *(f"{CAVEAT}: {caveat.message}" for caveat in scenario.caveats)]
+    lines = [advice_text(scenario), *(f"{CAVEAT}: {text}" for _, text in caveat_facts(scenario.caveats))]
     if any(lines):
         Xml.SubElement(suite, "system-out").text = _clean("\n".join(filter(None, lines)))
     suite.set("failures", str(len(suite.findall("testcase/failure"))))

@@ -10,8 +10,9 @@ from types import MappingProxyType
 from typing import Any, Final
 from urllib.parse import quote
 
+from kschedctl.findings.registry import all_checks
 from kschedctl.reports.document import CAVEAT
-from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
+from kschedctl.reports.gate.model import Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import safe_json
 from kschedctl.whatif.scenarios.registry import expectation_types
@@ -28,8 +29,6 @@ RULES: Final[Mapping[str, str]] = MappingProxyType(
 )
 """Rule descriptions by ID."""
 
-_INDEX: Final = {rule: index for index, rule in enumerate(RULES)}
-
 
 def sarif_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
     """Render the reports as one log, with one run each."""
@@ -39,27 +38,28 @@ def sarif_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
 
 
 def _run(report: Gate, root: Path) -> dict[str, Any]:
+    blockers = {c.code: c.summary for scenario in report.scenarios for c in scenario.blockers}
+    checks = {
+        code: all_checks()[code].description if code in all_checks() else text
+        for code, text in blockers.items()
+    }
     rules = [
         {
             "id": rule,
             "shortDescription": {"text": text},
             "fullDescription": {"text": text},
-            "help": {"text": f"An expectation of a kschedctl scenario: {text}"},
+            "help": {"text": text if rule in checks else f"An expectation of a kschedctl scenario: {text}"},
             "defaultConfiguration": {"level": "error"},
         }
-        for rule, text in RULES.items()
+        for rule, text in {**RULES, **checks}.items()
     ]
+    indexes = {rule: index for index, rule in enumerate({**RULES, **checks})}
     driver = {"name": "kschedctl", "semanticVersion": report.version, "rules": rules}
     return {
         "tool": {"driver": driver},
         "invocations": [_invocation(report, root)],
         "columnKind": "unicodeCodePoints",
-        "results": [
-            _result(scenario, expectation, finding, root)
-            for scenario in report.scenarios
-            for expectation in scenario.expectations
-            for finding in expectation.findings
-        ],
+        "results": [result for scenario in report.scenarios for result in _results(scenario, indexes, root)],
     }
 
 
@@ -78,6 +78,7 @@ def _invocation(report: Gate, root: Path) -> dict[str, Any]:
         )
         for scenario in report.scenarios
         for caveat in scenario.caveats
+        if not caveat.blocks
     ]
     notifications += [
         _notification("note", scenario, f"{scenario.name}: {advice}", root)
@@ -92,19 +93,21 @@ def _notification(level: str, scenario: ScenarioResult, text: str, root: Path) -
     return {"level": level, "message": {"text": text}, "locations": [_location(scenario.source, root)]}
 
 
-def _result(
-    scenario: ScenarioResult, expectation: Expectation, finding: GateFinding, root: Path
-) -> dict[str, Any]:
-    rule = expectation.rule
-    source, message = annotated(finding, expectation)
-    return {
-        "ruleId": rule,
-        "ruleIndex": _INDEX[rule],
-        "level": "error",
-        "message": {"text": f"{scenario.name}: {message}"},
-        "locations": [_location(source, root)],
-        "partialFingerprints": {"kschedctl/v1": _fingerprint(scenario, rule, finding)},
-    }
+def _results(scenario: ScenarioResult, indexes: Mapping[str, int], root: Path) -> Iterator[dict[str, Any]]:
+    located: list[tuple[str, str, tuple[SourcePlace, str]]] = [
+        *((c.code, c.summary, annotated(c, scenario)) for c in scenario.blockers),
+        *((e.rule, _subject(e.rule, f), annotated(f, e)) for e in scenario.expectations for f in e.findings),
+    ]
+    for rule, subject, (source, message) in located:
+        fingerprint = hashlib.sha256(f"{scenario.name}\n{rule}\n{subject}".encode()).hexdigest()[:32]
+        yield {
+            "ruleId": rule,
+            "ruleIndex": indexes[rule],
+            "level": "error",
+            "message": {"text": f"{scenario.name}: {message}"},
+            "locations": [_location(source, root)],
+            "partialFingerprints": {"kschedctl/v1": fingerprint},
+        }
 
 
 def _location(source: SourcePlace, root: Path) -> dict[str, Any]:
@@ -117,8 +120,7 @@ def _location(source: SourcePlace, root: Path) -> dict[str, Any]:
     return {"physicalLocation": {"artifactLocation": artifact, "region": {"startLine": source.line or 1}}}
 
 
-def _fingerprint(scenario: ScenarioResult, rule: str, finding: GateFinding) -> str:
+def _subject(rule: str, finding: GateFinding) -> str:
     """Identify a finding across runs, even if its line moves."""
     stable = expectation_types()[rule].stable_messages
-    subject = finding.message if stable else finding.workload or finding.message
-    return hashlib.sha256(f"{scenario.name}\n{rule}\n{subject}".encode()).hexdigest()[:32]
+    return finding.message if stable else finding.workload or finding.message

@@ -217,7 +217,7 @@ def test_a_pod_of_a_group_is_told_to_be_judged_alone(asked, verb, version, membe
     ("options", "codes"),
     [
         pytest.param(("--kubernetes-version", "1.37"), ["gate-shown"], id="1.37"),
-        pytest.param(("--kubernetes-version", "1.36"), ["gate-shown", "gate-not-seen"], id="1.36"),
+        pytest.param(("--kubernetes-version", "1.36"), ["gate-not-seen", "gate-shown"], id="1.36"),
         pytest.param(("--feature-gates", "GenericWorkload=true"), [], id="asked for"),
         pytest.param(("--feature-gates", "GenericWorkload=false"), [], id="denied"),
         pytest.param(("--kubernetes-version", "1.34"), [], id="1.34 has no groups"),

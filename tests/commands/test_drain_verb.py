@@ -57,7 +57,7 @@ NODE = "{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {allocatable:
 def test_a_forced_drain_says_what_it_costs(run, tmp_path, bare, told):
     cluster = tmp_path / "cluster.yaml"
     cluster.write_text("\n---\n".join([NODE, *(BARE % i for i in range(bare))]))
-    done = run("drain", "n1", "-c", str(cluster), "--force", "-q")
+    done = run("drain", "n1", "-c", str(cluster), "--force", "-q", "--allow-caveat", "kind-absent")
 
     assert (done.code, done.out.strip()) == (0, told)
 

@@ -40,7 +40,7 @@ def test_the_answer_is_printed_as_stored(run, golden, name, arguments, code):
     done = run(*arguments)
     assert (done.code, done.err) == (code, "")
     golden(STORED / f"explain-gang-{name}.txt", done.out)
-    if "markdown" not in arguments:
+    if not {"markdown", "-q"}.intersection(arguments):  # -q keeps each verdict on one line
         assert max(map(len, done.out.splitlines())) <= 80
 
 

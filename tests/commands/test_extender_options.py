@@ -52,7 +52,7 @@ def test_a_pod_that_goes_to_a_node_that_is_made_up_goes_nowhere(explain, server)
     server.answers["filter"] = {"Nodes": {"items": [{"metadata": {"name": "n9"}}]}}
     done = explain("--allow-extenders")
     assert done.code == 1
-    assert done.out.startswith("✗ default/a can be scheduled on n9, which is not in the cluster\n")
+    assert done.out.startswith("✗ The selected node is not in the cluster\n")
     assert "returned unknown node n9" in done.out
 
 

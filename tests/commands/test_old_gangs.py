@@ -85,7 +85,7 @@ def test_they_mean_nothing_to_a_version_that_has_others(run, tmp_path):
     cluster.write_text(NODE.format(cpu=4), encoding="utf-8")
     options = ("--kubernetes-version", "1.37", "--feature-gates", "GenericWorkload=true", "-o", "json")
     done = run("explain", str(path), "-c", str(cluster), *options)
-    assert (done.code, done.err) == (0, "")
+    assert (done.code, done.err) == (1, "")
     told = {one["code"]: one["message"] for one in json.loads(done.out)["cluster"]["caveats"]}
     assert told["pod-groups-unknown"].endswith(
         "Kubernetes 1.37 uses spec.schedulingGroup, not spec.workloadRef"

@@ -88,7 +88,8 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
         source = f"step{step}"
         done = run("explain", "new.json", "-c", source, "--strict-caveats", "-o", "json")
 
-        assert (done.code, done.out.count(f'"code": "{code}"')) == ((0, 0) if code == "whole" else (2, 1))
+        codes = [caveat["code"] for caveat in json.loads(done.out)["findings"]]
+        assert (done.code, codes.count(code)) == ((0, 0) if code == "whole" else (2, 1))
 
 
 @pytest.mark.parametrize(

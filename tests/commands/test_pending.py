@@ -286,6 +286,6 @@ def test_a_caveat_is_told_once(asked, verb, output):
 def test_pods_of_manifests_are_told_one_by_one(asked, tmp_path):
     (tmp_path / "pods.yaml").write_text(yaml.safe_dump_all(SMALL))
     done = asked(NODES, "explain", "pods.yaml")
-    assert done.out.startswith("✓ default/small-1 can be scheduled on n")
+    assert done.out.startswith("! default/small-1 can be scheduled on n")
     assert "pending" not in done.out
     assert "\n3 of 3 pods can be scheduled individually\n" in done.out

@@ -277,7 +277,7 @@ def test_as_many_candidates_as_kube_scheduler_looks_for(run, written):
     asked = written("pod.yaml", pod("x", "1", priority=9)), "-c", written("cluster.yaml", *nodes, *pods)
     every = json.loads(run("preempt", *asked, "-o", "json").out)
     assert len(every["candidates"]) == 150
-    assert [c["code"] for c in every["cluster"]["caveats"]] == ["all-candidates-compared", "kind-absent"]
+    assert [c["code"] for c in every["cluster"]["caveats"]] == ["kind-absent", "all-candidates-compared"]
     some = [
         json.loads(run("preempt", *asked, "-o", "json", "--sampling", "upstream", "--seed", seed).out)
         for seed in ("1", "1", "2")

@@ -200,7 +200,5 @@ def test_a_pod_beyond_its_quota_is_no_yes(asked, verb):
         verb, [pod("new", cpu="1")], [node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")]
     )
     assert code == 1
-    assert told.startswith(
-        f"✗ default/new {'fits' if verb == 'preempt' else 'can be scheduled'} on n1, but a ResourceQuota prevents"
-    )
+    assert told.startswith("✗ ResourceQuota/q would reject the pod")
     assert "ResourceQuota default/q (pods: 1 of 1 used" in told

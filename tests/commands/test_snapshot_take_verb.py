@@ -182,7 +182,7 @@ class TestRightsOnNodesAndPodsAlone:
 
     def test_pods_that_read_nothing_else_are_judged(self, simulate):
         done = simulate(pod("a", cpu="1"))
-        assert (done.code, done.out) == (0, "✓ 1 pod scheduled\n")
+        assert (done.code, done.out) == (0, "! 1 pod scheduled (uncertain: some kinds could not be read)\n")
 
 
 class TestRightsInOneNamespaceAlone:

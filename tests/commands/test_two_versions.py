@@ -30,7 +30,7 @@ def of(versions: str) -> tuple[str, str]:
         ("pods", (*PODS, *of("1.34,1.37")), 1),
         ("pods-markdown", (*PODS, *of("1.34,1.37"), "-o", "markdown"), 1),
         ("alike", (*TIE, *of("1.36,1.37")), 0),
-        ("groups", (*GANG, *of("1.36,1.37")), 0),
+        ("groups", (*GANG, *of("1.36,1.37")), 1),  # 1.36 does not serve that PodGroup version
         ("fault", (*DEVICES, *of("1.35.4,1.37")), 2),
         ("release", (*RELEASE, *of("1.34,1.37")), 1),
         (

@@ -126,7 +126,8 @@ def test_many_are_counted(run):
     assert len(done.err.splitlines()) == 5
     (caveat,) = caveats_in(json.loads(done.out))
     assert caveat["message"].endswith(
-        "spec.aa (right.yaml, line 4), spec.bb (right.yaml, line 4), spec.cc (right.yaml, line 4) and 2 more"
+        "spec.aa (right.yaml, line 4), spec.bb (right.yaml, line 4), spec.cc (right.yaml, line 4), "
+        "spec.dd (right.yaml, line 4) and 1 more"
     )
 
 

@@ -17,7 +17,6 @@ from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.explain import explain_pod
 from kschedctl.questions.preempt import preempt_pod
 from kschedctl.questions.scheduler import scheduler_of
-from kschedctl.reports.caveats.not_judged import not_judged
 from kschedctl.reports.explain.sentences import verdict
 from kschedctl.reports.preempt.sentences import verdict as preempt_verdict
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
@@ -67,7 +66,7 @@ class TestCaveats:
     )
     def test_a_kind_is_told_of_pods_that_read_it_alone(self, load, kind, fields):
         cluster = load((PersistentVolumeClaim, CsiNode, ResourceSlice, DeviceClass), *NODES)
-        resource = access.resource_of(BY_TYPE[kind])
+        resource = BY_TYPE[kind].resource
         messages = [message for message, grave in told(explained(cluster, pod("p", **fields))) if grave]
         assert len(messages) == 1
         assert resource in messages[0]
@@ -118,7 +117,7 @@ class TestNotJudged:
     def test_a_pod_that_fits_nowhere_for_the_lack_of_rights(self, load):
         report = explained(load(EVERYTHING, *NODES), pod("p", volumes=VOLUMES))
         assert report.outcome == "Unschedulable"
-        (message,) = not_judged(report.cluster)
+        (message,) = report.cluster.unevaluated
         assert message == (
             "default/p cannot be evaluated: persistentvolumeclaims, persistentvolumes, storageclasses.storage.k8s.io "
             "and 5 more could not be read (Forbidden)"
@@ -142,27 +141,27 @@ class TestNotJudged:
     def test_a_pod_that_fits_nowhere_all_the_same(self, load, missing, fields):
         report = explained(load(missing, *NODES), pod("p", **fields))
         assert report.outcome == "Unschedulable"
-        assert not_judged(report.cluster) == []
+        assert report.cluster.unevaluated == []
 
     def test_devices_behind_an_extended_resource(self, load):
         report = explained(load((DeviceClass,), *NODES), pod("p", more={"example.com/gpu": "1"}))
-        assert len(not_judged(report.cluster)) == 1
+        assert len(report.cluster.unevaluated) == 1
 
     def test_a_pod_that_fits_is_judged(self, load):
         report = explained(load(EVERYTHING, *NODES), pod("p", cpu="1"))
         assert report.scheduled
-        assert not_judged(report.cluster) == []
+        assert report.cluster.unevaluated == []
 
     def test_a_class_that_could_not_be_read(self, load):
         report = explained(load((PriorityClass,), *NODES), pod("p", priorityClassName="high"))
         assert report.outcome == "Invalid"
-        assert not_judged(report.cluster) == [
+        assert report.cluster.unevaluated == [
             "default/p cannot be evaluated: priorityclasses.scheduling.k8s.io could not be read (Forbidden)"
         ]
 
     def test_preemption(self, load):
         report = preempt_pod(load((PersistentVolumeClaim,), *NODES), made(pod("p", volumes=VOLUMES)))
-        assert not_judged(report.cluster) == [f"default/p cannot be evaluated: {UNREAD}"]
+        assert report.cluster.unevaluated == [f"default/p cannot be evaluated: {UNREAD}"]
         assert "cannot be evaluated" in preempt_verdict(report)
 
     def test_a_simulation(self, load):
@@ -171,7 +170,7 @@ class TestNotJudged:
         assert report.not_judged == ["default/p0", "default/p1", "default/p2"]
         assert report.undecided
         assert simulation_verdict(report) == "1 of 4 pods scheduled, 3 not evaluated"
-        assert not_judged(report.cluster) == [
+        assert report.cluster.unevaluated == [
             f"default/p0, default/p1, default/p2 cannot be evaluated: {UNREAD}"
         ]
 
@@ -193,4 +192,4 @@ class TestNotJudged:
         (tmp_path / "p.json").write_text(json.dumps(pod("p", volumes=VOLUMES)))
         report = capacity(cluster, CapacityQuestion(manifests=["p.json"]))
         assert report.sets == 0
-        assert len(not_judged(report.cluster)) == 1
+        assert len(report.cluster.unevaluated) == 1

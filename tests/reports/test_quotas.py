@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from builders import decide, node, pod, session
 
-from kschedctl.reports.caveats.quotas import quota_caveats
+from kschedctl.findings.checks.quotas import exceeded_quotas
 
 
 def _quota(hard, used=None, **spec):
@@ -37,7 +37,7 @@ def _quota(hard, used=None, **spec):
 def test_quotas(quota, told):
     loaded = session([node("n1"), pod("runs", "n1", cpu="1500m"), quota])
     decision = decide(loaded, pod("new", cpu="1"))
-    found = [caveat.message for caveat in quota_caveats([decision.pod], decision.cluster)]
+    found = [caveat.message for caveat in exceeded_quotas([decision.pod], decision.cluster)]
     assert len(found) == (told is not None)
     assert told is None or told in found[0]
 
@@ -45,4 +45,4 @@ def test_quotas(quota, told):
 def test_a_quota_of_another_namespace():
     loaded = session([node("n1"), _quota({"pods": "0"})])
     decision = decide(loaded, pod("new", namespace="other"))
-    assert not list(quota_caveats([decision.pod], decision.cluster))
+    assert not list(exceeded_quotas([decision.pod], decision.cluster))

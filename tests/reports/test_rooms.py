@@ -191,9 +191,13 @@ def test_every_node_is_in_the_picture_once():
 
 
 @pytest.mark.parametrize("kind", [name for name, one in CATALOGUE.items() if hasattr(one.type(), "rooms")])
-def test_quiet_reports_leave_rooms_out(kind):
+def test_quiet_reports_leave_rooms_out(kind, monkeypatch):
     """Per-node data would dominate `-q` output on a large cluster."""
     made = CATALOGUE[kind].type()
+    monkeypatch.setattr(
+        made, "simulated_answer", lambda self: "yes", raising=False
+    )  # the other fields are placeholders
+    monkeypatch.setattr(made, "all_caveats", lambda self: [], raising=False)
     values = {name: [] for name in made.__struct_fields__} | {"rooms": [room("a")], "preemption": None}
     report = made(**{name: value for name, value in values.items() if name in made.__struct_fields__})
     assert report.brief().rooms == []

@@ -58,7 +58,8 @@ def pv(storage_class, **spec):
     ],
 )
 def test_every_command_applies_manifests_alike(ask, command, cluster, applied, code):
-    assert ask(f"{command} m.json -c c.json", c=[*SMALL, *cluster], m=applied)[0] == code
+    recreate = "--allow-caveat apply-rejected"  # a PVC's class is immutable
+    assert ask(f"{command} m.json -c c.json {recreate}", c=[*SMALL, *cluster], m=applied)[0] == code
 
 
 @pytest.mark.parametrize("option", ["-f", "--patch"])

@@ -29,6 +29,8 @@ def codes(report, *, counting=True):
     """The caveat codes anywhere in a report."""
     if isinstance(report, dict) and report.get("mayChangeAnswer") is counting:
         return {report["code"]}
+    if isinstance(report, dict):  # `findings` also has the failures of the simulation
+        report = {key: value for key, value in report.items() if key != "findings"}
     parts = report.values() if isinstance(report, dict) else report if isinstance(report, list) else ()
     return {code for part in parts for code in codes(part, counting=counting)}
 

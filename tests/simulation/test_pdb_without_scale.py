@@ -36,6 +36,6 @@ def test_no_fix_removes_or_weakens_the_protection(ask, count, rule):
 def test_simulated_drain_has_no_check_mark(ask):
     drain(ask, 3, maxUnavailable=1)
     result = cli.run("simulate", "--drain", "a", "-c", "c.json")
-    assert result.passed
-    assert result.stdout.startswith("! All 3 pods scheduled (but a PDB would block the drain)")
+    assert not result.passed
+    assert result.stdout.startswith("✗ PodDisruptionBudget/web would block the drain")
     assert "cannot apply maxUnavailable 1" in " ".join(result.stdout.split())

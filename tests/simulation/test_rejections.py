@@ -176,7 +176,7 @@ def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     for command in ("drain a1", "simulate --remove-node a1"):
         assert ("job-fails" in caveats(ask(f"{command} -c s.json")[1])) == fails
         headline = cli.run(*command.split(), "-c", "s.json").stdout.partition("kube-scheduler")[0]
-        assert ("a Job would fail" in " ".join(headline.split())) == fails
+        assert ("Job/batch would fail" in " ".join(headline.split())) == fails
     _, report = ask("gate g.json -c s.json", g=scenario({"drainable": "a1"}))
     assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == fails
 

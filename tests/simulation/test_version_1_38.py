@@ -92,32 +92,22 @@ def test_alpha_features_count_as_caveats(ask, cluster, manifest, flags):
     assert "feature-not-simulated" in set(caveats(plain)) & set(caveats(saved))
 
 
-SPREAD = {
-    "maxSkew": 1,
-    "topologyKey": "kubernetes.io/hostname",
-    "whenUnsatisfiable": "DoNotSchedule",
-    "labelSelector": {},
-}
-
-
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
-    ("kubelet", "spread", "flags", "counts"),
+    ("kubelet", "flags", "version", "counts"),
     [
-        ("v1.38.0-gke.100", [SPREAD], "", [True]),
-        ("v1.38.0-gke.100", [], "", [False]),
-        ("v1.36.2+k3s1", [SPREAD], "", [False]),
-        ("v1.29.3", [], "", [True]),
-        ("v1.38.0", [SPREAD], "--kubernetes-version 1.37", []),
-        ("v1.37.1", [SPREAD], "", []),
-        ("kwok-v0.7.0", [SPREAD], "", []),
+        ("v1.38.0-gke.100", "", "1.38", [False]),
+        ("v1.36.2+k3s1", "", "1.36", [False]),
+        ("v1.29.3", "", "1.34", [True]),
+        ("v1.38.0", "--kubernetes-version 1.37", "1.37", []),
+        ("v1.37.1", "", "1.37", []),
+        ("kwok-v0.7.0", "", "1.37", []),
     ],
 )
-def test_another_kubelet_version_counts_where_rules_differ(ask, command, kubelet, spread, flags, counts):
+def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet, flags, version, counts):
     cluster = [node("a", nodeInfo={"kubeletVersion": kubelet})]
-    manifest = pod("p", topologySpreadConstraints=spread)
-    _, report = ask(f"{command} p.json -c c.json {flags}", c=cluster, p=manifest)
-    assert report["scheduler"]["version"] == "1.37"
+    _, report = ask(f"{command} p.json -c c.json {flags}", c=cluster, p=pod("p"))
+    assert report["scheduler"]["version"].startswith(version)
     found = [one for one in report["cluster"]["caveats"] if one["code"] == "version-assumed"]
     assert [one["mayChangeAnswer"] for one in found] == counts
 

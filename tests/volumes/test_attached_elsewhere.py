@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 from builders import decide, node, pod, session
 
-from kschedctl.reports.caveats.created_pods import multi_attach_caveat
 from kschedctl.volumes.attached_elsewhere import ClaimUsers
 
 _CLAIM = {
@@ -58,10 +57,8 @@ def test_multi_attach(modes, on, told):
     ]
     decision = decide(session(objects), pod("new", cpu="2", volumes=_MOUNTED))
     assert decision.selected_node == "n2"
-    found = multi_attach_caveat(decision.pod, decision.selected, decision.cluster)
-    assert (found is not None) == told
-    if found is not None:
-        assert "in use by default/old on n1" in found.message
+    conflict = ClaimUsers(decision.cluster).attached_elsewhere(decision.pod, decision.selected)
+    assert (conflict and (conflict[0], conflict[1].full_name)) == (("data", "default/old") if told else None)
 
 
 @pytest.mark.parametrize(

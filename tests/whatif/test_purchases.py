@@ -7,7 +7,7 @@ from kschedctl.errors import InputError, UsageError
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.scenarios.checks import Check
+from kschedctl.whatif.scenarios.checks import ExpectationResult
 from kschedctl.whatif.scenarios.purchases import Basis, check_cost, check_nodes_needed
 from kschedctl.whatif.scenarios.scenario import Cost, NodesNeeded
 from kschedctl.whatif.simulate import Plan
@@ -23,11 +23,11 @@ def basis(*manifests: Data) -> Basis:
 
 def needed(
     at_most: int, *manifests: Data, shape: str = "like=n1", context: ChangeContext | None = None
-) -> Check:
+) -> ExpectationResult:
     return check_nodes_needed(NodesNeeded(shape, at_most, context or ChangeContext()), basis(*manifests))
 
 
-def messages(check: Check) -> list[str]:
+def messages(check: ExpectationResult) -> list[str]:
     return [finding.message for finding in check.findings]
 
 

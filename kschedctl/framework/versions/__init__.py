@@ -7,7 +7,7 @@ one, create `v1_NN.py` here and describe its changes from the previous version.
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
 from kschedctl.framework.versions.facts import Facts, GroupCycle, ImageVolumes
 from kschedctl.framework.versions.feature_gates import FeatureGates, feature_gates, parse_feature_gates
-from kschedctl.framework.versions.gates import FeatureGate, Stage
+from kschedctl.framework.versions.gates import FeatureGate, PreRelease
 from kschedctl.framework.versions.known import (
     DEFAULT,
     NEWEST,
@@ -30,7 +30,7 @@ __all__ = [
     "FeatureGates",
     "GroupCycle",
     "ImageVolumes",
-    "Stage",
+    "PreRelease",
     "Version",
     "feature_gates",
     "is_version",

@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 
-class Stage(Enum):
+class PreRelease(Enum):
     """The maturity of a feature gate."""
 
     ALPHA = "alpha"
@@ -22,7 +22,7 @@ class FeatureGate(Struct, frozen=True):
     """One feature gate in one version."""
 
     default: bool
-    stage: Stage
+    stage: PreRelease
     locked: bool = False
     """Whether the gate is locked to its default."""
     needs: tuple[str, ...] = ()
@@ -35,11 +35,11 @@ class FeatureGate(Struct, frozen=True):
         return replace(self, needs=gates)
 
 
-OFF_ALPHA: Final = FeatureGate(False, Stage.ALPHA)
-NOT_SIMULATED: Final = FeatureGate(False, Stage.ALPHA, simulated=False)
-OFF_BETA: Final = FeatureGate(False, Stage.BETA)
-ON_BETA: Final = FeatureGate(True, Stage.BETA)
-ON_GA: Final = FeatureGate(True, Stage.GA)
-LOCKED: Final = FeatureGate(True, Stage.GA, locked=True)
-OFF_DEPRECATED: Final = FeatureGate(False, Stage.DEPRECATED)
-LOCKED_OFF: Final = FeatureGate(False, Stage.DEPRECATED, locked=True)
+OFF_ALPHA: Final = FeatureGate(False, PreRelease.ALPHA)
+NOT_SIMULATED: Final = FeatureGate(False, PreRelease.ALPHA, simulated=False)
+OFF_BETA: Final = FeatureGate(False, PreRelease.BETA)
+ON_BETA: Final = FeatureGate(True, PreRelease.BETA)
+ON_GA: Final = FeatureGate(True, PreRelease.GA)
+LOCKED: Final = FeatureGate(True, PreRelease.GA, locked=True)
+OFF_DEPRECATED: Final = FeatureGate(False, PreRelease.DEPRECATED)
+LOCKED_OFF: Final = FeatureGate(False, PreRelease.DEPRECATED, locked=True)

@@ -8,11 +8,11 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity, NodeCapacity
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     Block,
     Context,
     FactList,
+    Headline,
     Only,
     Reasons,
     ReportDocument,
@@ -28,6 +28,7 @@ from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.load import load_blocks
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 
 _SHOWN: Final = 20
 _SHOWN_IN_MARKDOWN: Final = 100
@@ -49,9 +50,7 @@ def document(report: Capacity, context: Context) -> ReportDocument:
     """Lay out one report."""
     enough = report.sets > 0 and not (report.target and report.target.missing)
     layout = ReportDocument(
-        qualified_headline(
-            Tone.YES if enough else Tone.NO, sentences.verdict(report), report.cluster.caveats
-        ),
+        Headline(Tone.YES if enough else Tone.NO, sentences.verdict(report)),
         head=head(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -62,7 +61,7 @@ def document(report: Capacity, context: Context) -> ReportDocument:
         key_figures=capacity_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_autoscaler(layout, report.cluster, name_pods=False)
+    return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
 
 
 def _blocks(report: Capacity) -> Iterator[Block]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
@@ -9,7 +10,19 @@ from msgspec.structs import replace
 
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import ReasonGroup
-from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    Caveat,
+    ClusterSummary,
+    Findings,
+    Report,
+    ReportObject,
+    SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
+    doc,
+    failure,
+)
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
@@ -74,11 +87,13 @@ class AutoscalerReach(ReportObject, frozen=True, kw_only=True):
     default_maximum: Annotated[bool, doc("Whether the maximum is only KEDA's default.")]
 
 
-class Capacity(ReportObject, frozen=True, kw_only=True):
+class Capacity(Report, frozen=True, kw_only=True):
     """How many more pods fit."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Capacity"], doc("The report kind.")] = "Capacity"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]
@@ -122,3 +137,16 @@ class Capacity(ReportObject, frozen=True, kw_only=True):
     def brief(self) -> Capacity:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None)
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return self.cluster.answer(self.sets > 0 if self.target is None else not self.target.missing)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        workloads = filter(None, [self.blocking])
+        if self.blocked_by is not None:
+            return [self.blocked_by.failure(workloads)]
+        return [
+            failure("unschedulable", self.message or "too few replicas fit", "schedule", workloads=workloads)
+        ]

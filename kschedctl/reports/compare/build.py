@@ -14,7 +14,7 @@ from kschedctl.reports.compare.model import Balance, MovedPod, Side, SideBySide,
 from kschedctl.reports.explain.build import ReportHead
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.reasons import group_reasons
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.bulk.pod_limit import most_to_make
 from kschedctl.simulation.task import Task, pod_count
 from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS, Utilization
@@ -52,14 +52,11 @@ def side_by_side(
 ) -> SideBySide:
     """Build the report. Pods whose results differ should already be explained."""
     moved = list(moved_pods(first, second))
-    caveats: dict[str, Caveat] = {}
-    for side in (first, second):
-        for caveat in side.head.cluster.caveats:
-            caveats.setdefault(caveat.message, caveat)
     pending = dict.fromkeys(pod for side in (first, second) for pod in side.head.cluster.already_pending)
     return SideBySide(
-        cluster=replace(
-            first.head.cluster, already_pending=list(pending), caveats=list(caveats.values()), scale_up=None
+        cluster=with_caveats(
+            replace(first.head.cluster, already_pending=list(pending), scale_up=None),
+            *second.head.cluster.caveats,
         ),
         changes=list(changes),
         anew=anew,

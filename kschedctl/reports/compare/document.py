@@ -10,11 +10,10 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.compare.build import ABSENT, pairs
 from kschedctl.reports.compare.figures import figures
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
-from kschedctl.reports.document import Block, Context, FactList, ReportDocument
+from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
 from kschedctl.reports.head import cluster_facts
 from kschedctl.reports.key_figures import compare_key_figures
 from kschedctl.reports.medium import Medium
@@ -22,6 +21,7 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.placeholders import placeholder
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 
 _MOST: Final = {Medium.TABLE: 12, Medium.MARKDOWN: 50}
 _MOST_PLUGINS: Final = 3
@@ -50,8 +50,8 @@ def document(report: SideBySide, context: Context) -> ReportDocument:
     """Lay out one report."""
     worse = any(moved.nodes[0] is not None and moved.nodes[1] is None for moved in report.moved)
     tone = Tone.YES if report.same else Tone.NO if worse else Tone.MIXED
-    return ReportDocument(
-        qualified_headline(tone, _verdict(report), report.cluster.caveats),
+    layout = ReportDocument(
+        Headline(tone, _verdict(report)),
         head=_head(report),
         changes=report.changes,
         nodes=[
@@ -61,6 +61,7 @@ def document(report: SideBySide, context: Context) -> ReportDocument:
         key_figures=compare_key_figures(report),
         blocks=list(_blocks(report, context.registry or IN_TREE)),
     )
+    return with_findings(layout, report.cluster.caveats)
 
 
 def _verdict(report: SideBySide) -> str:

@@ -7,9 +7,13 @@ from typing import Annotated, Literal
 from kschedctl.reports.model import (
     API_VERSION,
     ClusterSummary,
+    Findings,
+    Report,
     ReportObject,
     ScaleUpReport,
     SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
     doc,
 )
 
@@ -65,11 +69,13 @@ class MovedPod(ReportObject, frozen=True, kw_only=True):
     why: Annotated[list[WhyThere], doc("Why each side chose its node. Only the first pods are explained.")]
 
 
-class SideBySide(ReportObject, frozen=True, kw_only=True):
+class SideBySide(Report, frozen=True, kw_only=True):
     """A comparison of two clusters or schedulers."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SideBySide"], doc("The report kind.")] = "SideBySide"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     cluster: Annotated[
         ClusterSummary, doc("The first cluster, with the caveats and already pending pods of both.")
     ]
@@ -78,3 +84,7 @@ class SideBySide(ReportObject, frozen=True, kw_only=True):
     sides: Annotated[list[Side], doc("The two sides.")]
     same: Annotated[bool, doc("Whether every pod has the same result on both sides.")]
     moved: Annotated[list[MovedPod], doc("Pods whose results differ, in order of arrival.")]
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """Return yes: differences are not failures. See `same`."""
+        return "yes"

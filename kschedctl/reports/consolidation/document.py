@@ -8,9 +8,8 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import amount_text
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode
-from kschedctl.reports.document import Block, Context, FactList, Only, Reasons, ReportDocument
+from kschedctl.reports.document import Block, Context, FactList, Headline, Only, Reasons, ReportDocument
 from kschedctl.reports.figures import Figure
 from kschedctl.reports.head import cluster_facts, head
 from kschedctl.reports.key_figures import consolidation_key_figures
@@ -27,6 +26,7 @@ from kschedctl.reports.simulate.load import load_blocks
 from kschedctl.reports.simulate.sentences import not_created
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 from kschedctl.simulation.modes import FailMode
 
 _NARROW = frozenset({Medium.TABLE})
@@ -44,10 +44,8 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
 
 def document(report: Consolidation, context: Context) -> ReportDocument:
     """Lay out one report."""
-    return ReportDocument(
-        qualified_headline(
-            Tone.YES if report.possible else Tone.NO, _verdict(report), report.cluster.caveats
-        ),
+    layout = ReportDocument(
+        Headline(Tone.YES if report.possible else Tone.NO, _verdict(report)),
         lead=list(_lead(report)),
         head=head(report, context.now),
         nodes=report.rooms,
@@ -56,6 +54,7 @@ def document(report: Consolidation, context: Context) -> ReportDocument:
         key_figures=consolidation_key_figures(report),
         blocks=list(_blocks(report)),
     )
+    return with_findings(layout, report.cluster.caveats)
 
 
 def _figures(report: Consolidation) -> list[Figure]:

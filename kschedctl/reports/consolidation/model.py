@@ -2,12 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    Caveat,
+    ClusterSummary,
+    Findings,
+    Report,
+    ReportObject,
+    SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
+    doc,
+    failure,
+)
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
@@ -65,11 +78,13 @@ class StayingNodes(ReportObject, frozen=True):
     pods: Annotated[list[str], doc("The pods responsible.")]
 
 
-class Consolidation(ReportObject, frozen=True, kw_only=True):
+class Consolidation(Report, frozen=True, kw_only=True):
     """A plan for removing nodes."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Consolidation"], doc("The report kind.")] = "Consolidation"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]
@@ -126,3 +141,11 @@ class Consolidation(ReportObject, frozen=True, kw_only=True):
     def brief(self) -> Consolidation:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None)
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return self.cluster.answer(self.possible)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return [failure("no-plan", "no node can be removed")]

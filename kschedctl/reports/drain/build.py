@@ -16,6 +16,7 @@ from kschedctl.reports.simulate.build import (
     refused_groups,
     stuck_reasons,
     timeline_event,
+    with_blockers,
     workload_placements,
 )
 from kschedctl.reports.simulate.groups import groups_of_pods
@@ -51,7 +52,7 @@ def drain_report(
         effects=plan.effects.value,
         waves=plan.waves,
         pods=[_pod(drained) for drained in plan.pods],
-        workloads=workload_placements(_tasks(plan), {}, _other_reasons(plan)),
+        workloads=with_blockers(workload_placements(_tasks(plan), {}, _other_reasons(plan)), head.cluster),
         deadlocks=[_held(deadlock, [held[name] for name in deadlock.pods]) for deadlock in plan.deadlocks],
         groups=groups_of_pods(plan.tasks, plan.session.cluster, plan.group_messages),
         pending=pending_groups(plan.unscheduled),

@@ -10,8 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.reports.caveats.headlines import qualified_headline
-from kschedctl.reports.document import Block, Context, FactList, Only, ReportDocument
+from kschedctl.reports.document import Block, Context, FactList, Headline, Only, ReportDocument
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.figures import figures
 from kschedctl.reports.drain.model import Drain, DrainedPod
@@ -31,6 +30,7 @@ from kschedctl.reports.suggest.sentences import fits_if
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import step_table, upgrade_facts, upgrade_outlook
+from kschedctl.reports.verdicts import with_findings
 
 _LIMITS: Final = MappingProxyType({Medium.TABLE: 24, Medium.MARKDOWN: 100})
 _NOT_WIDE: Final = frozenset(Medium) - {Medium.WIDE}
@@ -51,9 +51,7 @@ def names(reports: Iterable[Drain]) -> Iterator[str]:
 def document(report: Drain, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        qualified_headline(
-            Tone.YES if report.possible else Tone.NO, sentences.verdict(report), report.cluster.caveats
-        ),
+        Headline(Tone.YES if report.possible else Tone.NO, sentences.verdict(report)),
         head=head(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -61,7 +59,7 @@ def document(report: Drain, context: Context) -> ReportDocument:
         key_figures=drain_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_autoscaler(layout, report.cluster)
+    return with_findings(with_autoscaler(layout, report.cluster), report.cluster.caveats)
 
 
 def _blocks(report: Drain) -> Iterator[Block]:

@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Final, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.reports.drain.scale_down import ScaleDownReport
-from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    Caveat,
+    ClusterSummary,
+    Findings,
+    Report,
+    ReportObject,
+    SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
+    doc,
+    failure,
+)
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.groups import GroupOfPods
@@ -21,6 +34,7 @@ from kschedctl.reports.simulate.model import (
     ResourceLoad,
     TimelineEvent,
     WorkloadPlacement,
+    workload_failures,
 )
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.upgrade.model import UpgradeReport
@@ -88,11 +102,13 @@ class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
     ]
 
 
-class Drain(ReportObject, frozen=True, kw_only=True):
+class Drain(Report, frozen=True, kw_only=True):
     """The result of draining nodes."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Drain"], doc("The report kind.")] = "Drain"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied before the drain, in order.")]
@@ -182,3 +198,12 @@ class Drain(ReportObject, frozen=True, kw_only=True):
     def brief(self) -> Drain:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None)
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return "yes" if self.possible else "undecided" if self.undecided else "no"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        failures = list(workload_failures(self.workloads, self.cluster))
+        return failures or [failure("drain-blocked", "the nodes cannot be emptied", "evict")]

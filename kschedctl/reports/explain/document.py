@@ -14,9 +14,6 @@ from kschedctl.framework.registry import Registry
 from kschedctl.objects.units import amount_text
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.again import ask_again
-from kschedctl.reports.caveats.groups import JUDGED_ALONE
-from kschedctl.reports.caveats.headlines import qualified_headline
-from kschedctl.reports.caveats.made_up import practical_outcome
 from kschedctl.reports.document import (
     Block,
     Context,
@@ -48,8 +45,10 @@ from kschedctl.reports.sentences import tally
 from kschedctl.reports.suggest.sentences import in_full
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts, with_findings
 
 _TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Gated": Tone.MIXED})
+_WITHOUT_GROUP: Final = ("pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated")
 _BEST: Final = MappingProxyType({Medium.TABLE: 5, Medium.MARKDOWN: 10})
 _DOMAINS: Final = MappingProxyType({Medium.WIDE: 40})
 
@@ -68,7 +67,7 @@ def documents(reports: Iterable[Explanation], context: Context) -> Iterator[Repo
         yield document(_with_alone(report, alone), context, groups)
         count += 1
         pods += report.pod.count
-        scheduled += report.pod.count if report.scheduled else 0
+        scheduled += report.pod.count if report.scheduled and report.verdict != "no" else 0
         preempting += report.pod.count if report.needs_preemption else 0
         cluster, source = report.cluster, report.pod.source
         if source is not None and source.file and source.file != ", ".join(cluster.source):
@@ -88,10 +87,10 @@ def _with_alone(report: Explanation, told: set[str]) -> Explanation:
     """Replace a pod group caveat that was already printed with a reference to it."""
     caveats = []
     for caveat in report.cluster.caveats:
-        if caveat.code in JUDGED_ALONE and caveat.message in told:
+        if caveat.code in _WITHOUT_GROUP and caveat.message in told:
             text = f"The pod group caveat above also applies to {report.pod.full_name}"
             caveat = replace(caveat, message=text)
-        elif caveat.code in JUDGED_ALONE:
+        elif caveat.code in _WITHOUT_GROUP:
             told.add(caveat.message)
         caveats.append(caveat)
     return replace(report, cluster=replace(report.cluster, caveats=caveats))
@@ -116,9 +115,7 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
             told.append(group)
     registry, cause = context.registry or IN_TREE, sentences.cause(report)
     layout = ReportDocument(
-        qualified_headline(
-            _TONES.get(practical_outcome(report), Tone.NO), sentences.verdict(report), report.cluster.caveats
-        ),
+        Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         lead=[sentences.points(report)] if report.scheduled else [f"Cause: {cause}"] * bool(cause),
         head=head(report, context.now),
         changes=report.cluster.changes,
@@ -127,7 +124,7 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
-    return with_autoscaler(layout, report.cluster, name_pods=False)
+    return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:
@@ -138,7 +135,7 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         yield group_block(group)
     if report.stories:
         yield from story_blocks(report.stories)
-        yield FactList.of([("caveat", caveat.message) for caveat in report.cluster.caveats])
+        yield FactList.of(caveat_facts(report.cluster.caveats))
         return
     if report.scored:
         yield _scores(report, registry)

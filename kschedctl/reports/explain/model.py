@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.framework.cause import Cause
-from kschedctl.reports.blocked_by import BlockedBy
+from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.explain.background import BackgroundReport
 from kschedctl.reports.explain.groups import GroupReport
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.explain.stories import NodeStory
 from kschedctl.reports.model import (
     API_VERSION,
+    Caveat,
     ClusterSummary,
     Code,
+    Findings,
     PodSummary,
+    Report,
     ReportObject,
     SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
     doc,
 )
 from kschedctl.reports.rooms.model import NodeRoom
@@ -325,11 +331,13 @@ class Predecessors(ReportObject, frozen=True, kw_only=True):
     ]
 
 
-class Explanation(ReportObject, frozen=True, kw_only=True):
+class Explanation(Report, frozen=True, kw_only=True):
     """Where a pod would be scheduled, or why it is unschedulable."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Explanation"], doc("The report kind.")] = "Explanation"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary
@@ -431,3 +439,18 @@ class Explanation(ReportObject, frozen=True, kw_only=True):
         found = self.preemption
         brief = None if found is None else replace(found, candidates=[], failed=[])
         return replace(self, nodes=[], preemption=brief, rooms=[])
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return pod_answer(self.outcome, self.cluster)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return [
+            pod_failure(
+                self.outcome,
+                self.message or (self.event.message if self.event else ""),
+                self.pod,
+                self.blocked_by,
+            )
+        ]

@@ -10,13 +10,14 @@ from typing import Final
 from kschedctl.admission.admitted import AdmittedPod
 from kschedctl.cluster.pods import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.reports.document import CAVEAT, Context, FactList, Headline, ReportDocument
+from kschedctl.reports.document import Context, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.head import head
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts, with_findings
 from kschedctl.volumes.attached_elsewhere import ClaimUsers
 
 _INITIALIZING: Final = "PodInitializing"
@@ -72,14 +73,15 @@ def not_started_document(reports: Sequence[Explanation], context: Context) -> Re
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
         tables.append(_table(pods))
     facts.append(("next step", f"kubectl describe pod {quote(pod.name)} -n {quote(pod.namespace)}"))
-    facts += [(CAVEAT, caveat.message) for caveat in reports[0].cluster.caveats if caveat.may_change_answer]
-    return ReportDocument(
+    facts += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
+    layout = ReportDocument(
         Headline(Tone.MIXED, verdict),
         head=head(reports[0], context.now),
         changes=reports[0].cluster.changes,
         blocks=[*tables, FactList.of(facts)],
         nodes=[NamedNode(state.node) for _, state in pods],
     )
+    return with_findings(layout, reports[0].cluster.caveats)
 
 
 def _details(state: NotStarted) -> Iterator[tuple[str, str]]:

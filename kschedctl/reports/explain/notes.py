@@ -19,6 +19,7 @@ from kschedctl.reports.suggest.unverified import (
     is_alternative,
     next_steps,
 )
+from kschedctl.reports.verdicts import caveat_facts
 
 _MAX_CONTEXT: Final = 2
 _SUGGESTIONS: Final = 3
@@ -54,12 +55,12 @@ def notes(report: Explanation, *, complete: bool = False) -> list[tuple[str, str
         ]
     rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
     problems = [c for c in report.cluster.caveats if report.scheduled and caveat_steps([c])]
-    rows += [("caveat", caveat.message) for caveat in problems]
+    rows += caveat_facts(problems)
     rows += _actions(report)
     if report.queue is not None and (complete or report.outcome != "Unschedulable"):
         rows.append(("queue", report.queue.text))
     rows += pod_notes(report.pod, report.cluster, complete=complete, in_group=report.group is not None)
-    rows += [("caveat", caveat.message) for caveat in report.cluster.caveats if caveat not in problems]
+    rows += caveat_facts(caveat for caveat in report.cluster.caveats if caveat not in problems)
     return rows
 
 

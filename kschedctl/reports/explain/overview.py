@@ -9,13 +9,13 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.reports.again import ask_again
-from kschedctl.reports.caveats.headlines import qualified_headline
-from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.medium import SHORT
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.preempt.model import OutcomeName
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.made_up import unless_made_up
 
@@ -93,12 +93,13 @@ def overview_document(overview: Overview, headline: str, cluster: ClusterSummary
     reasons = overview.reasons
     columns = [Column(_REASONS), Column("count", CellKind.NUMBER), Column("pods")]
     rows = [Row([reason.text, reason.pods, reason.who]) for reason in reasons]
-    return ReportDocument(
-        qualified_headline(Tone.NO if reasons else Tone.YES, headline, cluster.caveats),
+    layout = ReportDocument(
+        Headline(Tone.NO if reasons else Tone.YES, headline),
         lead=[_NOTE, ask_again("simulate", cluster)],
         blocks=[Table(columns, rows, noun="reason", limits=SHORT)] if reasons else [],
         about_all=True,
     )
+    return with_findings(layout, cluster.caveats)
 
 
 def explained(overview: Overview) -> str:

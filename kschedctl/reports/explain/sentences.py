@@ -8,7 +8,6 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.preemption.evaluator import NEVER
-from kschedctl.reports.caveats.not_judged import not_judged
 from kschedctl.reports.explain.cause import cause_text
 from kschedctl.reports.explain.group_sentences import verdict_of_member
 from kschedctl.reports.explain.model import (
@@ -21,7 +20,7 @@ from kschedctl.reports.explain.model import (
 )
 from kschedctl.reports.explain.reasons import natural_key, obstacles, refused_alike
 from kschedctl.reports.node_names import nodes_phrase
-from kschedctl.reports.sentences import UNTRIED, WANTING, but, listed, subject
+from kschedctl.reports.sentences import UNTRIED, WANTING, listed, subject
 
 _MOST_VICTIMS: Final = 2
 
@@ -32,17 +31,17 @@ def verdict(report: Explanation) -> str:
     in_group = _in_group(report)
     match report.outcome:
         case "Scheduled":
-            return f"{name} can {'each ' if many else ''}be scheduled on {_where(report)}{but(report)}"
+            return f"{name} can {'each ' if many else ''}be scheduled on {_where(report)}"
         case outcome if outcome in UNTRIED:
             return f"{name} {UNTRIED[outcome][many]}"
-        case _ if not_judged(report.cluster):
+        case _ if report.cluster.unevaluated:
             return f"{name} cannot be evaluated: {WANTING}"
         case _ if not nodes:
             return f"{name} {'are' if many else 'is'} unschedulable: the cluster has no nodes"
         case _ if in_group is not None:
             return f"{name} {in_group}"
         case _ if report.preemption is not None and report.needs_preemption:
-            return f"{name} {'each fit' if many else 'fits'} {_by_preempting(report.preemption)}{but(report)}"
+            return f"{name} {'each fit' if many else 'fits'} {_by_preempting(report.preemption)}"
         case _:
             return f"{name} {'are' if many else 'is'} unschedulable: 0/{nodes} nodes are available"
 
@@ -53,7 +52,7 @@ def cause(report: Explanation) -> str:
         return f"kschedctl has no configuration for that scheduler ({report.message})"
     if report.outcome != "Unschedulable" or report.feasible or report.predecessors or report.group:
         return ""
-    text = "" if not_judged(report.cluster) else cause_text(report.reasons)
+    text = "" if report.cluster.unevaluated else cause_text(report.reasons)
     if text and (holder := not_preempted(report)):
         return f"{text}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {holder.pod}"
     if text and any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):

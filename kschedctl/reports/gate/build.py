@@ -8,7 +8,6 @@ from typing import Final
 from kschedctl._version import __version__
 from kschedctl.errors import InputErrors, KschedError, Place
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.reports.caveats.allowed import allowed_by
 from kschedctl.reports.gate.deciding import Deciding, deciding_field, told
 from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SchedulerSummary, SourcePlace
@@ -17,7 +16,7 @@ from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.suggest.unverified import failed_domain_step, next_steps
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import Check, Finding
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import Scenario
 
 _FAILED_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = {
@@ -34,16 +33,17 @@ def gate_report(scenarios: Sequence[ScenarioResult], scheduler: SchedulerSummary
 
 
 def checked_scenario(
-    scenario: Scenario, checks: Sequence[Check], simulation: Simulation, release: Release
+    scenario: Scenario, checks: Sequence[ExpectationResult], simulation: Simulation, release: Release
 ) -> ScenarioResult:
     """Build the result of a scenario that ran."""
     return ScenarioResult(
         name=scenario.name,
         description=scenario.description,
         source=SourcePlace.of(scenario.place()),
-        passed=all(check.passed for check in checks),
+        passed=all(check.passed for check in checks)
+        and not any(c.blocks for c in simulation.cluster.caveats),
         error=None,
-        allowed_caveats=allowed_by(scenario),
+        allowed_caveats=list(scenario.allow_caveats),
         expectations=[_expectation(scenario, check, release) for check in checks],
         simulation=simulation.brief(),
         nodes=[node.name for node in simulation.rooms],
@@ -65,7 +65,7 @@ def broken_scenario(scenario: Scenario, error: KschedError) -> ScenarioResult:
     )
 
 
-def _expectation(scenario: Scenario, check: Check, release: Release) -> Expectation:
+def _expectation(scenario: Scenario, check: ExpectationResult, release: Release) -> Expectation:
     own = SourcePlace.of(scenario.place("expectations", *check.field))
     return Expectation(
         rule=check.rule.value,
@@ -77,13 +77,13 @@ def _expectation(scenario: Scenario, check: Check, release: Release) -> Expectat
     )
 
 
-def _failure_commands(scenario: Scenario, check: Check) -> list[str]:
+def _failure_commands(scenario: Scenario, check: ExpectationResult) -> list[str]:
     failed = check.findings[0].failed if check.findings else ()
     zones = failed if check.field == ("survives", "zones") else ()
     return [failure_command(failed, zones, scenario.expectations.fail_mode.value)] if failed else []
 
 
-def _finding(finding: Finding, check: Check, own: SourcePlace, release: Release) -> GateFinding:
+def _finding(finding: Violation, check: ExpectationResult, own: SourcePlace, release: Release) -> GateFinding:
     place = _place(finding, release)
     return GateFinding(
         message=_message(finding),
@@ -94,7 +94,7 @@ def _finding(finding: Finding, check: Check, own: SourcePlace, release: Release)
     )
 
 
-def _next_step(finding: Finding, check: Check) -> str:
+def _next_step(finding: Violation, check: ExpectationResult) -> str:
     if (task := finding.task) is None:
         return ""
     reasons = getattr(task.inspected, "reasons", ())
@@ -103,7 +103,7 @@ def _next_step(finding: Finding, check: Check) -> str:
     return step and f"{task.workload}: {step}"
 
 
-def _message(finding: Finding) -> str:
+def _message(finding: Violation) -> str:
     """Put the pod's detailed reasons before the event, which only counts nodes."""
     if finding.task is None or not (reasons := told(finding.task)):
         return finding.message
@@ -112,7 +112,7 @@ def _message(finding: Finding) -> str:
     return finding.message.replace(finding.task.cause, f"{reasons}. Event: {finding.task.cause}", 1)
 
 
-def _place(finding: Finding, release: Release) -> Place | None:
+def _place(finding: Violation, release: Release) -> Place | None:
     """Locate a finding in the manifests. Return None if its object is only in the cluster."""
     if finding.place is not None:
         return finding.place

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     CAVEAT,
     Block,
@@ -25,6 +24,7 @@ from kschedctl.reports.medium import UNLIMITED, Medium
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts
 
 _SUMMED_UP = frozenset({Medium.MARKDOWN, Medium.HTML})
 _TERMINAL = frozenset(Medium) - _SUMMED_UP
@@ -37,9 +37,8 @@ def documents(reports: Iterable[Gate], context: Context) -> Iterator[ReportDocum
 
 def document(report: Gate) -> ReportDocument:
     """Lay out one report."""
-    caveats = [caveat for scenario in report.scenarios for caveat in scenario.caveats]
     return ReportDocument(
-        qualified_headline(Tone.YES if report.passed else Tone.NO, sentences.verdict(report), caveats),
+        sentences.headline(report),
         head=_head(report),
         nodes=[NamedNode(name) for name in sorted({name for s in report.scenarios for name in s.nodes})],
         key_figures=gate_key_figures(report),
@@ -90,6 +89,12 @@ def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
         )
         for expectation in scenario.expectations
     ]
+    checks[:0] = (
+        CheckItem(
+            False, caveat.summary, [(caveat.message, sentences.where(caveat.source or scenario.source))]
+        )
+        for caveat in scenario.blockers
+    )
     return Checklist(
         Headline(_tone(scenario), scenario.name),
         scenario.description,
@@ -102,8 +107,10 @@ def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
 def _tone(scenario: ScenarioResult) -> Tone:
     if scenario.error is not None:
         return Tone.MIXED
-    return Tone.YES if scenario.passed else Tone.NO
+    if not scenario.passed:
+        return Tone.NO
+    return Tone.MIXED if any(caveat.is_open for caveat in scenario.caveats) else Tone.YES
 
 
 def _caveats(scenario: ScenarioResult) -> list[str]:
-    return [caveat.message for caveat in scenario.caveats]
+    return [text for _, text in caveat_facts(scenario.caveats)]

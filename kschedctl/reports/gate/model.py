@@ -2,9 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import Annotated, Literal
 
-from kschedctl.reports.model import API_VERSION, Caveat, ReportObject, SchedulerSummary, SourcePlace, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    Caveat,
+    Findings,
+    Report,
+    ReportObject,
+    SchedulerSummary,
+    SimulatedAnswer,
+    SourcePlace,
+    Verdict,
+    doc,
+    failure,
+    worst_answer,
+)
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.whatif.scenarios.rule_ids import RuleName
 
@@ -44,7 +58,7 @@ class ScenarioResult(ReportObject, frozen=True):
     name: Annotated[str, doc("Its name.")]
     description: Annotated[str, doc("The description from the scenario file.")]
     source: Annotated[SourcePlace, doc("Its location in the scenario file.")]
-    passed: Annotated[bool, doc("Whether every expectation is met.")]
+    passed: Annotated[bool, doc("Whether every expectation is met, and no caveat is a blocker.")]
     error: Annotated[str | None, doc("Why it could not be run. Null if it ran.")]
     expectations: Annotated[list[Expectation], doc("The expectations.")]
     simulation: Annotated[Simulation | None, doc("The simulation result. Null if it could not be run.")]
@@ -68,12 +82,26 @@ class ScenarioResult(ReportObject, frozen=True):
         """The simulation's caveats."""
         return [] if self.simulation is None else self.simulation.cluster.caveats
 
+    @property
+    def blockers(self) -> list[Caveat]:
+        """The caveats that fail the scenario."""
+        return [caveat for caveat in self.caveats if caveat.blocks]
 
-class Gate(ReportObject, frozen=True, kw_only=True):
+    def simulated_answer(self) -> SimulatedAnswer:
+        """Return the answer of the expectations. A pod that is invalid or was not evaluated leaves no answer."""
+        is_met = all(expectation.passed for expectation in self.expectations)
+        if self.simulation is None or self.simulation.failed or (self.simulation.not_judged and not is_met):
+            return "error"
+        return "yes" if is_met else "no"
+
+
+class Gate(Report, frozen=True, kw_only=True):
     """The results of all scenarios."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Gate"], doc("The report kind.")] = "Gate"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     version: Annotated[str, doc("Version of kschedctl.")]
     scheduler: SchedulerSummary
     passed: Annotated[bool, doc("Whether every scenario passed.")]
@@ -88,3 +116,25 @@ class Gate(ReportObject, frozen=True, kw_only=True):
     def errors(self) -> list[ScenarioResult]:
         """Scenarios that could not be run."""
         return [s for s in self.scenarios if s.error is not None]
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return worst_answer(scenario.simulated_answer() for scenario in self.scenarios)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return (
+            failure(
+                expectation.rule,
+                finding.message,
+                workloads=filter(None, [finding.workload]),
+                source=finding.source,
+            )
+            for scenario in self.scenarios
+            for expectation in scenario.expectations
+            for finding in expectation.findings
+        )
+
+    def all_caveats(self) -> Sequence[Caveat]:
+        """See `Report.all_caveats`."""
+        return [caveat for scenario in self.scenarios for caveat in scenario.caveats]

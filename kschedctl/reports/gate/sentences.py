@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.again import ask_again
+from kschedctl.reports.document import Headline
 from kschedctl.reports.drain.document import drain_fixes
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
@@ -16,8 +17,15 @@ from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 from kschedctl.reports.simulate.causes import fixes, stuck_rollouts
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
+from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
+from kschedctl.reports.verdicts import allow_flags, qualified
 from kschedctl.whatif.scenarios.registry import expectation_types
+
+
+def headline(report: Gate) -> Headline:
+    """Return the verdict, with the unknowns that limit a pass."""
+    return qualified(Headline(Tone.YES if report.passed else Tone.NO, verdict(report)), report.all_caveats())
 
 
 def verdict(report: Gate) -> str:
@@ -38,10 +46,14 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
         expectation_types()[e.rule].covers_all_pods for e in scenario.expectations if not e.passed
     )
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
-    only_cause = bool(findings) and all(finding.already_pending for finding in findings)
+    only_cause = (
+        bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
+    )
     steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
     rows = list(fixes(scenario.simulation, workloads)) if findings else []
     return [
+        *(("next step", step) for step in dict.fromkeys(c.next_step for c in scenario.blockers) if step),
+        *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
         *stuck_rollouts(scenario.simulation, workloads if findings else ()),
         *scale_up_facts(scenario.simulation.cluster),
         *_autoscaling_outlook(scenario),

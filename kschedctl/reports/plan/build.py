@@ -15,6 +15,7 @@ from kschedctl.reports.simulate.build import (
     evicted_victim,
     not_created_groups,
     pending_groups,
+    with_blockers,
     workload_placements,
 )
 from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
@@ -73,7 +74,7 @@ def plan_report(
         failed_without=list(fleet.not_survived),
         homeless=pending_groups(fleet.homeless),
         pending=pending_groups(task for task in fleet.lacking if task.name not in homeless),
-        workloads=workload_placements(found.relevant, {}),
+        workloads=with_blockers(workload_placements(found.relevant, {}), head.cluster),
         evictions=[evicted_victim(eviction) for eviction in found.evictions],
         load=load_changes(*(_without(use, unusable) for use in (found.before, found.after))),
         unusable_nodes=list(fleet.unusable),

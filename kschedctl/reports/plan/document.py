@@ -8,8 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.framework.cause import CauseCode
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.caveats.headlines import qualified_headline
-from kschedctl.reports.document import Block, Concerned, Context, FactList, Reasons, ReportDocument
+from kschedctl.reports.document import Block, Concerned, Context, FactList, Headline, Reasons, ReportDocument
 from kschedctl.reports.figures import Figure
 from kschedctl.reports.head import cluster_facts, head
 from kschedctl.reports.key_figures import plan_key_figures
@@ -28,6 +27,7 @@ from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.sentences import not_created, who
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 from kschedctl.simulation.modes import FailMode
 
 
@@ -46,11 +46,7 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 def document(report: NodePlan, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        qualified_headline(
-            Tone.YES if report.possible else Tone.NO,
-            _verdict(report) + _preempted(report),
-            report.cluster.caveats,
-        ),
+        Headline(Tone.YES if report.possible else Tone.NO, _verdict(report) + _preempted(report)),
         lead=list(_lead(report)),
         head=head(report, context.now),
         nodes=report.rooms,
@@ -59,7 +55,7 @@ def document(report: NodePlan, context: Context) -> ReportDocument:
         key_figures=plan_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_autoscaler(layout, report.cluster)
+    return with_findings(with_autoscaler(layout, report.cluster), report.cluster.caveats)
 
 
 def _figures(report: NodePlan) -> list[Figure]:

@@ -2,12 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.reports.model import API_VERSION, ClusterSummary, ReportObject, SchedulerSummary, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    Caveat,
+    ClusterSummary,
+    Findings,
+    Report,
+    ReportObject,
+    SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
+    doc,
+    failure,
+)
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.rooms.fragmentation import UseOfRoom
 from kschedctl.reports.rooms.model import NodeRooms
@@ -18,6 +31,7 @@ from kschedctl.reports.simulate.model import (
     PendingGroup,
     ResourceLoad,
     WorkloadPlacement,
+    workload_failures,
 )
 
 
@@ -42,11 +56,13 @@ class UselessShape(ReportObject, frozen=True):
     price_per_hour: Annotated[float, doc("Price of one node.")]
 
 
-class NodePlan(ReportObject, frozen=True, kw_only=True):
+class NodePlan(Report, frozen=True, kw_only=True):
     """A plan for adding nodes."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["NodePlan"], doc("The report kind.")] = "NodePlan"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]
@@ -97,3 +113,12 @@ class NodePlan(ReportObject, frozen=True, kw_only=True):
     def brief(self) -> NodePlan:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None)
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return self.cluster.answer(self.possible)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        failures = list(workload_failures(self.workloads, self.cluster))
+        return failures or [failure("no-plan", "no mix of nodes meets the requirements")]

@@ -9,13 +9,12 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.preemption.choice import CRITERIA
-from kschedctl.reports.caveats.headlines import qualified_headline
-from kschedctl.reports.caveats.made_up import practical_outcome
 from kschedctl.reports.document import (
     Block,
     Context,
     Fact,
     FactList,
+    Headline,
     Only,
     Reasons,
     ReportDocument,
@@ -33,6 +32,7 @@ from kschedctl.reports.preempt.model import CandidateNode, EvictedPod, Preemptio
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.table import Cell, CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 
 _TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Preempts": Tone.MIXED, "Gated": Tone.MIXED})
 _WIDE: Final = 160
@@ -58,9 +58,7 @@ def document(report: Preemption, context: Context, told: list[GroupReport] | Non
     if told is not None and report.group is not None and not again:
         told.append(report.group)
     layout = ReportDocument(
-        qualified_headline(
-            _TONES.get(practical_outcome(report), Tone.NO), sentences.verdict(report), report.cluster.caveats
-        ),
+        Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         head=head(report, context.now),
         changes=report.cluster.changes,
         figures=lambda: figures(report, group_is_told=again),
@@ -69,7 +67,7 @@ def document(report: Preemption, context: Context, told: list[GroupReport] | Non
         width=_WIDE,
         nodes=report.rooms or [NamedNode(name) for name in _node_names(report)],
     )
-    return with_autoscaler(layout, report.cluster, name_pods=False)
+    return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
 
 
 def _node_names(report: Preemption) -> set[str]:

@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.framework.cause import Cause
-from kschedctl.reports.blocked_by import BlockedBy
+from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.explain.groups import GroupReport
 from kschedctl.reports.model import (
     API_VERSION,
+    Caveat,
     ClusterSummary,
     Code,
+    Findings,
     PodSummary,
+    Report,
     ReportObject,
     SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
     doc,
 )
 from kschedctl.reports.rooms.model import NodeRoom
@@ -164,11 +170,13 @@ class Aftermath(ReportObject, frozen=True):
     cut: Annotated[bool, doc("Whether the simulation stopped before evaluating all of them.")]
 
 
-class Preemption(ReportObject, frozen=True, kw_only=True):
+class Preemption(Report, frozen=True, kw_only=True):
     """Which pods a pod would preempt, on which node, and what happens to them."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Preemption"], doc("The report kind.")] = "Preemption"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary
@@ -223,3 +231,11 @@ class Preemption(ReportObject, frozen=True, kw_only=True):
     def brief(self) -> Preemption:
         """Return a copy without per-node capacity."""
         return replace(self, rooms=[])
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return pod_answer(self.outcome, self.cluster)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return [pod_failure(self.outcome, self.event or self.message, self.pod, self.blocked_by)]

@@ -8,8 +8,6 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports import sentences
-from kschedctl.reports.caveats.not_judged import not_judged
 from kschedctl.reports.explain.groups import GroupReport
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.preempt.model import (
@@ -22,6 +20,7 @@ from kschedctl.reports.preempt.model import (
     Preemption,
 )
 from kschedctl.reports.sentences import UNTRIED, WANTING, duration, listed, pod_notes, subject
+from kschedctl.reports.verdicts import caveat_facts
 
 MOST_NAMES: Final = 4
 
@@ -30,7 +29,6 @@ def verdict(answer: Preemption) -> str:
     """Return the headline."""
     name, many = subject(answer.pod), bool(answer.pod.equal_pods)
     fits = "each fit" if many else "fits"
-    but = sentences.but(answer)
     match answer.outcome:
         case "Scheduled" if answer.resize:
             return f"{name} can be resized on {answer.selected_node} without preemption"
@@ -39,17 +37,15 @@ def verdict(answer: Preemption) -> str:
         case "Unschedulable" if answer.resize:
             why = "does not help" if answer.eligible else "is not allowed"
             return f"{name} cannot be resized on {answer.pod.running_on}, and preemption {why}"
-        case "Scheduled" if but:
-            return f"{name} {fits} on {answer.selected_node}{but}"
         case "Scheduled" if answer.group is None:
             return f"{name} {fits} on {answer.selected_node} without preemption"
         case "Scheduled" | "Preempts" if answer.group is not None:
             return f"{name} {_in_group(answer, answer.group)}"
         case "Preempts":
-            return f"{name} {fits} after {_room(answer)}{but}"
+            return f"{name} {fits} after {_room(answer)}"
         case outcome if outcome in UNTRIED:
             return f"{name} {UNTRIED[outcome][many]}"
-        case _ if not_judged(answer.cluster):
+        case _ if answer.cluster.unevaluated:
             return f"{name} cannot be evaluated: {WANTING}"
         case _ if answer.group is not None and answer.group.outcome == "Scheduled":
             return f"{name} is unschedulable; its group is scheduled without it and does not preempt"
@@ -207,7 +203,7 @@ def notes(answer: Preemption) -> list[tuple[str, str]]:
             ("next step", "For fixes that need no preemption, run the same pod through: kschedctl explain")
         )
     rows += [] if answer.resize else pod_notes(answer.pod, answer.cluster)
-    rows += [("caveat", caveat.message) for caveat in answer.cluster.caveats]
+    rows += caveat_facts(answer.cluster.caveats)
     if answer.event and answer.outcome not in ("Preempts", "Scheduled"):
         rows.append(("event", answer.event))
     return rows

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final
+from typing import Final, get_args
+
+from msgspec.structs import replace
 
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.blocked_by import blocked_by
+from kschedctl.reports.blocked_by import blocked_by, blocked_by_caveat
 from kschedctl.reports.explain.build import ReportHead, explanation_of
 from kschedctl.reports.explain.model import Explanation, NodeReport, OutcomeName, ReasonGroup
 from kschedctl.reports.explain.reasons import group_reasons
-from kschedctl.reports.model import SourcePlace
+from kschedctl.reports.model import ClusterSummary, SourcePlace, StageName
 from kschedctl.reports.quota_increases import increases_for
 from kschedctl.reports.rooms.build import rooms_of
 from kschedctl.reports.rooms.fragmentation import fragmentation_of
@@ -105,7 +107,9 @@ def simulation_report(
         order=ORDER,
         seconds=found.seconds,
         passes=found.passes,
-        workloads=workload_placements(tasks, places or {}, stuck_reasons(found.stuck)),
+        workloads=with_blockers(
+            workload_placements(tasks, places or {}, stuck_reasons(found.stuck)), head.cluster
+        ),
         groups=groups_of_pods(tasks, found.session.cluster, found.group_messages),
         pending=pending_groups(tasks),
         not_created=not_created_groups(tasks),
@@ -175,6 +179,20 @@ def workload_placements(
         groups.setdefault(task.workload, []).append(task)
     groups |= {key: [] for key in others if key not in groups}
     return [_workload(key, group, places.get(key), others.get(key)) for key, group in groups.items()]
+
+
+def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -> list[WorkloadPlacement]:
+    """Mark the workloads that a check shows to be blocked, unless the simulation blocks them no later."""
+    stages = get_args(StageName)
+    blockers = {title: c for c in reversed(cluster.caveats) if c.blocks for title in c.workloads}
+
+    def marked(workload: WorkloadPlacement) -> WorkloadPlacement:
+        caveat, own = blockers.get(workload.title), workload.blocked_by
+        if caveat is None or (own is not None and stages.index(own.stage) <= stages.index(caveat.stage)):
+            return workload
+        return replace(workload, blocked_by=blocked_by_caveat(caveat))
+
+    return list(map(marked, workloads)) if blockers else workloads
 
 
 def pending_groups(tasks: Iterable[Task]) -> list[PendingGroup]:

@@ -9,11 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     Block,
     Context,
     FactList,
+    Headline,
     Only,
     ReportDocument,
     capped_facts,
@@ -41,6 +41,7 @@ from kschedctl.reports.simulate.model import (
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 
 _POD: Final = "Pod"
 _SHOWN: Final = 20
@@ -63,9 +64,7 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
 def document(report: Simulation, context: Context) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        qualified_headline(
-            Tone.YES if report.fits else Tone.NO, sentences.verdict(report), report.cluster.caveats
-        ),
+        Headline(Tone.YES if report.fits else Tone.NO, sentences.verdict(report)),
         head=head(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -73,7 +72,7 @@ def document(report: Simulation, context: Context) -> ReportDocument:
         key_figures=simulate_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_autoscaler(layout, report.cluster)
+    return with_findings(with_autoscaler(layout, report.cluster), report.cluster.caveats)
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:

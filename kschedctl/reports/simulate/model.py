@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import Annotated, Literal
 
 from msgspec import field
@@ -11,10 +12,15 @@ from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import Explanation, OutcomeName, ReasonGroup
 from kschedctl.reports.model import (
     API_VERSION,
+    Caveat,
     ClusterSummary,
+    Findings,
+    Report,
     ReportObject,
     SchedulerSummary,
+    SimulatedAnswer,
     SourcePlace,
+    Verdict,
     doc,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
@@ -306,11 +312,21 @@ class QueueReport(ReportObject, frozen=True):
     to_come: Annotated[int, doc("Number of changes and pod terminations after the end of the replay.")]
 
 
-class Simulation(ReportObject, frozen=True, kw_only=True):
+def workload_failures(workloads: Iterable[WorkloadPlacement], cluster: ClusterSummary) -> Iterator[Caveat]:
+    """Yield a finding for each blocked workload, unless a check has reported it."""
+    reported = {caveat.message for caveat in cluster.caveats}
+    for workload in workloads:
+        if workload.blocked_by is not None and workload.blocked_by.message not in reported:
+            yield workload.blocked_by.failure([workload.title], workload.source)
+
+
+class Simulation(Report, frozen=True, kw_only=True):
     """The result of scheduling many pods."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Simulation"], doc("The report kind.")] = "Simulation"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("The changes, in the order in which they were applied.")]
@@ -389,3 +405,13 @@ class Simulation(ReportObject, frozen=True, kw_only=True):
     def brief(self) -> Simulation:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None)
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        if self.failed:
+            return "error"
+        return "yes" if self.fits else "undecided" if self.undecided else "no"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return workload_failures(self.workloads, self.cluster)

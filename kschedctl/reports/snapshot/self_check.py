@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from kschedctl.framework.recorded_message import has_same_reasons, written_by_scheduler
 from kschedctl.objects.pod import Pod
-from kschedctl.reports.explain.written_event import has_same_reasons, written_by_scheduler
 from kschedctl.reports.snapshot.info import SelfCheck
 from kschedctl.sources.load import Loaded
 

@@ -8,11 +8,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.phrases import and_more, names_text, plural
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import (
     Block,
     Context,
     FactList,
+    Headline,
     HeatCell,
     HeatMap,
     Only,
@@ -25,6 +25,7 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.sweep.model import SweepAxis, SweepReport, SweepTrial
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 
 _PENDING: Final = "pending"
 _EVICTIONS: Final = "evictions"
@@ -53,8 +54,8 @@ def names(reports: Iterable[SweepReport]) -> Iterator[str]:
 
 def document(report: SweepReport, context: Context) -> ReportDocument:
     """Lay out one report."""
-    return ReportDocument(
-        qualified_headline(_tone(report), _verdict(report), report.cluster.caveats),
+    layout = ReportDocument(
+        Headline(_tone(report), _verdict(report)),
         lead=[report.description] if report.description else [],
         head=head(report, context.now),
         key_figures=sweep_key_figures(report),
@@ -62,6 +63,7 @@ def document(report: SweepReport, context: Context) -> ReportDocument:
         width=120,
         nodes=_lost_nodes(report),
     )
+    return with_findings(layout, report.cluster.caveats)
 
 
 def _lost_nodes(report: SweepReport) -> list[NamedNode]:

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
     ClusterSummary,
+    Findings,
+    Report,
     ReportObject,
     SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
     doc,
+    failure,
 )
 
 AxisName = Literal[
@@ -39,7 +45,7 @@ class SweepTrial(ReportObject, frozen=True, kw_only=True):
     """One scenario's result."""
 
     values: Annotated[list[str], doc("The value on each axis, in the order of the axes.")]
-    passed: Annotated[bool, doc("Whether every expectation is met.")]
+    passed: Annotated[bool, doc("Whether every expectation is met, and no caveat is a blocker.")]
     error: Annotated[str | None, doc("Why it could not be run. Null if it ran.")]
     undecided: Annotated[
         bool,
@@ -87,11 +93,13 @@ class ExtenderCost(ReportObject, frozen=True):
     ]
 
 
-class SweepReport(ReportObject, frozen=True, kw_only=True):
+class SweepReport(Report, frozen=True, kw_only=True):
     """A grid of scenarios."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SweepReport"], doc("The report kind.")] = "SweepReport"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     name: Annotated[str, doc("Its name.")]
     description: Annotated[str, doc("The description from the sweep file.")]
     scheduler: Annotated[SchedulerSummary, doc("The scheduler, unless an axis overrides it.")]
@@ -120,3 +128,17 @@ class SweepReport(ReportObject, frozen=True, kw_only=True):
     def errors(self) -> list[SweepTrial]:
         """Scenarios that could not be run."""
         return [t for t in self.trials if t.error is not None]
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        if self.errors or any(trial.undecided for trial in self.trials):
+            return "error"
+        return "no" if self.failed else "yes"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return (
+            failure("scenario-failed", f"{' '.join(t.values)}: {text}")
+            for t in self.failed
+            for text in t.findings
+        )

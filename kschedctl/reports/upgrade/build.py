@@ -8,9 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
-from kschedctl.reports.caveats.upgrades import upgrade_caveats
 from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.upgrade.model import UpgradeNode, UpgradePoolReport, UpgradeReport, UpgradeStepReport
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.upgrade import UpgradePlan, UpgradeStep
@@ -23,7 +21,7 @@ _IF_BLOCKED: Final = {
 
 
 def with_upgrade(report: Drain, plan: UpgradePlan, smallest_surge: int | None) -> Drain:
-    """Return the report with the upgrade's steps and caveats, and with all selected nodes."""
+    """Return the report with the upgrade's steps, and with all selected nodes."""
     reported = {deadlock.budget for deadlock in report.deadlocks}
     upgrade = UpgradeReport(
         pools=[
@@ -48,7 +46,6 @@ def with_upgrade(report: Drain, plan: UpgradePlan, smallest_surge: int | None) -
         report,
         upgrade=upgrade,
         nodes=[node.name for pool in plan.pools for node in pool.nodes],
-        cluster=with_caveats(report.cluster, *upgrade_caveats(plan)),
         waits_for_removal=[],  # the upgrade deletes the nodes itself
     )
 

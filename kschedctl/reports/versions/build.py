@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.reports.explain.model import Explanation, NodeReport
-from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.simulate.model import PodPlacement, Simulation
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.versions.model import (
     ApiChange,
     ExplanationVersions,
@@ -69,17 +69,11 @@ def simulation_versions(
     )
 
 
-_REDUNDANT_CAVEATS: Final = frozenset({"other-version", "api-not-served"})
-
-
 def _cluster(before: ClusterSummary, after: ClusterSummary) -> ClusterSummary:
-    """Merge both summaries, without the caveats that the comparison already covers."""
-    caveats: dict[str, Caveat] = {}
-    for caveat in (*before.caveats, *after.caveats):
-        if caveat.code not in _REDUNDANT_CAVEATS:
-            caveats.setdefault(caveat.message, caveat)
+    """Merge both summaries. That one of the versions is not the cluster's is the point of the comparison."""
     pending = list(dict.fromkeys([*before.already_pending, *after.already_pending]))
-    return replace(before, already_pending=pending, caveats=list(caveats.values()))
+    caveats = (caveat for caveat in (*before.caveats, *after.caveats) if caveat.code != "other-version")
+    return with_caveats(replace(before, already_pending=pending, caveats=[]), *caveats)
 
 
 def _nodes(before: Explanation, after: Explanation) -> Iterator[VersionNode]:

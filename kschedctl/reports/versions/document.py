@@ -10,7 +10,6 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.caveats.headlines import qualified_headline
 from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.sentences import fault
@@ -25,6 +24,7 @@ from kschedctl.reports.simulate.causes import blockers
 from kschedctl.reports.simulate.sentences import who
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
 from kschedctl.reports.versions.model import (
     ApiChange,
     ExplanationVersions,
@@ -57,7 +57,8 @@ def documents(reports: Iterable[Report], context: Context) -> Iterator[ReportDoc
         else:
             document = _of_many(report)
         clusters = [answer.cluster for answer in report.answers]
-        yield with_autoscaler_by_version(document, dict(zip(report.versions, clusters, strict=True)))
+        document = with_autoscaler_by_version(document, dict(zip(report.versions, clusters, strict=True)))
+        yield with_findings(document, report.cluster.caveats)
 
 
 def names(reports: Iterable[Report]) -> Iterator[str]:
@@ -160,9 +161,7 @@ def _of_many(report: SimulationVersions) -> ReportDocument:
         ]
         blocks.append(Table(columns, rows, noun="pod", limits=_MOST))
     return ReportDocument(
-        qualified_headline(
-            _tone(everything, same=report.same), _many_sentence(report), report.cluster.caveats
-        ),
+        Headline(_tone(everything, same=report.same), _many_sentence(report)),
         head=_head(report.versions, report.cluster),
         blocks=[
             FactList.of(_causes(report)),

@@ -2,10 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.model import API_VERSION, ClusterSummary, PodSummary, ReportObject, doc
+from kschedctl.reports.model import (
+    API_VERSION,
+    Caveat,
+    ClusterSummary,
+    Findings,
+    PodSummary,
+    Report,
+    ReportObject,
+    SimulatedAnswer,
+    Verdict,
+    doc,
+    worst_answer,
+)
 from kschedctl.reports.simulate.model import Simulation
 
 
@@ -25,11 +38,13 @@ class VersionNode(ReportObject, frozen=True, kw_only=True):
     plugins: Annotated[dict[str, list[int]], doc("Weighted scores by version, for the plugins that differ.")]
 
 
-class ExplanationVersions(ReportObject, frozen=True, kw_only=True):
+class ExplanationVersions(Report, frozen=True, kw_only=True):
     """One pod's scheduling result in two versions."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["ExplanationVersions"], doc("The report kind.")] = "ExplanationVersions"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     pod: PodSummary
     cluster: ClusterSummary
@@ -46,6 +61,15 @@ class ExplanationVersions(ReportObject, frozen=True, kw_only=True):
         """The worse of both outcomes."""
         return next((found for found in self.outcomes if found != "Scheduled"), "Scheduled")
 
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return worst_answer(answer.simulated_answer() for answer in self.answers)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        failed = (answer for answer in self.answers if answer.simulated_answer() == "no")
+        return (finding for answer in failed for finding in answer.failures())
+
 
 class PodVersions(ReportObject, frozen=True, kw_only=True):
     """A pod whose result differs between the versions."""
@@ -56,11 +80,13 @@ class PodVersions(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[list[str | None], doc("Its node by version.")]
 
 
-class SimulationVersions(ReportObject, frozen=True, kw_only=True):
+class SimulationVersions(Report, frozen=True, kw_only=True):
     """One simulation's result in two versions."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SimulationVersions"], doc("The report kind.")] = "SimulationVersions"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     cluster: ClusterSummary
     same: Annotated[bool, doc("Whether nothing differs.")]
@@ -72,3 +98,12 @@ class SimulationVersions(ReportObject, frozen=True, kw_only=True):
     ]
     api: Annotated[list[ApiChange], doc("Parts of the manifests that only one version rejects or drops.")]
     answers: Annotated[list[Simulation], doc("The full report by version.")]
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return worst_answer(answer.simulated_answer() for answer in self.answers)
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        failed = (answer for answer in self.answers if answer.simulated_answer() == "no")
+        return (finding for answer in failed for finding in answer.failures())

@@ -33,6 +33,7 @@ from kschedctl.whatif.capacity.node_count import fewest_nodes
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.replicas import WantedPods, has_claims_of_its_own, more_pods
 from kschedctl.whatif.changes.utilization import Utilization
+from kschedctl.whatif.simulate import Plan, SimulationResult
 from kschedctl.workloads import WorkloadKey, key_of
 from kschedctl.workloads.limits import SUPPORTED_PODS
 
@@ -128,15 +129,17 @@ class RepeatedFilling:
         self._options = replace(options, preemption=False)
         self._inspector = inspector
 
-    def capacity(self, question: FillingQuestion) -> CapacityResult:
-        """Count the sets that fit.
+    def capacity(
+        self, question: FillingQuestion, on_settled: Callable[[SimulationResult], None] | None = None
+    ) -> CapacityResult:
+        """Count the sets that fit. `on_settled` receives the cluster after the changes, before it is filled.
 
         Raises:
             UsageError: The target of a change was not found, or a pod is invalid or cannot be replicated.
         """
         batch = min(_FIRST_BATCH, question.limit)
-        while (result := self._fill(question, batch)).filling.exhausted:
-            batch = min(batch * 4, question.limit)
+        while (result := self._fill(question, batch, on_settled)).filling.exhausted:
+            batch, on_settled = min(batch * 4, question.limit), None
         return result
 
     def missing_nodes(
@@ -169,7 +172,9 @@ class RepeatedFilling:
         found = fewest_nodes(sets_with, target, now, len(shapes))
         return MissingNodes(found.nodes, found.tried, last if found.nodes is None else None)
 
-    def _fill(self, question: FillingQuestion, batch: int) -> CapacityResult:
+    def _fill(
+        self, question: FillingQuestion, batch: int, on_settled: Callable[[SimulationResult], None] | None
+    ) -> CapacityResult:
         world = World(self._loaded.objects)
         for obj in question.companions:
             if isinstance(obj, DaemonSet):
@@ -183,6 +188,8 @@ class RepeatedFilling:
         session = simulator.session
         left_out = 0 if question.place_pending else sum(not r.pod.is_terminating for r in session.pending())
         simulator.settle()
+        if on_settled is not None:
+            on_settled(SimulationResult(simulator, Plan(changes=question.changes), self._loaded))
         for new in world.scale_up.nodes if question.headroom else ():
             world.put(without_headroom(new.node, question.headroom))
         sources = [more_pods(world, ask, 1) for ask in question.wanted]

@@ -163,17 +163,20 @@ def drain(
     inspector: Callable[[Session], Inspect] | None = None,
     observer: Observer = SILENT,
     flags: DrainOptions = _KUBECTL_DEFAULTS,
+    plan: Plan | None = None,
 ) -> DrainPlan:
     """Drain nodes, given by name or selector, in a copy of a cluster. See `simulate` and `Plan` for the arguments.
+
+    A `plan` replaces `manifests`, `changes`, `tells` and `effects`.
 
     Raises:
         UsageError: A node is not found.
     """
-    plan = Plan(manifests, changes=changes, effects=effects, tells=tells)
+    plan = plan or Plan(manifests, changes=changes, effects=effects, tells=tells)
     simulator = start(loaded, options, plan)
     nodes = [node.name for node in find_nodes_to_drain(simulator.world, *targets)]
     simulator.reporting = Reporting(
-        inspector(simulator.session) if inspector else None, False, tells, observer
+        inspector(simulator.session) if inspector else None, False, plan.tells, observer
     )
     return DrainPlan(
         simulator, plan, loaded, nodes, replace(flags, force=force or flags.force), one_by_one=one_by_one

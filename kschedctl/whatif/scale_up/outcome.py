@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.autoscaling.results import NoNodeCode, ScaleUp
 from kschedctl.autoscaling.settings import Autoscaling
 from kschedctl.simulation.task import Task
 from kschedctl.whatif.simulate import SimulationResult
@@ -26,6 +26,13 @@ class ScaleUpOutcome(Struct, frozen=True):
     scheduled: Sequence[Task] = ()
     unscheduled: Sequence[Task] = ()
     succeeds: bool = True
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether it fails only for pods that an autoscaler may add a node for."""
+        declined = [task.no_node for task in self.unscheduled if task.no_node]
+        undecided = (any(reason.code is NoNodeCode.UNKNOWN for reason in reasons) for reasons in declined)
+        return not self.succeeds and bool(declined) and all(undecided)
 
     @classmethod
     def of(cls, result: SimulationResult) -> ScaleUpOutcome:

@@ -12,10 +12,10 @@ from kschedctl.whatif.scenarios.rule_ids import Rule
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
-__all__ = ["Check", "Finding", "Rule"]
+__all__ = ["ExpectationResult", "Rule", "Violation"]
 
 
-class Finding(Struct, frozen=True):
+class Violation(Struct, frozen=True):
     """A violation of an expectation.
 
     Attributes:
@@ -43,7 +43,7 @@ class Finding(Struct, frozen=True):
     failed: tuple[str, ...] = ()
 
 
-class Check(Struct, frozen=True):
+class ExpectationResult(Struct, frozen=True):
     """The result of one expectation.
 
     Attributes:
@@ -60,7 +60,7 @@ class Check(Struct, frozen=True):
     rule: Rule
     title: str
     field: tuple[str | int, ...]
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[Violation, ...] = ()
     upgrade: UpgradePlan | None = None
     smallest_surge: int | None = None
     next_steps: tuple[str, ...] = ()

@@ -18,7 +18,7 @@ from kschedctl.simulation.task import Task
 from kschedctl.sources.lines import FieldPath
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import Finding
+from kschedctl.whatif.scenarios.checks import Violation
 from kschedctl.whatif.scenarios.values import ALL, MANIFESTS, Expectations
 from kschedctl.whatif.simulate import Plan, SimulationResult
 from kschedctl.workloads import WORKLOADS, WorkloadKey, key_of, replicas_of
@@ -99,22 +99,22 @@ class CheckContext:
         """Check whether a pod belongs to one of the workloads."""
         return any(task.workload == key or self._owns(task.pod, key) for key in keys)
 
-    def require_pods(self, key: WorkloadKey) -> list[Finding]:
+    def require_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without pods, which would otherwise pass every check vacuously."""
         workload = self.result.world.ownership.workload(key)
         if workload is not None and replicas_of(workload) == 0:
             return []
         if self.nodes_by_pod(key) or any(self.belongs_to_any(task, (key,)) for task in self.result.tasks):
             return []
-        return [Finding(f"{key} has no pods", key)]
+        return [Violation(f"{key} has no pods", key)]
 
-    def require_scheduled_pods(self, key: WorkloadKey) -> list[Finding]:
+    def require_scheduled_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without scheduled pods, which would otherwise pass placement checks."""
         findings = self.require_pods(key)
         first = next((task for task in self.result.tasks if self.belongs_to_any(task, (key,))), None)
         if findings or first is None or self.nodes_by_pod(key):
             return findings
-        return [Finding(f"no pod of {key} is scheduled: {first.cause}", key, task=first)]
+        return [Violation(f"no pod of {key} is scheduled: {first.cause}", key, task=first)]
 
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""

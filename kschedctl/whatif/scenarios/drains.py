@@ -15,7 +15,7 @@ from kschedctl.simulation.task import Task
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import EVERY_NODE, find_nodes_to_drain
 from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import Drainable
 from kschedctl.whatif.simulate import SimulationResult
@@ -34,11 +34,11 @@ class _Blocker(Struct):
     task: Task | None = None
     drains: list[list[str]] = field(default_factory=list)
 
-    def finding(self) -> Finding:
+    def finding(self) -> Violation:
         """Convert to a finding that points at the PDB, if there is one."""
         nodes = [node for drain in self.drains for node in drain]
         text = f"{names_text(nodes, _NAMED)} cannot be drained: {self.why}"
-        finding = Finding(
+        finding = Violation(
             text,
             self.workload,
             task=self.task,
@@ -51,7 +51,9 @@ class _Blocker(Struct):
         return replace(finding, about=key_of(self.budget), field=("spec", rule))
 
 
-def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observer = SILENT) -> Check:
+def check_drainable(
+    wanted: Drainable, found: SimulationResult, observer: Observer = SILENT
+) -> ExpectationResult:
     """Check that nodes can be drained after the simulation, one at a time or together.
 
     Raises:
@@ -71,11 +73,11 @@ def check_drainable(wanted: Drainable, found: SimulationResult, observer: Observ
             known.drains.append(together)
     findings = [blocker.finding() for blocker in [*blockers.values()][:_MOST]]
     if (more := len(blockers) - _MOST) > 0:
-        findings.append(Finding(f"{plural(more, 'more drain blocker')} not shown"))
-    return Check(Rule.DRAINABLE, _title(wanted, nodes), ("drainable",), tuple(findings))
+        findings.append(Violation(f"{plural(more, 'more drain blocker')} not shown"))
+    return ExpectationResult(Rule.DRAINABLE, _title(wanted, nodes), ("drainable",), tuple(findings))
 
 
-def drain_findings(plan: DrainPlan, nodes: list[str]) -> list[Finding]:
+def drain_findings(plan: DrainPlan, nodes: list[str]) -> list[Violation]:
     """Describe each blocker of one drain of `nodes`."""
     budgets = {pdb.full_name: pdb for pdb in plan.world.all(PodDisruptionBudget)}
     return [replace(blocker, drains=[nodes]).finding() for blocker in _blockers(plan, budgets)]

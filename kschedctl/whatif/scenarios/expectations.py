@@ -5,7 +5,7 @@ from __future__ import annotations
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import ALONE, Workers
 from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import Check
+from kschedctl.whatif.scenarios.checks import ExpectationResult
 from kschedctl.whatif.scenarios.context import Basis, CheckContext
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
@@ -21,7 +21,7 @@ def check_all(
     basis: Basis | None = None,
     observer: Observer = SILENT,
     workers: Workers = ALONE,
-) -> list[Check]:
+) -> list[ExpectationResult]:
     """Check every expectation, in the order of `expectation_types`.
 
     Args:

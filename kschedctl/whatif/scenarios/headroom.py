@@ -9,7 +9,7 @@ from typing import Final
 
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import is_reserved
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import PoolHeadroom
@@ -18,7 +18,7 @@ from kschedctl.whatif.simulate import SimulationResult
 _Headroom = tuple[Mapping[str, float], tuple[PoolHeadroom, ...]]
 
 
-def check_headroom(wanted: PoolHeadroom, result: SimulationResult) -> Check:
+def check_headroom(wanted: PoolHeadroom, result: SimulationResult) -> ExpectationResult:
     """Check that a share of a resource is free."""
     resource, world = wanted.resource, result.world
     nodes = find_nodes(world, wanted.nodes) if wanted.nodes else filterfalse(is_reserved, world.nodes)
@@ -26,16 +26,16 @@ def check_headroom(wanted: PoolHeadroom, result: SimulationResult) -> Check:
     where = f" on {wanted.nodes}" if wanted.nodes else ""
     findings = []
     if usage is None or not usage.allocatable:
-        findings.append(Finding(f"no schedulable node{where} has any {resource}"))
+        findings.append(Violation(f"no schedulable node{where} has any {resource}"))
     elif (usage.allocatable - usage.requested) * 100 < Fraction(str(wanted.percent)) * usage.allocatable:
         free = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
         text = (
             f"{free:g}% of {resource} is free{where or ' on schedulable nodes'}, expected {wanted.percent:g}%"
         )
         more = ", plus what the pending pods need" if result.pending else ""
-        findings.append(Finding(f"{text} ({usage.shortfall_text(resource, wanted.percent)}{more})"))
+        findings.append(Violation(f"{text} ({usage.shortfall_text(resource, wanted.percent)}{more})"))
     title = f"{wanted.percent:g}% of {resource} stays free{where}"
-    return Check(Rule.HEADROOM, title, ("headroom", *wanted.path), tuple(findings))
+    return ExpectationResult(Rule.HEADROOM, title, ("headroom", *wanted.path), tuple(findings))
 
 
 def _parse(data: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
@@ -46,7 +46,7 @@ def _parse(data: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHe
                 yield PoolHeadroom(entry.get("nodes", ""), resource, float(share.removesuffix("%")), path)
 
 
-def _check(wanted: _Headroom, context: CheckContext) -> list[Check]:
+def _check(wanted: _Headroom, context: CheckContext) -> list[ExpectationResult]:
     by_resource, pools = wanted
     cluster_wide = [PoolHeadroom("", name, share, (name,)) for name, share in by_resource.items()]
     return [check_headroom(headroom, context.result) for headroom in (*cluster_wide, *pools)]

@@ -10,13 +10,15 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import names_text, plural
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import Basis
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
 from kschedctl.whatif.simulate import SimulationResult, simulate
 
 
-def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pending: int) -> Check:
+def check_new_nodes(
+    maximum: int, result: SimulationResult, basis: Basis, max_pending: int
+) -> ExpectationResult:
     """Check that the pods fit with at most this many nodes from autoscalers, even if autoscaling is off.
 
     Pods must fit, or a pool at its limit would pass by adding nothing.
@@ -42,7 +44,7 @@ def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pe
         pools = Counter(pool_title(new.autoscaler, new.pool) for new in nodes)
         where = names_text([f"{count} in {pool}" for pool, count in pools.items()])
         findings.append(
-            Finding(f"autoscaling adds {plural(len(nodes), 'node')}, expected at most {maximum} ({where})")
+            Violation(f"autoscaling adds {plural(len(nodes), 'node')}, expected at most {maximum} ({where})")
         )
     pending = [*filter(basis.scope, (*result.pending, *result.not_created, *result.refused))]
     if len(pending) > max_pending:
@@ -54,9 +56,11 @@ def check_new_nodes(maximum: int, result: SimulationResult, basis: Basis, max_pe
         first = min(pending, key=lambda task: task.was_pending)
         text = f"with {plural(len(nodes), 'new node')}, {plural(len(pending), 'pod')} cannot be scheduled"
         findings.append(
-            Finding(f"{text}. {first.name}: {first.cause}", first.workload, already_pending=first.was_pending)
+            Violation(
+                f"{text}. {first.name}: {first.cause}", first.workload, already_pending=first.was_pending
+            )
         )
-    return Check(
+    return ExpectationResult(
         Rule.MAX_NEW_NODES,
         f"fits with at most {plural(maximum, 'new node')}",
         ("maxNewNodes",),

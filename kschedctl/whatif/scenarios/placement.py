@@ -7,13 +7,13 @@ from typing import Final
 
 from kschedctl.objects.phrases import names_text, plural
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import MAX_INT32, ExpectationType, count_schema
 from kschedctl.whatif.scenarios.values import OnNodes, Spread
 
 
-def _check_on_nodes(index: int, wanted: OnNodes, context: CheckContext) -> Check:
+def _check_on_nodes(index: int, wanted: OnNodes, context: CheckContext) -> ExpectationResult:
     key = context.workload_key(wanted.workload)
     allowed = {node.name for node in find_nodes(context.result.world, wanted.nodes)}
     misplaced = {name: node for name, node in context.nodes_by_pod(key).items() if node not in allowed}
@@ -22,12 +22,12 @@ def _check_on_nodes(index: int, wanted: OnNodes, context: CheckContext) -> Check
         details = names_text([f"{name} on {node}" for name, node in misplaced.items()])
         verb = "is" if len(misplaced) == 1 else "are"
         text = f"{plural(len(misplaced), 'pod')} of {key} {verb} not on {wanted.nodes}: {details}"
-        findings.append(Finding(text, key, field=pod_field(key, "nodeSelector")))
+        findings.append(Violation(text, key, field=pod_field(key, "nodeSelector")))
     title = f"{key} runs only on {wanted.nodes}"
-    return Check(Rule.ON_NODES, title, ("onNodes", index), tuple(findings))
+    return ExpectationResult(Rule.ON_NODES, title, ("onNodes", index), tuple(findings))
 
 
-def _check_spread(index: int, wanted: Spread, context: CheckContext) -> Check:
+def _check_spread(index: int, wanted: Spread, context: CheckContext) -> ExpectationResult:
     key = context.workload_key(wanted.workload)
     domain = context.domains(wanted.over)
     on = context.nodes_by_pod(key).values()
@@ -40,21 +40,21 @@ def _check_spread(index: int, wanted: Spread, context: CheckContext) -> Check:
         verb = "is on a node" if len(outside) == 1 else "are on nodes"
         which = f": {names_text(sorted(set(outside)))}" if domain else ", which no node has"
         text = f"{plural(len(outside), 'pod')} of {key} {verb} without the label {wanted.over}{which}"
-        findings.append(Finding(text, key, field=pod_field(key, "topologySpreadConstraints")))
+        findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
     skew = max(counts.values(), default=0) - min(counts.values(), default=0)
     if wanted.max_skew is not None and skew > wanted.max_skew:
         text = (
             f"{key} has a skew of {skew} over {wanted.over}, expected at most {wanted.max_skew} ({details})"
         )
-        findings.append(Finding(text, key, field=pod_field(key, "topologySpreadConstraints")))
+        findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
     used = sum(count > 0 for count in counts.values())
     if domain and not empty and wanted.min_domains is not None and used < wanted.min_domains:
         text = f"{key} spans {plural(used, 'domain')} of {wanted.over}, expected {wanted.min_domains} ({details})"
-        findings.append(Finding(text, key, field=pod_field(key, "topologySpreadConstraints")))
+        findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
     limits = [f"skew at most {wanted.max_skew}"] if wanted.max_skew is not None else []
     limits += [f"at least {wanted.min_domains} domains"] if wanted.min_domains is not None else []
     title = f"{key} is spread over {wanted.over}, {', '.join(limits)}"
-    return Check(Rule.SPREAD, title, ("spread", index), tuple(findings))
+    return ExpectationResult(Rule.SPREAD, title, ("spread", index), tuple(findings))
 
 
 ON_NODES: Final = ExpectationType[tuple[OnNodes, ...]](

@@ -19,7 +19,7 @@ from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.fleet.catalogue import load_catalogue
 from kschedctl.whatif.fleet.mix import cheapest_fleet
 from kschedctl.whatif.fleet.wish import Fleet, Wish
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import Basis
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
 from kschedctl.whatif.scenarios.values import Cost, Expectations, NodesNeeded
@@ -39,7 +39,7 @@ def with_files_loaded(expectations: Expectations) -> Expectations:
     )
 
 
-def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = SILENT) -> Check:
+def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = SILENT) -> ExpectationResult:
     """Check that the number of nodes to add is within the limit.
 
     Raises:
@@ -64,20 +64,20 @@ def check_nodes_needed(wanted: NodesNeeded, basis: Basis, observer: Observer = S
         found = fewest_nodes(gained, total)
         if found.nodes is None:
             more, (left, _) = plural(found.tried, "more node"), _unscheduled(trial, basis)
-            finding = Finding(
+            finding = Violation(
                 f"adding nodes of this type is not enough: with {more}, {_describe(left)}", _whose(left)
             )
         elif found.nodes > wanted.at_most:
             text = f"needs {plural(found.nodes, 'more node')}, expected at most {wanted.at_most}"
-            finding = Finding(f"{text}. Without new nodes, {_describe(lacking)}", _whose(lacking))
+            finding = Violation(f"{text}. Without new nodes, {_describe(lacking)}", _whose(lacking))
     if finding is not None:
         finding = replace(finding, already_pending=all(task.was_pending for task in lacking))
-    return Check(
+    return ExpectationResult(
         Rule.NODES_NEEDED, title, ("nodesNeeded",), (finding,) if finding else (), with_new_nodes=trial
     )
 
 
-def check_cost(wanted: Cost, basis: Basis, observer: Observer = SILENT) -> Check:
+def check_cost(wanted: Cost, basis: Basis, observer: Observer = SILENT) -> ExpectationResult:
     """Check that the cheapest set of new nodes that schedules all pods is within the cost limit.
 
     Raises:
@@ -96,15 +96,17 @@ def check_cost(wanted: Cost, basis: Basis, observer: Observer = SILENT) -> Check
     finding = None
     if not fleet.possible:
         text = f"no combination of node types in the catalog is enough: {fleet.blocker or _describe(fleet.lacking)}"
-        finding = Finding(text, _whose(fleet.lacking))
+        finding = Violation(text, _whose(fleet.lacking))
     elif fleet.cost > wanted.at_most:
         least = "" if fleet.bound is None else f"; the lower bound is {fleet.bound:.2f}"
         needed = f"new nodes cost {fleet.cost:.2f} per hour ({_bought(fleet, wish)})"
-        finding = Finding(f"{needed}, expected at most {wanted.at_most:.2f}{least}")
+        finding = Violation(f"{needed}, expected at most {wanted.at_most:.2f}{least}")
     if finding is not None and basis.loaded.pending():
         unscheduled = list(filter(basis.scope, simulate(basis.loaded, basis.options, basis.plan).unscheduled))
         finding = replace(finding, already_pending={task.was_pending for task in unscheduled} == {True})
-    return Check(Rule.COST, title, ("cost",), (finding,) if finding else (), with_new_nodes=fleet.found)
+    return ExpectationResult(
+        Rule.COST, title, ("cost",), (finding,) if finding else (), with_new_nodes=fleet.found
+    )
 
 
 def _shape(wanted: NodesNeeded) -> AddNode:

@@ -17,7 +17,7 @@ from kschedctl.whatif import scenarios
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.change_context import ChangeContext
-    from kschedctl.whatif.scenarios.checks import Check
+    from kschedctl.whatif.scenarios.checks import ExpectationResult
     from kschedctl.whatif.scenarios.context import CheckContext
     from kschedctl.whatif.scenarios.rule_ids import RuleName
     from kschedctl.whatif.scenarios.values import Expectations
@@ -50,7 +50,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
     description: str
     schema: Mapping[str, Any] = {}
     parse: Callable[[Any, ChangeContext], _T] | None = None
-    check: Callable[[_T, CheckContext], Iterable[Check]]
+    check: Callable[[_T, CheckContext], Iterable[ExpectationResult]]
     next_step: str = ""
     attributes: tuple[str, ...] = ()
     order: int = MAX_INT32
@@ -65,7 +65,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
         values = value if len(self.attributes) > 1 else (value,)
         return replace(expectations, **dict(zip(self.attributes, values, strict=True)))
 
-    def run(self, context: CheckContext) -> Iterable[Check]:
+    def run(self, context: CheckContext) -> Iterable[ExpectationResult]:
         """Run the check, unless the scenario omits its key."""
         value = self._value(context.expectations)
         is_omitted = self.key and value == self._value(type(context.expectations)())

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import and_more, plural
 from kschedctl.simulation.task import Eviction, PodOrigin, Task, pod_count
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
 from kschedctl.whatif.scenarios.values import ALL, MANIFESTS
@@ -18,14 +18,14 @@ from kschedctl.workloads import WorkloadKey
 _MAX_NAMES: Final = 5
 
 
-def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> Check:
-    findings: list[Finding] = []
+def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> ExpectationResult:
+    findings: list[Violation] = []
     if isinstance(wanted, str):
         title = "all pods are scheduled" if wanted == ALL else "all pods from the manifests are scheduled"
         chosen = set(context.manifests) if wanted == MANIFESTS else None
         if wanted == MANIFESTS and not chosen:
             findings.append(
-                Finding("the scenario has no manifests with pods; pass a workload or pod with -f")
+                Violation("the scenario has no manifests with pods; pass a workload or pod with -f")
             )
     else:
         chosen = {context.workload_key(reference) for reference in wanted}
@@ -45,11 +45,11 @@ def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> 
                 findings.insert(0, replace(finding, message=f"the rollout is stuck: {finding.message}"))
             else:
                 findings.append(finding)
-    findings += [Finding(f"the rollout of {key} is stuck: {cause}", key) for key, cause in stuck.items()]
-    return Check(Rule.SCHEDULABLE, title, ("schedulable",), tuple(findings))
+    findings += [Violation(f"the rollout of {key} is stuck: {cause}", key) for key, cause in stuck.items()]
+    return ExpectationResult(Rule.SCHEDULABLE, title, ("schedulable",), tuple(findings))
 
 
-def _check_max_pending(maximum: int, context: CheckContext) -> Check:
+def _check_max_pending(maximum: int, context: CheckContext) -> ExpectationResult:
     refused = context.result.refused
     pending = [*context.result.pending, *refused]
     what = "pending or rejected by the kubelet" if refused else "pending"
@@ -62,13 +62,15 @@ def _check_max_pending(maximum: int, context: CheckContext) -> Check:
         first = (new or pending)[0]
         subject = f"{first.name}: " if count > 1 else ""
         findings.append(
-            Finding(f"{text} ({subject}{first.cause})", task=first, already_pending=pod_count(new) <= maximum)
+            Violation(
+                f"{text} ({subject}{first.cause})", task=first, already_pending=pod_count(new) <= maximum
+            )
         )
-    return Check(Rule.MAX_PENDING, title, ("maxPending",), tuple(findings))
+    return ExpectationResult(Rule.MAX_PENDING, title, ("maxPending",), tuple(findings))
 
 
-def _check_no_preemption(context: CheckContext) -> Check:
-    return Check(
+def _check_no_preemption(context: CheckContext) -> ExpectationResult:
+    return ExpectationResult(
         Rule.NO_PREEMPTION,
         "no pod is preempted",
         ("noPreemption",),
@@ -76,10 +78,10 @@ def _check_no_preemption(context: CheckContext) -> Check:
     )
 
 
-def _preempts(eviction: Eviction, context: CheckContext) -> Finding:
+def _preempts(eviction: Eviction, context: CheckContext) -> Violation:
     key = context.workload_of_pod(eviction.by)
     text = f"{eviction.by} preempts {eviction.victim} (priority {eviction.priority}) on {eviction.node}"
-    return Finding(text, key, field=() if key is None else pod_field(key, "priorityClassName"))
+    return Violation(text, key, field=() if key is None else pod_field(key, "priorityClassName"))
 
 
 def _by_workload_and_reason(tasks: Sequence[Task]) -> list[list[Task]]:
@@ -89,25 +91,25 @@ def _by_workload_and_reason(tasks: Sequence[Task]) -> list[list[Task]]:
     return list(groups.values())
 
 
-def _stays_pending(tasks: Sequence[Task]) -> Finding:
+def _stays_pending(tasks: Sequence[Task]) -> Violation:
     first = tasks[0]
     verb = "stays" if pod_count(tasks) == 1 else "stay"
     text = f"{plural(pod_count(tasks), 'pod')} of {first.workload} {verb} pending: {first.cause}"
-    return Finding(text, first.workload, task=first, already_pending=first.was_pending)
+    return Violation(text, first.workload, task=first, already_pending=first.was_pending)
 
 
-def _is_not_created(tasks: Sequence[Task]) -> Finding:
+def _is_not_created(tasks: Sequence[Task]) -> Violation:
     first = tasks[0]
     text = f"{plural(pod_count(tasks), 'pod')} of {first.workload} cannot be created: waiting for {first.waits_for}"
-    return Finding(text, first.workload)
+    return Violation(text, first.workload)
 
 
-def _is_refused(tasks: Sequence[Task]) -> Finding:
+def _is_refused(tasks: Sequence[Task]) -> Violation:
     first = tasks[0]
     verb = "is" if pod_count(tasks) == 1 else "are"
     pods = f"{plural(pod_count(tasks), 'pod')} of {first.workload}"
     text = f"{pods} {verb} rejected by the kubelet on {first.pod.spec.node_name}: {first.cause}"
-    return Finding(text, first.workload, task=first)
+    return Violation(text, first.workload, task=first)
 
 
 def _names(tasks: Sequence[Task]) -> str:

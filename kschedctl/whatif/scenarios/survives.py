@@ -12,14 +12,14 @@ from kschedctl.objects.phrases import names_text, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.task import group_by_reason, pod_count
 from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 
 _MAX_LOSSES: Final = 20
 
 
-def _check(wanted: tuple[int, int, FailMode], context: CheckContext) -> Iterator[Check]:
+def _check(wanted: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
     nodes, zones, mode = wanted
     if nodes:
         yield _check_survival(Survival(nodes=nodes, mode=mode), context)
@@ -27,7 +27,7 @@ def _check(wanted: tuple[int, int, FailMode], context: CheckContext) -> Iterator
         yield _check_survival(Survival(zones=zones, mode=mode), context)
 
 
-def _check_survival(survival: Survival, context: CheckContext) -> Check:
+def _check_survival(survival: Survival, context: CheckContext) -> ExpectationResult:
     unit, at_once = (
         FailureUnit.ZONES if survival.zones else FailureUnit.NODES,
         survival.zones or survival.nodes,
@@ -43,13 +43,13 @@ def _check_survival(survival: Survival, context: CheckContext) -> Check:
         for tasks in group_by_reason(loss.pending) or [[]]
     ]
     if len(losses) > _MAX_LOSSES:
-        findings.append(Finding(f"more than {_MAX_LOSSES} failures leave pods unscheduled"))
-    return Check(Rule.SURVIVES, title, ("survives", unit.value), tuple(findings))
+        findings.append(Violation(f"more than {_MAX_LOSSES} failures leave pods unscheduled"))
+    return ExpectationResult(Rule.SURVIVES, title, ("survives", unit.value), tuple(findings))
 
 
-def _loss(loss: FatalFailure, unit: str) -> Finding:
+def _loss(loss: FatalFailure, unit: str) -> Violation:
     if loss.untested:
-        return Finding(loss.untested)
+        return Violation(loss.untested)
     first = loss.pending[0]
     failed = (
         f"{unit} {loss.failed[0]} fails" if len(loss.failed) == 1 else f"{' and '.join(loss.failed)} fail"
@@ -58,7 +58,7 @@ def _loss(loss: FatalFailure, unit: str) -> Finding:
     names = names_text([str(workload) for workload in sorted(others)])
     workload = first.workload if len(others) == 1 else None
     text = f"if {failed}, {plural(pod_count(loss.pending), 'pod')} of {names} cannot be rescheduled: {first.cause}"
-    return Finding(text, workload, task=first, failed=loss.failed)
+    return Violation(text, workload, task=first, failed=loss.failed)
 
 
 SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](

@@ -9,25 +9,25 @@ from kschedctl.objects.kinds import is_upstream_group, kind_of
 from kschedctl.objects.phrases import either
 from kschedctl.sources.gone_versions import GONE
 from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.workloads import WORKLOADS, key_of
 
 
-def check_unread(release: Release) -> Check:
+def check_unread(release: Release) -> ExpectationResult:
     """Check that the manifests have no unknown fields or unsupported API versions."""
     title = "the manifests have no unknown fields that affect scheduling, and no unsupported API versions"
-    return Check(Rule.NO_UNREAD, title, ("noUnread",), (*_versions(release), *_fields(release)))
+    return ExpectationResult(Rule.NO_UNREAD, title, ("noUnread",), (*_versions(release), *_fields(release)))
 
 
-def check_served(release: Release) -> Check:
+def check_served(release: Release) -> ExpectationResult:
     """Check that the API server serves every object's version. Every scenario runs this check."""
     title = "the API server serves every API version in the manifests"
-    return Check(Rule.SERVED, title, (), tuple(_versions(release)))
+    return ExpectationResult(Rule.SERVED, title, (), tuple(_versions(release)))
 
 
-def _versions(release: Release) -> Iterator[Finding]:
+def _versions(release: Release) -> Iterator[Violation]:
     for unread in release.unread:
         if (removed := GONE.get((unread.api_version, unread.kind))) is not None:
             instead = f": use {removed.today}" if removed.today else ""
@@ -36,19 +36,19 @@ def _versions(release: Release) -> Iterator[Finding]:
             text = f"is not supported: use {either(kind.api_versions)}"
         else:
             continue
-        yield Finding(f"{unread.kind} in version {unread.api_version} {text}", place=unread.place)
+        yield Violation(f"{unread.kind} in version {unread.api_version} {text}", place=unread.place)
 
 
-def _fields(release: Release) -> Iterator[Finding]:
+def _fields(release: Release) -> Iterator[Violation]:
     for field in release.unknown:
         owner = release.objects[field.index]
         workload = key_of(owner) if isinstance(owner, WORKLOADS) else None
         hint = f"; {field.hint}" if field.hint else ""
         text = f"{key_of(owner)}: unknown field {field.place.field}{hint}"
-        yield Finding(text, workload, place=field.place.without_field)
+        yield Violation(text, workload, place=field.place.without_field)
 
 
-def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[Check]:
+def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[ExpectationResult]:
     """Report only a failure, and only if `noUnread` does not report it already."""
     if not context.expectations.no_unread and not (check := check_served(context.release)).passed:
         yield check

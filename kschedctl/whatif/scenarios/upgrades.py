@@ -13,7 +13,7 @@ from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import EVERY_NODE
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
-from kschedctl.whatif.scenarios.checks import Check, Finding, Rule
+from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
 from kschedctl.whatif.scenarios.drains import drain_findings
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import Upgradable
@@ -26,7 +26,9 @@ _COUNT_OR_PERCENT: Final = [
 ]
 
 
-def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Observer = SILENT) -> Check:
+def check_upgradable(
+    wanted: Upgradable, result: SimulationResult, observer: Observer = SILENT
+) -> ExpectationResult:
     """Check that node pools can be upgraded after the simulation.
 
     Raises:
@@ -40,15 +42,17 @@ def check_upgradable(wanted: Upgradable, result: SimulationResult, observer: Obs
     plan, findings, surge = trials.run(settings), [], None
     if not plan.possible:
         blockers = drain_findings(plan, [node.name for node in plan.steps[-1].nodes])
-        blockers += map(Finding, plan.karpenter_blockers)
+        blockers += map(Violation, plan.karpenter_blockers)
         surge = trials.smallest_surge(settings, plan)
         fix = "" if surge is None else f"; the smallest maxSurge that works is {surge}"
         step = f"at step {len(plan.steps)} of {plan.step_count}"
         findings = [replace(b, message=f"{step}, {b.message}{fix}") for b in blockers[:_MAX_FINDINGS]]
         if (more := len(blockers) - _MAX_FINDINGS) > 0:
-            findings.append(Finding(f"{plural(more, 'more blocker')} not shown"))
+            findings.append(Violation(f"{plural(more, 'more blocker')} not shown"))
     title = f"{'every node pool' if wanted.nodes == EVERY_NODE else wanted.nodes} can be upgraded"
-    return Check(Rule.UPGRADABLE, title, ("upgradable",), tuple(findings), upgrade=plan, smallest_surge=surge)
+    return ExpectationResult(
+        Rule.UPGRADABLE, title, ("upgradable",), tuple(findings), upgrade=plan, smallest_surge=surge
+    )
 
 
 def _parse(data: str | Mapping[str, Any], _: ChangeContext) -> Upgradable:

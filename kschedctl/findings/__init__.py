@@ -1,0 +1,1 @@
+"""What a report says besides its simulated result: blockers, unknowns and notes."""

@@ -1,0 +1,87 @@
+"""Checks for cluster input that is incomplete."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.findings.finding import Check, Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    AppliedObjects,
+    ClusterInput,
+)
+from kschedctl.objects.phrases import names_text
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.stages import Stage
+from kschedctl.sources import completeness
+from kschedctl.sources.snapshot import NAMESPACE_ONLY, Note
+
+_INCOMPLETE: Final = "the input is incomplete"
+_UNKNOWNS: Final = {
+    completeness.COLLECTION_ERROR: "The dump or support bundle reports an error, so objects may be missing.",
+    completeness.DIRECTORIES_LEFT_OUT: "Subdirectories with manifests were not read.",
+    completeness.LIST_TRUNCATED: "The input holds only part of a list.",
+    completeness.OBJECT_MALFORMED: "A malformed cluster object, such as an autoscaler, was ignored.",
+    NAMESPACE_ONLY: "The input covers only some namespaces.",
+}
+_NOTES: Final = {
+    "device-texts-kept": "Device attributes were not redacted, because a selector inspects them.",
+    "list-inconsistent": "A list expired during the snapshot, so its later items are newer.",
+    "list-restarted": "A list expired during the snapshot and was read again.",
+    "nodes-gone": "Nodes were deleted during the snapshot.",
+    "nodes-listed-again": "Nodes joined during the snapshot, so the nodes were read again.",
+}
+_RECORDED: Final = {
+    **{
+        code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE)
+        for code, text in _UNKNOWNS.items()
+    },
+    **{code: register(code, Stage.SCHEDULE, Weight.NOTE, text) for code, text in _NOTES.items()},
+}
+"""The checks whose findings are recorded in a header while the input is read."""
+NO_PODS = register(
+    "no-pods", Stage.SCHEDULE, Weight.UNKNOWN, "The input has nodes but no pods.", "the input has no pods"
+)
+PODS_ON_UNKNOWN_NODES = register(
+    "pods-on-unknown-nodes",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "Pods bound to nodes that are not in the input were ignored.",
+)
+
+
+def note_finding(note: Note) -> Finding:
+    """Convert a header's note. A later release may have written one that this release does not know."""
+    return (_RECORDED.get(note.code) or Check(note.code, Stage.SCHEDULE, Weight.NOTE, "")).finding(note.text)
+
+
+@runs_on(ClusterInput)
+def recorded_notes(cluster: ClusterInput) -> Iterator[Finding]:
+    """Report what went wrong while the input was collected or read."""
+    for header in cluster.headers:
+        yield from map(note_finding, header.notes)
+    if cluster.skipped_directories:
+        yield note_finding(completeness.left_out_note(cluster.skipped_directories))
+
+
+@runs_on(AppliedObjects)
+def skipped_manifest_directories(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report unread subdirectories. `-R` applies only to manifests, so the fix differs from that for a cluster."""
+    if directories := manifests.release.left_out:
+        yield note_finding(completeness.left_out_note(directories, "-R"))
+
+
+@runs_on(ClusterInput)
+def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
+    """Report nodes without any pods, and pods without their node, which kube-scheduler ignores too."""
+    state = cluster.session.cluster
+    if Pod in cluster.absent and state.nodes.count:
+        yield NO_PODS.finding(
+            "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty"
+        )
+    rows = state.pods.node
+    if names := sorted({r.pod.node_name for r in state.pods.records if r.pod.node_name and rows[r.id] < 0}):
+        yield PODS_ON_UNKNOWN_NODES.finding(
+            f"ignored pods bound to nodes that are not in the input ({names_text(names, 3)})"
+        )

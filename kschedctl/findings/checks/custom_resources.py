@@ -1,0 +1,123 @@
+"""Checks for the parts of custom resources that are not simulated."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    AppliedObjects,
+)
+from kschedctl.objects.kinds import KINDS, may_make_pods
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import names_text
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.store import Store
+from kschedctl.sources.held_template import UNMODELED, UNMODELED_UPDATE
+from kschedctl.sources.operators.indirect_owners import indirect_owners
+from kschedctl.sources.podless_kinds import makes_no_pods
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.workload import known_as
+
+KINDS_NOT_EVALUATED = register(
+    "kinds-not-evaluated",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "The manifests have custom resources whose pods, if any, are not counted.",
+    "some custom resources not counted",
+)
+CUSTOM_PODS = register("custom-pods", Stage.CREATE, Weight.NOTE, "Pods were derived from a custom resource.")
+CUSTOM_FIELDS_IGNORED = register(
+    "custom-fields-ignored",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A custom resource sets fields that affect its pods but are not simulated.",
+    "some custom resource fields ignored",
+)
+CUSTOM_ROLLOUT = register(
+    "custom-rollout",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A running custom resource was updated without its operator's rollout strategy.",
+    "an operator decides the rollout",
+)
+
+
+@runs_on(AppliedObjects)
+def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report skipped custom resources, except those known to create no pods."""
+    if foreign := [
+        f"{count} {kind} ({api_version})"
+        for (api_version, kind), count in sorted(manifests.release.skipped.items())
+        if may_make_pods(api_version, kind) and not makes_no_pods(api_version, kind)
+        if not any(k.is_add_on and k.kind == kind and k.is_in_group_of(api_version) for k in KINDS)
+    ]:
+        yield KINDS_NOT_EVALUATED.finding(
+            f"pods created by these custom resources are not counted: {', '.join(foreign)} "
+            "(describe them with --pod-templates)"
+        )
+
+
+@runs_on(AppliedObjects)
+def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report that pods were derived from the templates in custom resources."""
+    owners = {
+        (owner.api_version, owner.kind, template.namespace, owner.name)
+        for template in manifests.release.held_templates
+        if (owner := template.metadata.controller) is not None
+    }
+    if owners:
+        kinds = Counter((kind, api_version) for api_version, kind, *_ in owners)
+        counts = ", ".join(f"{count} {kind} ({version})" for (kind, version), count in sorted(kinds.items()))
+        yield CUSTOM_PODS.finding(
+            f"pods of {counts} are derived from the manifests, assuming default operator settings"
+        )
+
+
+@runs_on(AppliedObjects)
+def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report the fields that affect pods or their rollout, but are ignored."""
+    templates, objects = manifests.release.held_templates, manifests.cluster.objects
+    for owner, fields in _fields(templates, UNMODELED).items():
+        message = f"{owner} has fields that affect its pods but are not simulated: {names_text(fields)}"
+        yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])
+    updates = _fields(templates, UNMODELED_UPDATE)
+    store, names = Store(objects if updates else ()), {template.full_name for template in templates}
+    for owner, fields in updates.items():
+        # A pod that has a template of its own, such as a database instance, is replaced one for one.
+        if any(pod.full_name not in names for pod in store.pods_under(owner)):
+            message = (
+                f"the running pods of {owner} were replaced all at once; "
+                f"its operator's handling of {names_text(fields)} is not simulated"
+            )
+            yield CUSTOM_ROLLOUT.finding(message, [owner])
+    if templates:
+        yield from _kept_pods({known_as(template) for template in templates}, objects)
+
+
+def _kept_pods(applied: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterator[Finding]:
+    """Name the applied resources with running pods that the simulation does not replace."""
+    owners = {
+        key
+        for pod in objects
+        if isinstance(pod, Pod) and not pod.is_terminal
+        for kind, name in indirect_owners(pod)
+        if (key := WorkloadKey(kind, pod.namespace, name)) in applied and key != known_as(pod)
+    }
+    for owner in sorted(owners):
+        message = (
+            f"existing pods of {owner} are counted in addition to its new pods; "
+            "its operator may replace them or, if the manifest is unchanged, create none"
+        )
+        yield CUSTOM_ROLLOUT.finding(message, [owner])
+
+
+def _fields(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey, list[str]]:
+    by_owner: dict[WorkloadKey, set[str]] = {}
+    for template in templates:
+        if fields := template.metadata.annotations.get(annotation):
+            by_owner.setdefault(known_as(template), set()).update(fields.splitlines())
+    return {owner: sorted(fields) for owner, fields in by_owner.items()}

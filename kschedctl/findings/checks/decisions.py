@@ -1,0 +1,102 @@
+"""Checks for a single decision that kube-scheduler would not carry out as shown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    SinglePod,
+)
+from kschedctl.framework.configuration import DefaultPreemptionArgs
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduling.node_search import sampling_target
+from kschedctl.scheduling.options import Sampling
+from kschedctl.simulation.stages import Stage
+
+ALL_NODES_SCORED = register(
+    "all-nodes-scored",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "kube-scheduler would score only a sample of the feasible nodes.",
+)
+ALL_CANDIDATES_COMPARED = register(
+    "all-candidates-compared",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "kube-scheduler would compare only a sample of the preemption candidates.",
+)
+MADE_UP_NODE = register(
+    "made-up-node",
+    Stage.START,
+    Weight.BLOCKER,
+    "An extender returned a node that does not exist. A note if the pod is not bound to it.",
+    "the selected node is not in the cluster",
+)
+NODE_NAME_SET = register(
+    "node-name-set",
+    Stage.START,
+    Weight.UNKNOWN,
+    "The pod sets `spec.nodeName` and bypasses kube-scheduler.",
+    "the kubelet decides",
+)
+
+
+@runs_on(SinglePod)
+def sampling(single: SinglePod) -> Iterator[Finding]:
+    """Report that kube-scheduler would look at fewer nodes than this result did."""
+    decision, cluster = single.decision, single.cluster
+    if decision is None or decision.framework is None or cluster.options.sampling is not Sampling.OFF:
+        return
+    profile = decision.framework.profile
+    if single.victims is None:
+        own = profile.percentage_of_nodes_to_score
+        yield from scored_nodes(
+            decision, cluster.scheduler.percentage_of_nodes_to_score if own is None else own
+        )
+    elif decision.preemption:
+        args, candidates = profile.args_of(DefaultPreemptionArgs), len(decision.preemption.candidates)
+        potential = candidates + len(decision.preemption.failed)
+        enough = max(
+            potential * args.min_candidate_nodes_percentage // 100, args.min_candidate_nodes_absolute
+        )
+        if candidates > enough:
+            yield ALL_CANDIDATES_COMPARED.finding(
+                f"kube-scheduler starts at a random node and stops after {enough} candidates, so it may choose "
+                f"another node; all {candidates} were compared here (--sampling off)"
+            )
+
+
+def scored_nodes(decision: Decision, percentage: int) -> Iterator[Finding]:
+    """Yield a finding if kube-scheduler would stop earlier, given its percentageOfNodesToScore."""
+    target = sampling_target(decision.cluster.nodes.count, percentage)
+    if decision.feasible is not None and len(decision.feasible) > target:
+        yield ALL_NODES_SCORED.finding(
+            f"kube-scheduler stops at {target} feasible nodes (percentageOfNodesToScore) and may not see the best; "
+            f"this result scores all {len(decision.feasible)} (--sampling off)"
+        )
+
+
+@runs_on(SinglePod)
+def made_up_nodes(single: SinglePod) -> Iterator[Finding]:
+    """Report each unknown node from an extender, which kube-scheduler treats as an empty node."""
+    if (decision := single.decision) is None:
+        return
+    for node, url in decision.made_up.items():
+        message = f"extender {url} returned unknown node {node}, which kube-scheduler treats as empty"
+        if node == decision.selected_node:
+            yield MADE_UP_NODE.finding(f"{message}; the pod is bound to it and cannot run")
+        else:
+            yield MADE_UP_NODE.finding(message, weight=Weight.NOTE)
+
+
+@runs_on(SinglePod)
+def node_name(single: SinglePod) -> Iterator[Finding]:
+    """Report a new pod that bypasses kube-scheduler. A simulation asks the kubelet instead."""
+    if isinstance(single.pod, Pod) and (node := single.pod.spec.node_name):
+        yield NODE_NAME_SET.finding(
+            f"spec.nodeName is set to {node}: kube-scheduler never sees this pod; the kubelet of {node} admits or "
+            "rejects it"
+        )

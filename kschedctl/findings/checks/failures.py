@@ -1,0 +1,60 @@
+"""Checks for what surviving the loss of any node or zone does not cover."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    Disruptions,
+)
+from kschedctl.objects.phrases import names_text
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.nodes import UNREACHABLE, tolerates_forever
+from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_reserved
+
+NODES_WITHOUT_ZONE = register(
+    "nodes-without-zone",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "Some nodes have no zone label, so no simulated zone failure includes them.",
+    "some nodes have no zone",
+)
+PODS_NOT_REPLACED = register(
+    "pods-not-replaced",
+    Stage.CREATE,
+    Weight.NOTE,
+    "Some pods would not be replaced if their node failed.",
+    "some pods would not be replaced",
+)
+
+
+@runs_on(Disruptions)
+def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
+    """Report the nodes that no failure includes, and the pods that a failure ends for good."""
+    survival = disruptions.survival
+    if not survival.asked:
+        return
+    nodes = (
+        [node for node in disruptions.result.world.nodes if not is_reserved(node)] if survival.zones else []
+    )
+    unlabeled = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
+    if 0 < len(unlabeled) < len(nodes):
+        yield NODES_WITHOUT_ZONE.finding(
+            f"no {ZONE_KEYS[0]} label on {names_text(unlabeled)}; such nodes keep running in every zone failure"
+        )
+    unreachable = survival.mode is FailMode.UNREACHABLE
+    if lost := sorted(
+        record.full_name
+        for record in disruptions.displaced
+        if record.pod_class.controller is None
+        or (unreachable and tolerates_forever(record.pod.spec, UNREACHABLE))
+    ):
+        cause = "no controller" + (
+            ", or an unlimited toleration for unreachable nodes" if unreachable else ""
+        )
+        yield PODS_NOT_REPLACED.finding(
+            f"{names_text(lost)} would not be replaced after a node failure ({cause})"
+        )

@@ -1,0 +1,139 @@
+"""Checks for what is not known about Karpenter and Cluster Autoscaler."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    Disruptions,
+    NodeAutoscaling,
+    SettledCluster,
+    SinglePod,
+)
+from kschedctl.findings.unread_kinds import Gaps
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import Stage
+
+AUTOSCALER_NOT_MODELED = register(
+    "autoscaler-not-modeled",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "A node autoscaler uses a feature or setting that is not simulated. A note unless new nodes count.",
+    "an autoscaler setting is not simulated",
+)
+SCALE_UP_UNKNOWN = register(
+    "scale-up-unknown",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "It is unknown whether an autoscaler adds a node for the pending pods. A note unless new nodes count.",
+    "an autoscaler may add nodes",
+)
+NO_AUTOSCALER = register(
+    "no-autoscaler",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "Autoscaling was requested, but the input shows no node autoscaler. A note if the pods fit.",
+    "the input has no autoscaler",
+)
+CLOUD_CAPACITY_UNKNOWN = register(
+    "cloud-capacity-unknown",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "New nodes are assumed to launch, whatever the cloud's quota and availability.",
+)
+
+_MAY_SCALE_UP: Final = SCALE_UP_UNKNOWN.finding(
+    "the pending pods count as unschedulable, although an autoscaler may add a node for them"
+)
+_CLOUD_CAPACITY: Final = CLOUD_CAPACITY_UNKNOWN.finding(
+    "cloud quota and instance availability are unknown; assuming that new nodes launch"
+)
+
+
+@runs_on(NodeAutoscaling)
+def scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
+    """Report what a scale-up assumes, or why there is none."""
+    outcome = autoscaling.outcome
+    if autoscaling.ignored:
+        yield AUTOSCALER_NOT_MODELED.finding(autoscaling.ignored, weight=Weight.NOTE)
+    if autoscaling.skipped:
+        yield SCALE_UP_UNKNOWN.finding(autoscaling.skipped, weight=Weight.NOTE)
+    if outcome is None:
+        return
+    if not autoscaling.session.has_autoscaler:
+        yield NO_AUTOSCALER.finding(
+            "no node autoscaler in the input, so no nodes were added; include karpenter.sh/v1 NodePools or the "
+            "cluster-autoscaler-status ConfigMap, or pass --node-groups",
+            weight=unknown_if(not outcome.succeeds),
+        )
+        return
+    yield from _unmodeled(outcome.scale_up, counted=autoscaling.counted)
+    if autoscaling.counted and outcome.is_unknown:
+        yield _MAY_SCALE_UP
+    if outcome.scale_up.nodes:
+        yield _CLOUD_CAPACITY
+
+
+def _unmodeled(result: ScaleUp, *, counted: bool = True) -> Iterator[Finding]:
+    for message in result.unmodeled:
+        yield AUTOSCALER_NOT_MODELED.finding(message, weight=unknown_if(counted))
+
+
+@runs_on(SettledCluster)
+def autoscalers_of_simulation(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the settings that the simulation ignored, and NodePools that might have helped."""
+    result = settled.result
+    yield from _unmodeled(result.world.scale_up)
+    from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+
+    if result.world.autoscaling.enabled and ScaleUpOutcome.of(result).is_unknown:
+        yield _MAY_SCALE_UP
+    if result.pending:
+        yield from _missing_node_pools(result.session, settled.cluster.gaps)
+
+
+@runs_on(SinglePod)
+def autoscalers_of_pod(single: SinglePod) -> Iterator[Finding]:
+    """Report NodePools that might have helped an unschedulable pod."""
+    if single.decision is not None and single.decision.outcome is Outcome.UNSCHEDULABLE:
+        yield from _missing_node_pools(single.cluster.session, single.cluster.gaps)
+
+
+@runs_on(Disruptions)
+def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
+    """Report that a failure or drain may rely on new nodes, and the settings that those trials ignored."""
+    session = disruptions.result.session
+    yield from _unmodeled(disruptions.result.world.scale_up)
+    if (
+        (disruptions.survival.asked or disruptions.drains)
+        and session.autoscaling.enabled
+        and session.has_autoscaler
+    ):
+        yield _CLOUD_CAPACITY
+
+
+def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
+    """Report an input that has Karpenter's nodes but not its NodePools."""
+    state, gap = session.cluster, gaps.get(NodePool)
+    if gap is not None and (gap.text or gap.reason == "OtherVersion"):
+        cause = (
+            f"its NodePools were not read: {gap.text or gap.detail or 'only karpenter.sh/v1 is supported'}"
+        )
+    elif state.objects.all(NodePool) or not any(
+        NODE_POOL in node.metadata.labels for node in state.nodes.objects
+    ):
+        return
+    elif gap is not None:
+        cause = f"its NodePools could not be read: {gap.reason} (see snapshot rbac)"
+    else:
+        cause = "the input has no NodePool (kubectl get nodepools)"
+    yield SCALE_UP_UNKNOWN.finding(
+        f"Karpenter may add nodes, but {cause}", weight=unknown_if(session.autoscaling.enabled)
+    )

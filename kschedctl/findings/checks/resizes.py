@@ -1,0 +1,46 @@
+"""Check for results that leave out the preemptions of deferred resizes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    ClusterInput,
+    CreatedPods,
+)
+from kschedctl.objects.phrases import names_text
+from kschedctl.simulation.stages import Stage
+
+RESIZE_PREEMPTS = register(
+    "resize-preempts",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "A deferred resize will preempt pods, which the result does not include.",
+    "a resize will preempt pods",
+)
+
+
+@runs_on(ClusterInput)
+def evaluate_resizes(cluster: ClusterInput) -> Iterable[Finding]:
+    """Evaluate the resizes now, before any new pod is added to the scheduler's cache."""
+    cluster.cached(_preempting_pods)
+    return ()
+
+
+@runs_on(CreatedPods)
+def ignored_resizes(new: CreatedPods) -> Iterator[Finding]:
+    """Report the running pods whose deferred resize is about to preempt other pods."""
+    if not new.with_resizes and (names := new.cluster.cached(_preempting_pods)):
+        yield RESIZE_PREEMPTS.finding(
+            f"resizing {names_text(names)} will preempt pods, which this result does not include "
+            f"(kschedctl preempt {names[0]})"
+        )
+
+
+def _preempting_pods(cluster: ClusterInput) -> list[str]:
+    session, state = cluster.session, cluster.session.cluster
+    with state.fork():
+        running = (pod for pod in session.deferred_resizes if state.pods.node[pod.id] >= 0)
+        return [pod.full_name for pod in running if session.scheduler.decide(pod, state).makes_room]

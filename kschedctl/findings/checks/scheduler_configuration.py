@@ -1,0 +1,149 @@
+"""Checks for the parts of a scheduler configuration that are not simulated."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.cluster.pods import PodRecord
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    ClusterInput,
+    CreatedPods,
+)
+from kschedctl.framework.configuration import SchedulerConfiguration, load_configuration
+from kschedctl.framework.plugin_spec import PluginSpec
+from kschedctl.objects.phrases import names_text
+from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_OF_SCHEDULER
+from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import Stage
+
+EXTENDERS_NOT_CALLED = register(
+    "extenders-not-called",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "Extenders are configured but were not called.",
+    "extenders were not called",
+)
+BIND_NOT_CALLED = register(
+    "extender-bind-not-called", Stage.SCHEDULE, Weight.NOTE, "The extender that binds pods was not asked to."
+)
+PLUGINS_IGNORED = register(
+    "plugins-ignored",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "Unknown plugins in the scheduler configuration were ignored.",
+    "some plugins were ignored",
+)
+ANNOTATIONS_DROPPED = register(
+    "annotations-dropped",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "A plugin or extender may read annotations that the snapshot dropped.",
+    "the snapshot lacks annotations",
+)
+PLATFORM_SCHEDULER = register(
+    "platform-scheduler", Stage.SCHEDULE, Weight.NOTE, "A managed platform's scheduler is approximated."
+)
+# Such a pod never counts as scheduled, so it cannot cause a false pass.
+UNKNOWN_SCHEDULER = register(
+    "unknown-scheduler", Stage.SCHEDULE, Weight.NOTE, "No profile matches a pod's `schedulerName`."
+)
+
+
+@runs_on(ClusterInput)
+def skipped_parts(cluster: ClusterInput) -> Iterator[Finding]:
+    """Report the extenders and plugins that did not run."""
+    extenders = cluster.scheduler.extenders
+    binder = next((extender.url_prefix for extender in extenders if extender.bind_verb), None)
+    if cluster.calls_extenders and binder is not None:
+        yield BIND_NOT_CALLED.finding(
+            f"extender {binder} was not called to bind the pod; a real binding could fail"
+        )
+    if extenders and not cluster.calls_extenders:
+        urls = ", ".join(extender.url_prefix for extender in extenders)
+        yield EXTENDERS_NOT_CALLED.finding(
+            f"extender{'s' if extenders[1:] else ''} {urls} configured but not called"
+        )
+    if names := cluster.scheduler.ignored_plugins:
+        yield PLUGINS_IGNORED.finding(
+            f"ignored unknown plugin{'s' if names[1:] else ''} in the configuration: {names_text(names, 3)}"
+        )
+
+
+@runs_on(ClusterInput)
+def dropped_annotations(cluster: ClusterInput) -> Iterator[Finding]:
+    """Yield a finding per affected plugin. One that declares no `PluginSpec.annotations` may read any."""
+    kept = [header.kept_annotations for header in cluster.headers if header.is_reduced]
+    if not kept:
+        return
+    from kschedctl.sources.kept_annotations import ALL, matches
+
+    def is_dropped(key: str) -> bool:
+        return not all(matches(key, patterns) for patterns in kept)
+
+    for spec in _custom_plugins(cluster.scheduler):
+        if spec.annotations is None and is_dropped(ALL):
+            yield _dropped(f"plugin {spec.name} may read", [ALL], ", or declare PluginSpec.annotations")
+        elif keys := list(filter(is_dropped, spec.annotations or ())):
+            yield _dropped(f"plugin {spec.name} reads", keys)
+    if cluster.calls_extenders and cluster.scheduler.extenders and is_dropped(ALL):
+        yield _dropped("extenders may read", [ALL])
+
+
+def _custom_plugins(configuration: SchedulerConfiguration) -> Iterator[PluginSpec]:
+    for name, plugin in configuration.registry.items():
+        if plugin is not IN_TREE.get(name) and any(p.points_of(name) for p in configuration.profiles):
+            yield plugin.spec
+
+
+def _dropped(reader: str, keys: Sequence[str], alternative: str = "") -> Finding:
+    flags = " ".join(f"--keep-annotation {shlex.quote(key)}" for key in keys)
+    return ANNOTATIONS_DROPPED.finding(
+        f"{reader} annotations that the snapshot dropped; create it with {flags}{alternative}"
+    )
+
+
+@runs_on(CreatedPods)
+def scheduler_names(new: CreatedPods) -> Iterator[Finding]:
+    """Report each scheduler name whose profile is approximated or missing."""
+    for name, record in {record.pod.spec.scheduler_name: record for record in reversed(new.pods)}.items():
+        if name == FARGATE_SCHEDULER and record.pod.node_name:
+            yield PLATFORM_SCHEDULER.finding(
+                "each Fargate pod gets its own node; Fargate profiles and AWS quotas are not checked"
+            )
+        elif name in new.session.scheduler_names:
+            if name in PLATFORM_OF_SCHEDULER:
+                yield PLATFORM_SCHEDULER.finding(
+                    f"scores are approximate: the configuration of {name} is not published"
+                )
+        elif not record.pod.node_name:
+            yield UNKNOWN_SCHEDULER.finding(
+                f"no profile for schedulerName {name}, so its decision is unknown (see --scheduler-config). "
+                f"For comparison only: if it used default-scheduler, {record.full_name} "
+                f"{_default_verdict(record, new.session)}"
+            )
+
+
+def _default_verdict(record: PodRecord, session: Session) -> str:
+    cluster, known = session.cluster, session.scheduler.configuration
+    defaults = load_configuration(None, known.version, known.gates, known.registry)
+    mark = cluster.mark()
+    try:
+        cluster.drop_nomination(record.id)
+        copy = cluster.add_pod(
+            replace(record.pod, spec=replace(record.pod.spec, scheduler_name=DEFAULT_SCHEDULER))
+        )
+        decision = Scheduler(defaults, SchedulingOptions(preemption=False)).decide(copy, cluster)
+        if decision.feasible is None or not len(decision.feasible):
+            return f"would be unschedulable ({(decision.event or decision.message).rstrip('. ')})"
+        return f"would fit on {names_text([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
+    finally:
+        cluster.undo_to(mark)

@@ -1,0 +1,74 @@
+"""Checks for node pool upgrades."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    UpgradedPools,
+)
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.phrases import names_text
+from kschedctl.simulation.stages import Stage
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.disruption.upgrade import UpgradePlan
+
+UPGRADE_ASSUMED = register(
+    "upgrade-assumed",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "A node pool upgrade was simulated in one node order, and assumes that new nodes start.",
+    "one node order was simulated",
+)
+UPGRADE_RESTRICTED = register(
+    "upgrade-restricted",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "A Karpenter NodePool's limits, status or disruption settings restrict an upgrade.",
+    "Karpenter may not follow this plan",
+)
+UPGRADE_TIMEOUT = register(
+    "upgrade-timeout",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "A step of a node pool upgrade may outlast the platform's drain timeout.",
+    "a step may time out",
+)
+
+
+@runs_on(UpgradedPools)
+def upgrade_assumptions(upgraded: UpgradedPools) -> Iterator[Finding]:
+    """Report what the simulation assumes, and the drains that may outlast the platform's timeout."""
+    plan = upgraded.result
+    yield UPGRADE_ASSUMED.finding(
+        "only one of the possible node orders was simulated; cloud quota and stock are unknown"
+    )
+    yield from map(UPGRADE_RESTRICTED.finding, _restrictions(plan))
+    for number, step in enumerate(plan.steps, 1):
+        timeout = step.pool.strategy.drain_timeout
+        if step.stuck:
+            message = f"step {number} would wait for {names_text(step.stuck)}, stuck terminating"
+        elif timeout is not None and step.seconds > timeout:
+            message = (
+                f"step {number} takes {step.seconds:g}s if pods use their whole grace periods, which exceeds the "
+                f"platform's drain timeout ({timeout}s)"
+            )
+        else:
+            continue
+        yield UPGRADE_TIMEOUT.finding(message)
+        return
+
+
+def _restrictions(plan: UpgradePlan) -> Iterator[str]:
+    for pool in plan.pools:
+        yield from pool.restrictions
+        name = pool.nodes[0].metadata.labels.get(NODE_POOL)
+        if name and plan.world.find(NodePool, name) is None:
+            yield f"no karpenter.sh/v1 NodePool {name} in the input; its limits and budgets were not checked"
+    if delays := [text for text, blocks in plan.obstacles.items() if not blocks]:
+        yield f"an upgrade by Karpenter may have to wait: {names_text(delays)}"

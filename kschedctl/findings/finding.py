@@ -1,0 +1,96 @@
+"""A finding, and the check that it comes from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from msgspec import Struct
+
+from kschedctl.errors import Place
+from kschedctl.objects.phrases import names_text
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WorkloadKey
+
+
+class Weight(StrEnum):
+    """What a finding does to the verdict, from the strongest effect to none."""
+
+    BLOCKER = "blocker"
+    """The input shows that the operation fails."""
+    UNKNOWN = "unknown"
+    """Something that is not simulated could change the verdict."""
+    NOTE = "note"
+    """It cannot change the verdict."""
+
+
+def unknown_if(decides: bool) -> Weight:
+    """Return the weight of an assumption, given whether the verdict depends on it."""
+    return Weight.UNKNOWN if decides else Weight.NOTE
+
+
+def blocker_if(is_proven: bool) -> Weight:
+    """Return the weight of a failure, given whether the input proves it."""
+    return Weight.BLOCKER if is_proven else Weight.UNKNOWN
+
+
+class Check(Struct, frozen=True):
+    """One kind of finding.
+
+    Attributes:
+        id: The stable name that users pass to `--allow-caveat`.
+        stage: Where it would stop a workload.
+        weight: The weight of its findings, unless the evidence for one is weaker.
+        description: Its row in the manual.
+        summary: A clause for the headline, in which `{}` stands for the objects. Notes usually have none.
+        next_step: What to do about a finding that is not a note.
+        is_mistake: Whether it is a mistake in the manifests, which strict mode should not offer to accept.
+    """
+
+    id: str
+    stage: Stage
+    weight: Weight
+    description: str
+    summary: str = ""
+    next_step: str = ""
+    is_mistake: bool = False
+
+    def finding(
+        self,
+        message: str,
+        objects: Iterable[WorkloadKey] = (),
+        *,
+        weight: Weight | None = None,
+        place: Place | None = None,
+        blocks: Iterable[WorkloadKey] = (),
+    ) -> Finding:
+        """Return a finding of this check."""
+        return Finding(self, weight or self.weight, message, tuple(objects), place, tuple(blocks))
+
+
+class Finding(Struct, frozen=True):
+    """The result of a check.
+
+    Attributes:
+        check: The check.
+        weight: Its effect on the verdict.
+        message: The evidence, as a sentence.
+        objects: The objects that it concerns. Empty if it concerns the whole result.
+        place: The location of the first object in the manifests.
+        blocks: The workloads that get no running pods because of it.
+    """
+
+    check: Check
+    weight: Weight
+    message: str
+    objects: tuple[WorkloadKey, ...] = ()
+    place: Place | None = None
+    blocks: tuple[WorkloadKey, ...] = ()
+
+    @property
+    def summary(self) -> str:
+        """The clause for the headline. Empty if the evidence reduced the finding to a note."""
+        if self.weight is Weight.NOTE and self.check.weight is not Weight.NOTE:
+            return ""
+        names = [str(key) for key in self.objects]
+        return self.check.summary.replace("{}", names_text(names, 2) if names else "an object")

@@ -1,0 +1,84 @@
+"""Register checks, and run them for every command."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
+from importlib import import_module
+from pkgutil import iter_modules
+from typing import Any, Final, TypeVar
+
+from kschedctl.errors import Place, UsageError
+from kschedctl.findings.finding import Check, Finding, Weight
+from kschedctl.findings.subjects import Subject
+from kschedctl.simulation.stages import Stage
+
+_PACKAGE: Final = "kschedctl.findings.checks"
+_CHECKS: Final[dict[str, Check]] = {}
+_RUNNERS: Final[dict[type[Subject], list[Callable[[Any], Iterable[Finding]]]]] = {}
+
+S = TypeVar("S", bound=Subject)
+Runner = Callable[[S], Iterable[Finding]]
+
+
+def register(
+    check_id: str,
+    stage: Stage,
+    weight: Weight,
+    description: str,
+    summary: str = "",
+    next_step: str = "",
+    *,
+    is_mistake: bool = False,
+) -> Check:
+    """Define a check. See `Check` for the arguments."""
+    assert check_id not in _CHECKS, f"check {check_id} is registered twice"
+    check = _CHECKS[check_id] = Check(check_id, stage, weight, description, summary, next_step, is_mistake)
+    return check
+
+
+def runs_on(subject: type[S]) -> Callable[[Runner[S]], Runner[S]]:
+    """Call the decorated function for every subject of this type, in every command."""
+
+    def add(runner: Runner[S]) -> Runner[S]:
+        runners = _RUNNERS.setdefault(subject, [])
+        runners.append(runner)
+        runners.sort(key=lambda known: known.__module__)  # the order of imports must not show in reports
+        return runner
+
+    return add
+
+
+@cache
+def all_checks() -> Mapping[str, Check]:
+    """Return every check by id."""
+    for module in iter_modules(import_module(_PACKAGE).__path__):
+        import_module(f"{_PACKAGE}.{module.name}")
+    return _CHECKS
+
+
+def run_checks(*subjects: Subject) -> list[Finding]:
+    """Return the findings about the subjects and their parts."""
+    all_checks()
+    return [finding for subject in subjects for finding in _findings_of(subject)]
+
+
+def _findings_of(subject: Subject) -> Iterator[Finding]:
+    findings = [finding for part in subject.parts() for finding in _findings_of(part)]
+    findings += (finding for runner in _RUNNERS.get(type(subject), ()) for finding in runner(subject))
+    return (finding for finding in findings if finding.weight is not Weight.NOTE or subject.has_notes)
+
+
+def check_caveat_id(name: str, place: Place | None = None) -> None:
+    """Reject a name that is not the id of a check.
+
+    Raises:
+        UsageError: The id is unknown.
+    """
+    if name in all_checks():
+        return
+    from difflib import get_close_matches
+
+    close = get_close_matches(name, all_checks(), 1)
+    hint = f"Did you mean {close[0]}?" if close else "--strict-caveats prints the id of each caveat."
+    raise UsageError(f"unknown caveat id {name!r}", place=place, hint=hint)

@@ -1,0 +1,229 @@
+"""Work out which kinds a result depends on.
+
+For example, a pod with volumes depends on PVCs, and one with a namespaceSelector depends on Namespaces.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
+from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.configuration import PodTopologySpreadArgs
+from kschedctl.framework.configuration.args import SYSTEM_DEFAULTING
+from kschedctl.objects import storage
+from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.core import LimitRange, Namespace, PodDisruptionBudget, PriorityClass, Service
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.resource import (
+    DeviceClass,
+    DeviceTaintRule,
+    ResourceClaim,
+    ResourceClaimTemplate,
+    ResourceSlice,
+)
+from kschedctl.plugins.dynamic_resources import DynamicResources
+from kschedctl.plugins.inter_pod_affinity import InterPodAffinity
+from kschedctl.plugins.node_volume_limits import NodeVolumeLimits
+from kschedctl.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.plugins.volume_binding import VolumeBinding
+from kschedctl.plugins.volume_restrictions import VolumeRestrictions
+from kschedctl.plugins.volume_zone import VolumeZone
+from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.volumes.attachments import AttachmentError, attachments_of, may_attach
+from kschedctl.volumes.cluster_storage import ClusterStorage
+from kschedctl.volumes.in_tree import COUNTED_PLUGINS
+
+_CONTROLLERS: Final[Mapping[tuple[str, str], type[TopLevel]]] = {
+    ("v1", "ReplicationController"): ReplicationController,
+    ("apps/v1", "ReplicaSet"): ReplicaSet,
+    ("apps/v1", "StatefulSet"): StatefulSet,
+}
+"""Owner kinds whose selectors are used by the default topology spread constraints."""
+
+_VOLUME_PLUGINS: Final = frozenset(
+    plugin.spec.name for plugin in (VolumeBinding, VolumeRestrictions, VolumeZone, NodeVolumeLimits)
+)
+_OF_VOLUMES: Final[tuple[type[TopLevel], ...]] = (
+    storage.PersistentVolumeClaim,
+    storage.PersistentVolume,
+    storage.StorageClass,
+    storage.CsiDriver,
+    storage.CsiStorageCapacity,
+    storage.VolumeAttachment,
+    storage.VolumeAttributesClass,
+)
+_OF_DEVICES: Final[tuple[type[TopLevel], ...]] = (DeviceClass, ResourceClaim, ResourceSlice)
+
+
+class Reading(Struct, frozen=True):
+    """A dependency of a result on one kind.
+
+    Attributes:
+        kind: The object type.
+        decides: Whether its objects could change the verdict.
+        refusals: Plugins and reasons that may reject a node only because those objects are missing.
+    """
+
+    kind: type[TopLevel]
+    decides: bool
+    refusals: frozenset[str] = frozenset()
+
+
+class Effects(Struct, frozen=True):
+    """What a simulation does in addition to scheduling pods.
+
+    Attributes:
+        preempts: It preempts pods.
+        drains: It evicts pods, subject to PDBs.
+        new_nodes: It adds nodes from a template, which get DaemonSet pods.
+        changes: It updates existing workloads or recreates their pods.
+        evicts: It evicts pods at once, and only afterward asks whether PDBs would have allowed that.
+    """
+
+    preempts: bool = False
+    drains: bool = False
+    new_nodes: bool = False
+    changes: bool = False
+    evicts: bool = False
+
+
+def readings_of(
+    pods: Iterable[PodRecord],
+    scheduler: Scheduler,
+    cluster: ClusterState,
+    kinds: Collection[type[TopLevel]],
+    effects: Effects,
+) -> list[Reading]:
+    """Return the result's dependencies on the given kinds. Equivalent pods are checked once."""
+    if not kinds:
+        return []
+    found = [*_of_effects(effects)]
+    terms = (term for pod_class in cluster.pods.classes.with_affinity for term in _terms(pod_class.terms))
+    checked = (
+        kinds if any(map(_by_labels, terms)) else {*kinds} - {Namespace}
+    )  # else quadratic in pod classes
+    for pod in {pod.pod_class.index: pod for pod in pods}.values():
+        found += readings_of_pod(pod, scheduler, cluster, checked)
+    return [reading for reading in found if reading.kind in kinds]
+
+
+def readings_of_pod(
+    pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, kinds: Collection[type[TopLevel]]
+) -> Iterator[Reading]:
+    """Yield one pod's dependencies. Expensive checks run only for `kinds`; other kinds may be yielded too."""
+    if Namespace in kinds and _selects_namespaces(pod, cluster):
+        yield Reading(Namespace, True, frozenset({InterPodAffinity.spec.name}))
+    if LimitRange in kinds and not pod.pod.metadata.creation_timestamp:
+        yield Reading(LimitRange, True)
+    yield from _of_volumes(pod, cluster, kinds)
+    yield from _of_devices(pod, scheduler, cluster, kinds)
+    yield from _spread_by_controller(pod, scheduler, cluster)
+
+
+def _of_effects(effects: Effects) -> Iterator[Reading]:
+    """Yield dependencies of effects. PDBs can block a drain, but only influence the choice of victims."""
+    if effects.preempts or effects.drains:
+        yield Reading(PodDisruptionBudget, effects.drains)
+    if effects.preempts:
+        yield Reading(PriorityClass, True)
+    if effects.new_nodes:
+        yield Reading(DaemonSet, True)
+
+
+def _of_volumes(
+    pod: PodRecord, cluster: ClusterState, kinds: Collection[type[TopLevel]]
+) -> Iterator[Reading]:
+    claims = any(v.persistent_volume_claim or v.ephemeral for v in pod.pod.spec.volumes)
+    if claims:
+        for kind in _OF_VOLUMES:
+            yield Reading(kind, True, _VOLUME_PLUGINS)
+    unknown = claims and storage.PersistentVolumeClaim in kinds
+    if storage.CsiNode in kinds and (unknown or _attaches(pod, cluster)):
+        yield Reading(storage.CsiNode, True, _VOLUME_PLUGINS)
+
+
+def _of_devices(
+    pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, kinds: Collection[type[TopLevel]]
+) -> Iterator[Reading]:
+    """Yield dependencies of ResourceClaims and of extended resources that a DeviceClass may back."""
+    backed = set(_backed(pod, scheduler, cluster, DeviceClass in kinds))
+    if not pod.pod.spec.resource_claims and not backed:
+        return
+    refusals = frozenset({DynamicResources.spec.name, *(f"Insufficient {name}" for name in backed)})
+    for kind in _OF_DEVICES:
+        yield Reading(kind, True, refusals)
+    if any(claim.resource_claim_template_name for claim in pod.pod.spec.resource_claims):
+        yield Reading(ResourceClaimTemplate, True, refusals)
+    if scheduler.configuration.gates.enabled("DRADeviceTaintRules"):
+        yield Reading(DeviceTaintRule, True, refusals)
+
+
+def _backed(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, unknown: bool) -> Iterator[str]:
+    if not scheduler.configuration.gates.enabled("DRAExtendedResource"):
+        return
+    if not unknown and not cluster.objects.all(DeviceClass):
+        return
+    from kschedctl.dra.classes import may_be_backed  # loaded only where devices are
+    from kschedctl.dra.cluster_devices import ClusterDevices
+
+    classes = ClusterDevices.of(cluster).classes(scheduler.configuration.version.facts.devices.extended)
+    for name in pod_requests(pod.pod.spec):
+        if classes.backing(name) or (unknown and may_be_backed(name)):
+            yield name
+
+
+def _selects_namespaces(pod: PodRecord, cluster: ClusterState) -> bool:
+    """Return whether a namespaceSelector appears in the pod's affinity, or in another pod's term matching it."""
+    if any(_by_labels(term) for term in _terms(pod.pod_class.terms)):
+        return True
+    others = (term for pod_class in cluster.pods.classes.with_affinity for term in _terms(pod_class.terms))
+    return any(_by_labels(term) and term.selector.matches(pod.pod.labels) for term in others)
+
+
+def _terms(terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
+    return (*terms.required, *terms.required_anti, *terms.preferred, *terms.preferred_anti)
+
+
+def _by_labels(term: AffinityTerm) -> bool:
+    return bool(term.namespace_selector.requirements)
+
+
+def _attaches(pod: PodRecord, cluster: ClusterState) -> bool:
+    """Return whether the pod has volumes that count toward a node's attachment limit."""
+    if not may_attach(pod.pod):
+        return False
+    if any(volume.ephemeral for volume in pod.pod.spec.volumes):
+        return True  # its PVC may not exist yet, but will be provisioned
+    catalog = ClusterStorage.of(cluster).catalog
+    try:
+        return bool(attachments_of(pod.pod, catalog, COUNTED_PLUGINS, strict=False))
+    except AttachmentError:
+        return False  # refused in words of its own
+
+
+def _spread_by_controller(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState) -> Iterator[Reading]:
+    """Yield the Service and owner kinds that default topology spreading uses, unless the owner exists."""
+    spec = pod.pod.spec
+    framework = scheduler.framework(spec.scheduler_name)
+    if spec.topology_spread_constraints or framework is None:
+        return
+    args = framework.profile.args(PodTopologySpread.spec.name)
+    if not isinstance(args, PodTopologySpreadArgs):
+        return
+    if not args.default_constraints and args.defaulting_type != SYSTEM_DEFAULTING:
+        return
+    hard = any(c.when_unsatisfiable == "DoNotSchedule" for c in args.default_constraints)
+    refusals = frozenset({PodTopologySpread.spec.name} if hard else ())
+    yield Reading(Service, hard, refusals)
+    owner = pod.pod_class.controller
+    if owner is None:
+        return
+    kind = _CONTROLLERS.get((owner.api_version, owner.kind))
+    if kind is not None and cluster.objects.find(kind, owner.name, pod.namespace) is None:
+        yield Reading(kind, hard, refusals)

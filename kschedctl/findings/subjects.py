@@ -1,0 +1,401 @@
+"""What checks look at.
+
+A command describes what it did with one subject. That subject lists its parts, so that a check on new pods, for
+example, runs in every command that creates any.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from msgspec import Struct
+
+from kschedctl.admission.invalid import Invalid
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.unread_kinds import (
+    Gaps,
+    NodeResult,
+    unevaluated_pods,
+    why_rejected,
+    why_unschedulable,
+)
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.replacement import running_pod, successor
+from kschedctl.workloads import WORKLOADS
+from kschedctl.workloads.controllers import is_daemon, is_static
+
+if TYPE_CHECKING:
+    from kschedctl.cluster.pods import PodRecord
+    from kschedctl.framework.configuration import SchedulerConfiguration
+    from kschedctl.objects.meta import TopLevel
+    from kschedctl.scheduling.decision import Decision
+    from kschedctl.scheduling.options import SchedulingOptions
+    from kschedctl.simulation.session import Session
+    from kschedctl.simulation.simulator import Simulator
+    from kschedctl.sources.snapshot import Header
+    from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.whatif.changes.changes import Change
+    from kschedctl.whatif.disruption.drain import DrainPlan
+    from kschedctl.whatif.disruption.survival import Survival
+    from kschedctl.whatif.disruption.upgrade import UpgradePlan
+    from kschedctl.whatif.evaluation.candidates import PodCandidates
+    from kschedctl.whatif.manifests import Release
+    from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+    from kschedctl.whatif.scenarios.checks import ExpectationResult
+    from kschedctl.whatif.scenarios.scenario import Drainable, Expectations
+    from kschedctl.whatif.simulate import SimulationResult
+    from kschedctl.workloads import Workload, WorkloadKey
+
+T = TypeVar("T")
+
+
+class Subject(Struct, frozen=True, dict=True, eq=False):
+    """Base class of what checks look at."""
+
+    def parts(self) -> Iterable[Subject]:
+        """Yield the subjects that this one includes. Each is checked before the next is requested."""
+        return ()
+
+    @property
+    def has_notes(self) -> bool:
+        """Whether its notes are worth reporting."""
+        return True
+
+    def cached(self, compute: Callable[[Any], T]) -> T:
+        """Return `compute(self)`, which is evaluated only once."""
+        if compute not in self._results:
+            self._results[compute] = compute(self)
+        return cast("T", self._results[compute])
+
+    @cached_property
+    def _results(self) -> dict[object, object]:
+        return {}
+
+
+class ClusterInput(Subject, frozen=True, kw_only=True):
+    """The cluster as it was loaded, and the scheduler that is assumed for it.
+
+    Attributes:
+        session: The scheduler's cache of the cluster.
+        objects: All loaded objects.
+        scheduler: Profiles, version and feature gates.
+        options: The choices that kube-scheduler leaves open.
+        headers: The origin of the inputs and what they are known to lack.
+        absent: Kinds with no objects in plain files, which cannot say whether the cluster has any.
+        gaps: Kinds that could not be read.
+        unstored: Kinds that the release which wrote the snapshot did not store.
+        skipped_directories: Subdirectories that hold manifests but were not read.
+        inferred_gates: Feature gates inferred from the objects, each with its evidence.
+        kubelet_version: The newest kubelet's version, if it stands in for that of the control plane.
+        has_version: Whether the user or the input gave the Kubernetes version.
+        calls_extenders: Whether extenders are called.
+    """
+
+    session: Session
+    objects: Sequence[TopLevel]
+    scheduler: SchedulerConfiguration
+    options: SchedulingOptions
+    headers: Sequence[Header] = ()
+    absent: Collection[type[TopLevel]] = ()
+    gaps: Gaps = {}
+    unstored: Collection[type[TopLevel]] = ()
+    skipped_directories: Sequence[str] = ()
+    inferred_gates: Mapping[str, str] = {}
+    kubelet_version: str | None = None
+    has_version: bool = True
+    calls_extenders: bool = False
+
+
+class AppliedObjects(Subject, frozen=True):
+    """Manifests as a whole. `candidates` is set if only one pod of each workload is evaluated."""
+
+    cluster: ClusterInput
+    release: Release
+    candidates: PodCandidates | None = None
+
+
+class AppliedWorkloads(Subject, frozen=True):
+    """The pods and workloads of the manifests that a result is about.
+
+    Attributes:
+        manifests: The manifests that they are part of.
+        workloads: The pods and workloads.
+        unknown_fields: The unknown fields that could affect them.
+        with_new_pods: Those that create pods, or None if all do.
+    """
+
+    manifests: AppliedObjects
+    workloads: Sequence[Pod | Workload]
+    unknown_fields: Sequence[UnknownField]
+    with_new_pods: Collection[WorkloadKey] | None = None
+
+
+class AppliedRelease(Subject, frozen=True):
+    """Manifests with all their workloads. See `AppliedWorkloads` for `with_new_pods`."""
+
+    cluster: ClusterInput
+    release: Release
+    with_new_pods: Collection[WorkloadKey] | None = None
+
+    def parts(self) -> Iterator[Subject]:
+        """See `Subject.parts`."""
+        yield (manifests := AppliedObjects(self.cluster, self.release))
+        workloads = [obj for obj in self.release.objects if isinstance(obj, (Pod, *WORKLOADS))]
+        yield AppliedWorkloads(manifests, workloads, self.release.unknown, self.with_new_pods)
+
+
+class CreatedPods(Subject, frozen=True):
+    """Pods that were created or scheduled.
+
+    Attributes:
+        cluster: The cluster as it was loaded.
+        session: The cluster that holds the pods.
+        pods: The admitted pods.
+        effects: What else happened, which determines the kinds that matter.
+        rejected: The pods that admission rejected.
+        unevaluated: For each pod whose result depends on kinds that could not be read, the cause.
+        manifests: The applied objects.
+        simulator: The simulation that scheduled all replicas, if there was one.
+        with_groups: Whether pod groups were scheduled as units.
+        with_resizes: Whether the result includes the preemptions of deferred resizes.
+        is_trial: Whether the pods belong to a trial that the report does not show.
+    """
+
+    cluster: ClusterInput
+    session: Session
+    pods: Sequence[PodRecord]
+    effects: Effects = Effects()
+    rejected: Sequence[Pod] = ()
+    unevaluated: Mapping[str, str] = {}
+    manifests: Sequence[TopLevel] = ()
+    simulator: Simulator | None = None
+    with_groups: bool = False
+    with_resizes: bool = False
+    is_trial: bool = False
+
+    @property
+    def has_notes(self) -> bool:
+        """See `Subject.has_notes`."""
+        return not self.is_trial
+
+
+class SinglePod(Subject, frozen=True):
+    """A pod that was evaluated alone. The cluster must not have changed since.
+
+    Attributes:
+        cluster: The cluster that it was evaluated in.
+        pod: The pod from a manifest, or the one in the cluster.
+        result: The scheduler's decision, or the API server's rejection.
+        node_results: Returns the filter results of each node.
+        victims: Every pod that it preempts, directly or not. None if preemption is not the question.
+        with_groups: Whether it was evaluated together with its pod group.
+        is_resize: Whether its deferred resize was evaluated.
+        may_replace_pods: Whether it comes from a manifest that updates a running workload.
+    """
+
+    cluster: ClusterInput
+    pod: Pod | PodRecord
+    result: Decision | Invalid
+    node_results: Callable[[Decision], Iterable[NodeResult]]
+    victims: Sequence[PodRecord] | None = None
+    with_groups: bool = False
+    is_resize: bool = False
+    may_replace_pods: bool = False
+
+    @property
+    def decision(self) -> Decision | None:
+        """The scheduler's decision, unless the pod was rejected."""
+        return None if isinstance(self.result, Invalid) else self.result
+
+    def parts(self) -> Iterator[Subject]:
+        """See `Subject.parts`."""
+        cluster, decision, cause = self.cluster, self.decision, None
+        rejected = [self.pod] if decision is None and isinstance(self.pod, Pod) else []
+        if cluster.gaps and rejected:
+            cause = why_rejected(cluster.gaps, rejected[0])
+        elif cluster.gaps and decision is not None and decision.outcome is Outcome.UNSCHEDULABLE:
+            cause = why_unschedulable(
+                cluster.gaps, cluster.session, [decision.pod], lambda: self.node_results(decision)
+            )
+        yield CreatedPods(
+            cluster,
+            cluster.session,
+            [] if decision is None else [decision.pod],
+            Effects(preempts=bool(decision and decision.preemption and decision.preemption.candidates)),
+            rejected,
+            {self.pod.full_name: cause} if cause else {},
+            with_groups=self.with_groups,
+            with_resizes=self.is_resize,
+        )
+
+
+class SettledCluster(Subject, frozen=True):
+    """The end of a simulation.
+
+    Attributes:
+        cluster: The cluster as it was loaded.
+        result: The simulation.
+        release: The manifests that it applied.
+        further: What the command does in addition to applying manifests and changes.
+        is_preparation: Whether it only prepares the cluster in which other pods are evaluated.
+    """
+
+    cluster: ClusterInput
+    result: SimulationResult
+    release: Release | None = None
+    further: Effects = Effects()
+    is_preparation: bool = False
+
+    @cached_property
+    def unevaluated(self) -> Mapping[str, str]:
+        """For each pending pod whose result depends on kinds that could not be read, the cause."""
+        tasks = () if self.is_preparation else self.result.unscheduled
+        return unevaluated_pods(self.cluster.gaps, self.result.session, tasks)
+
+    def parts(self) -> Iterator[Subject]:
+        """See `Subject.parts`."""
+        result, plan, further = self.result, self.result.plan, self.further
+        if self.release is not None:
+            yield AppliedRelease(self.cluster, self.release, {task.workload for task in result.tasks})
+        from kschedctl.whatif.changes.changes import DrainNodes
+
+        yield CreatedPods(
+            self.cluster,
+            result.session,
+            [task.record for task in result.tasks if task.record is not None],
+            Effects(
+                preempts=bool(result.evictions),
+                drains=further.drains,
+                new_nodes=further.new_nodes or adds_nodes(plan.changes),
+                changes=further.changes or bool(plan.manifests or plan.changes),
+                evicts=any(isinstance(change, DrainNodes) for change in plan.changes),
+            ),
+            [task.pod for task in result.tasks if task.outcome is Outcome.INVALID],
+            self.unevaluated,
+            plan.manifests,
+            result.simulator,
+            with_groups=result.group_messages is not None,
+            with_resizes=self.is_preparation
+            or bool(result.simulator.informer.resizing)
+            or not result.session.deferred_resizes,
+        )
+
+
+class DrainedNodes(Subject, frozen=True):
+    """The end of a drain or an upgrade, with the `--timeout` and `--skip-wait-for-delete-timeout` of kubectl."""
+
+    result: DrainPlan
+    timeout: float | None = None
+    skip_wait_seconds: int = 0
+
+
+class UpgradedPools(Subject, frozen=True):
+    """The end of a node pool upgrade."""
+
+    result: UpgradePlan
+
+
+class PlannedNodes(Subject, frozen=True):
+    """A simulation with the nodes that a search added."""
+
+    cluster: ClusterInput
+    result: SimulationResult
+
+    def parts(self) -> Iterator[Subject]:
+        """See `Subject.parts`."""
+        effects = Effects(new_nodes=adds_nodes(self.result.plan.changes))
+        yield CreatedPods(self.cluster, self.result.session, (), effects, with_resizes=True, is_trial=True)
+
+
+class Disruptions(Subject, frozen=True):
+    """The node failures and drains that are tried after a simulation."""
+
+    cluster: ClusterInput
+    result: SimulationResult
+    survival: Survival
+    drains: Sequence[Drainable] = ()
+
+    @cached_property
+    def displaced(self) -> list[PodRecord]:
+        """The pods that one of the disruptions would have to replace."""
+        world, state = self.result.world, self.result.session.cluster
+        targets = (drain.nodes for drain in self.drains)
+        from kschedctl.whatif.changes.targets import find_nodes_to_drain
+
+        nodes = world.nodes if self.survival.asked else find_nodes_to_drain(world, *targets)
+        bound = (
+            state.pods.records[pod] for n in nodes for pod in state.usage.pods[state.nodes.row_of[n.name]]
+        )
+        return [r for r in bound if not (r.pod.is_terminating or is_daemon(r.pod) or is_static(r.pod))]
+
+    def parts(self) -> Iterator[Subject]:
+        """Yield one replacement for each kind of displaced pod."""
+        if not (self.survival.asked or self.drains):
+            return
+        session = self.result.session
+        models = {
+            record.pod_class.index: record.pod for record in self.displaced if record.pod_class.controller
+        }
+        with session.cluster.fork():
+            admitted = (
+                session.admit(successor(running_pod(pod, "")), existing=True) for pod in models.values()
+            )
+            pods = [session.cluster.add_pod(pod) for pod in admitted if not isinstance(pod, Invalid)]
+            effects = Effects(changes=True)
+            yield CreatedPods(
+                self.cluster, session, pods, effects, with_groups=True, with_resizes=True, is_trial=True
+            )
+
+
+class CheckedScenario(Subject, frozen=True):
+    """A scenario's expectations and their results. `unused_paths` are manifests that no scenario applied."""
+
+    cluster: ClusterInput
+    result: SimulationResult
+    expectations: Expectations
+    outcomes: Sequence[ExpectationResult]
+    unused_paths: Sequence[str] = ()
+
+    def parts(self) -> Iterator[Subject]:
+        """See `Subject.parts`."""
+        from kschedctl.whatif.disruption.survival import Survival
+        from kschedctl.whatif.scenarios.scenario import Drainable
+
+        expected = self.expectations
+        for outcome in self.outcomes:
+            if outcome.upgrade is not None:
+                yield UpgradedPools(outcome.upgrade)
+            if outcome.with_new_nodes is not None:
+                yield PlannedNodes(self.cluster, outcome.with_new_nodes)
+        drains = [expected.drainable] if expected.drainable else []
+        drains += [Drainable(expected.upgradable.nodes, together=True)] if expected.upgradable else []
+        survival = Survival(expected.survives_nodes, expected.survives_zones, expected.fail_mode)
+        yield Disruptions(self.cluster, self.result, survival, drains)
+
+
+class NodeAutoscaling(Subject, frozen=True):
+    """What became of the cluster's node autoscalers.
+
+    Attributes:
+        session: The cluster.
+        outcome: What they did, or None if they did not run.
+        counted: Whether the verdict relies on their nodes.
+        skipped: Why they did not run.
+        ignored: Why the command ignores `--autoscale`.
+    """
+
+    session: Session
+    outcome: ScaleUpOutcome | None = None
+    counted: bool = False
+    skipped: str = ""
+    ignored: str = ""
+
+
+def adds_nodes(changes: Sequence[Change]) -> bool:
+    """Return whether a change adds nodes from a template. A copied node inherits its CSI drivers and devices."""
+    from kschedctl.whatif.changes.changes import AddNode
+
+    return any(isinstance(change, AddNode) and not change.like for change in changes)

@@ -1,1 +1,0 @@
-"""Caveats: assumptions and gaps that a result depends on."""
