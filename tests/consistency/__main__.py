@@ -38,14 +38,15 @@ def main() -> int:
             failed += 1
             print(*failures, sep="\n\n", end="\n\n", flush=True)
 
-    row = "{:<30}{:>7}{:>7}{:>10}{:>8}{:>13}".format
-    print(row("PAIRING", "YES", "NO", "DISAGREE", "ERRORS", "CPU SECONDS"))
+    row = "{:<30}{:>7}{:>7}{:>14}{:>10}{:>8}{:>13}".format
+    print(row("PAIRING", "YES", "NO", "WITH CAVEATS", "DISAGREE", "ERRORS", "CPU SECONDS"))
     for name, tally in campaign.tallies.items():
         print(
             row(
                 name,
                 tally.yes,
                 tally.no,
+                tally.with_caveats,
                 len(tally.disagreements),
                 len(tally.errors),
                 f"{tally.cpu_seconds:.1f}",

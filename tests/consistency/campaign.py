@@ -17,10 +17,14 @@ from .pairings import PAIRINGS
 
 @dataclass
 class Tally:
-    """The comparisons of one pairing. `yes` and `no` count those in which both commands agree."""
+    """The comparisons of one pairing. `yes` and `no` count those in which both commands agree.
+
+    `with_caveats` counts those in which both report the same blockers or unknowns, and at least one.
+    """
 
     yes: int = 0
     no: int = 0
+    with_caveats: int = 0
     disagreements: list[str] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     cpu_seconds: float = 0.0
@@ -47,10 +51,10 @@ class Campaign:
                 if not comparison.agrees:
                     tally.disagreements.append(self._describe(case, name, _commands(comparison)))
                     yield tally.disagreements[-1]
-                elif comparison.first.yes:
-                    tally.yes += 1
-                else:
-                    tally.no += 1
+                    continue
+                tally.yes += comparison.first.yes
+                tally.no += not comparison.first.yes
+                tally.with_caveats += comparison.compares_caveats and bool(comparison.first.caveats)
         except NoAnswerError as error:
             tally.errors.append(self._describe(case, name, str(error)))
             yield tally.errors[-1]
@@ -73,5 +77,6 @@ def _commands(comparison: Comparison) -> str:
     lines = [f"# {comparison.question}"]
     for verdict in (comparison.first, comparison.second):
         answer = "yes" if verdict.yes else "no"
-        lines.append(f"{verdict.command}  # {answer} {verdict.detail or ''}".rstrip())
+        caveats = " ".join(sorted(verdict.caveats or ()))
+        lines.append(f"{verdict.command}  # {answer} {verdict.detail or ''} {caveats}".rstrip())
     return "\n".join(lines)

@@ -2,7 +2,7 @@
 
 import json
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from . import cli
@@ -12,11 +12,15 @@ from .manifests import as_list
 
 @dataclass(frozen=True)
 class Verdict:
-    """The answer of one command. Two verdicts agree if both `yes` and `detail` are equal."""
+    """The answer of one command. Two verdicts agree if `yes`, `detail` and `caveats` are equal.
+
+    `caveats` holds the ids and weights of the blockers and unknowns. None matches any.
+    """
 
     command: str
     yes: bool
     detail: object = None
+    caveats: frozenset[str] | None = None
 
 
 @dataclass(frozen=True)
@@ -27,11 +31,46 @@ class Comparison:
 
     @property
     def agrees(self) -> bool:
-        return (self.first.yes, self.first.detail) == (self.second.yes, self.second.detail)
+        return (self.first.yes, self.first.detail) == (self.second.yes, self.second.detail) and (
+            not self.compares_caveats or self.first.caveats == self.second.caveats
+        )
+
+    @property
+    def compares_caveats(self) -> bool:
+        return self.first.caveats is not None and self.second.caveats is not None
+
+
+def caveat_ids(caveats: list[dict]) -> frozenset[str]:
+    return frozenset(
+        f"{caveat['code']}:{caveat['weight']}" for caveat in caveats if caveat["weight"] != "note"
+    )
+
+
+def caveats_of(report: dict) -> list[dict]:
+    parts = (
+        [scenario["simulation"] for scenario in report["scenarios"]] if report["kind"] == "Gate" else [report]
+    )
+    return [caveat for part in parts for caveat in part["cluster"]["caveats"]]
 
 
 def by_exit_code(result: cli.Result) -> Verdict:
+    """Return the verdict without its caveats, for commands that simulate different things to get there."""
+    assert (result.report["verdict"] != "no") == result.passed, (
+        f"{result.command}: the verdict is not the exit code"
+    )
     return Verdict(result.command, result.passed)
+
+
+def with_caveats(result: cli.Result) -> Verdict:
+    """Return the verdict and its caveats, for commands that simulate the same thing."""
+    return replace(by_exit_code(result), caveats=caveat_ids(caveats_of(result.report)))
+
+
+def with_caveats_if_simulated(result: cli.Result) -> Verdict:
+    """Like `with_caveats`, unless the simulation itself fails: commands stop at different points then."""
+    caveats = caveats_of(result.report)
+    completes = all(finding in caveats for finding in result.report["findings"])
+    return with_caveats(result) if completes else by_exit_code(result)
 
 
 class Case:

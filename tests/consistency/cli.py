@@ -37,5 +37,5 @@ def run(*arguments: str) -> Result:
     if code == 130:
         raise KeyboardInterrupt
     if code not in (0, 1):
-        raise NoAnswerError(f"{command}\nexit code {code}: {stderr.strip() or stdout[:2000]}")
+        raise NoAnswerError(f"{command}\nexit code {code}: {stderr.strip() or stdout[:20_000]}")
     return Result(command, code == 0, stdout)

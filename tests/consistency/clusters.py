@@ -25,6 +25,13 @@ FEATURES = {
     "bare-pod": 0.1,
 }
 """The probability of each feature."""
+FINDING_FEATURES = {
+    "job": 0.15,
+    "shared-volume": 0.1,
+    "deleted-runtime-class": 0.1,
+    "namespace-selector": 0.15,
+}
+"""Features that only checks notice. They have their own generator, so that a seed's other features stay the same."""
 
 PRIORITIES = {"low": 0, "medium": 100, "high": 1000}
 PENDING_NAMESPACE = "other"
@@ -41,6 +48,10 @@ class GeneratedCluster:
     def __init__(self, seed: int) -> None:
         self._rng = rng = random.Random(seed)
         self.features = {name for name, probability in FEATURES.items() if rng.random() < probability}
+        self._findings_rng = extra = random.Random(f"{seed} findings")
+        self.features |= {
+            name for name, probability in FINDING_FEATURES.items() if extra.random() < probability
+        }
         self.autoscaler = autoscaler_of(seed)
         self.objects: list[dict] = []
         self.zone_of: dict[str, str] = {}
@@ -51,6 +62,9 @@ class GeneratedCluster:
 
         for name in (m.NAMESPACE, PENDING_NAMESPACE, "default", "kube-system"):
             self._add(m.manifest("v1", "Namespace", name))
+        self.objects[0]["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": "baseline"}
+        if "namespace-selector" in self.features:
+            self.objects[0]["metadata"]["annotations"] = {"openshift.io/node-selector": "pool=general"}
         for name, value in PRIORITIES.items():
             self._add(m.priority_class(name, value))
         self._add(m.storage_class())
@@ -60,6 +74,7 @@ class GeneratedCluster:
         if "daemon-set" in self.features:
             self._add_daemon_set()
         self._add_workloads()
+        self._add_subjects_of_checks()
         if "quota" in self.features:
             self._add_quota()
         if "pending" in self.features:
@@ -136,6 +151,26 @@ class GeneratedCluster:
             spec = m.pod_spec(500, priorityClassName="low")
             for node in self._choose_nodes(spec, 1):
                 self._add_pod(m.pod("debug", spec), node)
+
+    def _add_subjects_of_checks(self):
+        """Add pods without requests, which fit wherever the other pods were placed."""
+        rng, spec = self._findings_rng, m.pod_spec(0, priorityClassName="high")
+        nodes = [node for node in self.zone_of if node not in self._tainted]
+        if "job" in self.features:
+            never = spec | {"restartPolicy": "Never"}
+            job = m.workload("Job", "backup", never, "default", backoffLimit=rng.choice([0, 0, 6]))
+            self._add_replica(self._add(job | {"apiVersion": "batch/v1"}), "backup-0", rng.choice(nodes))
+        if "shared-volume" in self.features:
+            node, volume = rng.choice(nodes), {"name": "data", "persistentVolumeClaim": {"claimName": "wiki"}}
+            self._add_bound_pvc("wiki", node)
+            wiki = self._add(m.deployment("wiki", 1, spec | {"volumes": [volume]}))
+            self._add_replica(self._add_replica_set(wiki), "wiki-7c9f-0", node)
+        if "deleted-runtime-class" in self.features:
+            self._add(m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="kata"))
+            sandbox = self._add(
+                m.deployment("sandbox", 1, spec | {"runtimeClassName": "gvisor"}, namespace="default")
+            )
+            self._add_replica(self._add_replica_set(sandbox), "sandbox-7c9f-0", rng.choice(nodes))
 
     def _choose_nodes(self, spec, replicas):
         """Return a node for each replica, or for as many as fit."""

@@ -1,10 +1,17 @@
 """Pairs of commands that answer the same question. Each pairing yields comparisons for one case."""
 
+from dataclasses import replace
 from functools import partial
 
 from . import manifests as m
-from .case import Comparison, Verdict, by_exit_code
+from .case import Comparison, Verdict, by_exit_code, caveat_ids, with_caveats, with_caveats_if_simulated
 from .suggestions import suggestion_and_edit
+
+
+def _of_drain(result):
+    """Ignore that the input has no PDBs: that matters to drain only if a pod is evicted, and never to --drain."""
+    verdict = with_caveats_if_simulated(result)
+    return replace(verdict, caveats=verdict.caveats and verdict.caveats - {"kind-absent:unknown"})
 
 
 def _drain(case):
@@ -12,21 +19,21 @@ def _drain(case):
     rng = case.rng("drain")
     node, zone = rng.choice(list(case.cluster.zone_of.items()))
     target = rng.choice([node, f"{m.ZONE}={zone}"])
-    return target, by_exit_code(case.run("drain", target, "-c", "cluster.json"))
+    return target, _of_drain(case.run("drain", target, "-c", "cluster.json"))
 
 
 def drain_and_drainable(case):
     target, drain = _drain(case)
     drainable = target if target in case.cluster.zone_of else {"nodes": target, "together": True}
     gate = case.gate("drainable", {"drainable": drainable})
-    yield Comparison(f"Can {target} be drained?", drain, by_exit_code(gate))
+    yield Comparison(f"Can {target} be drained?", drain, _of_drain(gate))
 
 
 def drain_and_simulate(case):
     # simulate --drain evicts every pod at once, whatever would block the eviction.
     if not case.cluster.features & {"pdb", "bare-pod"}:
         target, drain = _drain(case)
-        yield Comparison(f"Can {target} be drained?", drain, by_exit_code(case.simulate("--drain", target)))
+        yield Comparison(f"Can {target} be drained?", drain, _of_drain(case.simulate("--drain", target)))
 
 
 class _Failure:
@@ -51,10 +58,10 @@ class _Failure:
 
     def remove_node(self):
         target = self._target if self._scope == "nodes" else self._domain
-        return by_exit_code(self._case.simulate("--remove-node", target))
+        return with_caveats(self._case.simulate("--remove-node", target))
 
     def fail_domain(self):
-        return by_exit_code(self._case.simulate("--fail-domain", self._domain, "--fail-mode", self._mode))
+        return with_caveats(self._case.simulate("--fail-domain", self._domain, "--fail-mode", self._mode))
 
     def sweep(self):
         fields = {"cluster": ["cluster.json"], "failMode": self._mode, "ignorePending": True}
@@ -64,18 +71,22 @@ class _Failure:
     def sweep_trial(self):
         sweep = self.sweep()
         [trial] = [trial for trial in sweep.report["trials"] if trial["values"] == [self._target]]
-        return Verdict(sweep.command, trial["passed"])
+        return Verdict(sweep.command, trial["passed"], caveats=caveat_ids(trial["caveats"]))
 
     def survives(self):
         expectations = {"survives": {self._scope: 1}}
-        return by_exit_code(self._case.gate(f"survives-{self._mode}", expectations, failMode=self._mode))
+        return with_caveats_if_simulated(
+            self._case.gate(f"survives-{self._mode}", expectations, failMode=self._mode)
+        )
 
     def plan(self):
         # With no node for sale, a plan exists only if the cluster survives as it is.
         shape = {"name": "sold-out", "like": "n1", "pricePerHour": 1, "limit": 0}
         catalogue = self._case.write_own("Catalogue", "catalogue", shapes=[shape])
         flags = ["--survive", f"{self._scope}=1", "--fail-mode", self._mode, "--ignore-pending"]
-        return by_exit_code(self._case.run("plan", "-c", "cluster.json", "--catalogue", catalogue, *flags))
+        return with_caveats_if_simulated(
+            self._case.run("plan", "-c", "cluster.json", "--catalogue", catalogue, *flags)
+        )
 
 
 def remove_node_and_fail_domain(case):
@@ -92,7 +103,7 @@ def fail_domain_and_sweep(case, mode):
 
 def sweep_and_survives(case, mode):
     failure = _Failure(case, mode)
-    yield Comparison(failure.any_question, by_exit_code(failure.sweep()), failure.survives())
+    yield Comparison(failure.any_question, with_caveats_if_simulated(failure.sweep()), failure.survives())
 
 
 def survives_and_plan(case, mode):
@@ -181,7 +192,71 @@ def preview_and_autoscale(case):
             )
 
 
+_PROBE = m.pod_spec(0, priorityClassName="high")
+_COMMANDS = ("explain", "preempt", "capacity", "compare", "plan", "gate", "sweep")
+
+
+def _in_other_commands(case, topic, manifest, change=None):
+    """Ask simulate and two other commands about one manifest, after one change. Compare only their caveats."""
+    path, flags = case.write(f"{topic}-probe", manifest), [f"--{change[0]}", change[1]] if change else []
+    fields = {"manifests": [path], "changes": [dict([change])] if change else [], "ignorePending": True}
+
+    def run(command):
+        if command == "gate":
+            return case.gate(topic, {"schedulable": "all"}, **fields)
+        if command == "sweep":
+            sweep = case.write_own(
+                "Sweep", f"{topic}-sweep", cluster=["cluster.json"], axes=[{"seeds": [0]}], **fields
+            )
+            return case.run("sweep", sweep, "--jobs", "1")
+        shape = {"name": "sold-out", "like": "n1", "pricePerHour": 1, "limit": 0}
+        own = {
+            "capacity": ["--limit", "1"],
+            "compare": ["--to-version", "1.37"],
+            "plan": [
+                "--catalogue",
+                case.write_own("Catalogue", "catalogue", shapes=[shape]),
+                "--ignore-pending",
+            ],
+        }
+        return case.run(command, "-f", path, "-c", "cluster.json", *flags, *own.get(command, ()))
+
+    def verdict(result):
+        caveats = with_caveats(result).caveats
+        if "pending" in case.cluster.features:  # only some commands show pending pods to the autoscaler
+            caveats -= {"autoscaler-not-modeled:unknown"}
+        is_blocked = any(caveat.endswith(":blocker") for caveat in caveats)
+        assert not (is_blocked and result.passed), f"{result.command} passes with a blocker"
+        return Verdict(result.command, not is_blocked, caveats=caveats)
+
+    simulated = verdict(case.simulate("-f", path, *flags))
+    for command in case.rng(f"{topic} commands").sample(_COMMANDS, 2):
+        yield Comparison("Which blockers and unknowns are there?", simulated, verdict(run(command)))
+
+
+def release_in_any_command(case):
+    """Apply a manifest that is healthy, or has one fault."""
+    deployment = m.deployment("probe", 1, _PROBE, namespace="default")
+    manifests = [
+        [m.pod("probe", _PROBE, "default")],
+        [m.pod("probe", _PROBE, "missing")],
+        [m.pod("probe", _PROBE | {"nodeSelecter": {}}, "default")],
+        [m.pod("probe", _PROBE | {"hostNetwork": True})],
+        [deployment, m.storage_class() | {"volumeBindingMode": "Immediate"}],
+        [deployment, m.manifest("example.com/v1", "Widget", "widget", "default")],
+    ]
+    yield from _in_other_commands(case, "release", m.as_list(case.rng("release").choice(manifests)))
+
+
+def change_in_any_command(case):
+    rng = case.rng("change")
+    change = rng.choice(["drain", "drain", "remove-node"]), rng.choice(list(case.cluster.zone_of)[1:])
+    yield from _in_other_commands(case, "change", m.pod("probe", _PROBE, "default"), change)
+
+
 PAIRINGS = {
+    "release/any-command": release_in_any_command,
+    "change/any-command": change_in_any_command,
     "preview/autoscale": preview_and_autoscale,
     "drain/drainable": drain_and_drainable,
     "drain/simulate": drain_and_simulate,

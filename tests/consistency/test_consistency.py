@@ -8,7 +8,7 @@ from . import cli
 from .autoscalers import AUTOSCALERS
 from .campaign import Campaign
 from .case import Comparison, by_exit_code
-from .clusters import FEATURES, GeneratedCluster
+from .clusters import FEATURES, FINDING_FEATURES, GeneratedCluster
 from .pairings import PAIRINGS
 
 # The higher seeds combine features in ways that are rare among the first few.
@@ -36,9 +36,17 @@ def test_commands_answer_and_both_verdicts_occur(tallies, pairing):
     assert tally.no > 0
 
 
+@pytest.mark.parametrize(
+    "pairing", ["release/any-command", "change/any-command", "fail-domain/sweep:gone", "survives/plan:gone"]
+)
+def test_sample_compares_caveats(tallies, pairing):
+    assert tallies[pairing].with_caveats > 0
+
+
 def test_sample_has_every_feature():
     assert {feature for seed in SEEDS for feature in GeneratedCluster(seed).features} == {
         *FEATURES,
+        *FINDING_FEATURES,
         *AUTOSCALERS,
     }
 
