@@ -21,4 +21,8 @@ def test_import_paths_exist():
 def test_examples_run(monkeypatch, capsys):
     monkeypatch.chdir(ROOT)
     exec("".join(re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)), {})
-    assert capsys.readouterr().out.startswith("shop/web-5 Scheduled")
+    output = capsys.readouterr().out
+    assert output.startswith("shop/web-5 Scheduled")
+    shown = re.findall(r"^print\(.*\)  # (.*)$", PAGE, re.MULTILINE)
+    assert shown
+    assert output.splitlines()[-len(shown) :] == shown
