@@ -9,7 +9,7 @@ from tempfile import NamedTemporaryFile
 
 from kschedctl.errors import KschedError
 
-from .messages import say
+from .messages import print_stderr
 
 
 def open_page(pieces: Iterable[str]) -> None:
@@ -18,4 +18,4 @@ def open_page(pieces: Iterable[str]) -> None:
         page.writelines(pieces)
     if not webbrowser.open(Path(page.name).as_uri()):
         raise KschedError("cannot open a browser", hint=f"The report was saved to {page.name}.")
-    say(page.name)
+    print_stderr(page.name)

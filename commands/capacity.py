@@ -10,27 +10,27 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.whatif.capacity.capacity import MOST_SETS
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
-from .option_groups import grouped
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
-    CandidateOptions,
     ClusterOptions,
     Headrooms,
+    ManifestOptions,
     ReportOptions,
     SchedulerOptions,
     TimingOptions,
-    formats,
+    output_formats,
 )
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import AddNode
 
-WRITERS = CATALOGUE["Capacity"].writers
+WRITERS = REPORT_KINDS["Capacity"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -41,7 +41,7 @@ kschedctl capacity deploy/web -c prod.json.gz --headroom cpu=10%
 kschedctl capacity pod.yaml --target 20 --shape like=n4
 """
 _REPLICAS = "replicas"
-_PROPORTION = re.compile(r"[1-9][0-9]{0,3}", re.ASCII)
+_PROPORTION_PATTERN = re.compile(r"[1-9][0-9]{0,3}", re.ASCII)
 
 
 class TargetOptions(Struct, frozen=True):
@@ -74,24 +74,26 @@ class TargetOptions(Struct, frozen=True):
         from kschedctl.whatif.changes.change_text import parse_change
         from kschedctl.whatif.changes.changes import AddNode
 
-        texts = self.shape or ()
+        shape_args = self.shape or ()
         changes = [
-            one for text in texts for one in parse_change("add-node", text, ChangeContext(), name="shape")
+            parsed
+            for text in shape_args
+            for parsed in parse_change("add-node", text, ChangeContext(), name="shape")
         ]
-        found = [change for change in changes if isinstance(change, AddNode)]
-        return [(f"like {c.like or (c.template.name if c.template else '')}", c) for c in found]
+        additions = [change for change in changes if isinstance(change, AddNode)]
+        return [(f"like {c.like or (c.template.name if c.template else '')}", c) for c in additions]
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def capacity(
     context: typer.Context,
-    wanted: TargetOptions,
-    candidates: CandidateOptions,
+    target_options: TargetOptions,
+    candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     pods: Annotated[
         list[str] | None,
@@ -112,7 +114,7 @@ def capacity(
     headroom: Headrooms = None,
     limit: Annotated[
         int, typer.Option("--limit", metavar="N", min=1, help="Stop counting at this number.")
-    ] = MOST_SETS,
+    ] = DEFAULT_MAX_SETS,
     pending: Annotated[
         bool, typer.Option("--pending", help="Schedule the cluster's pending pods first.")
     ] = False,
@@ -125,50 +127,50 @@ def capacity(
     Exit codes: 0 at least one replica (or --target) fits, 1 too few fit, 2 error or no verdict.
     """
     from kschedctl.questions.capacity import CapacityQuestion
-    from kschedctl.questions.capacity import capacity as ask
+    from kschedctl.questions.capacity import capacity as run_request
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.evaluation.references import resolve_reference
 
     from .inputs import load_cluster, split_arguments
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
-    from .timings import measuring
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
+    from .timings import collect_timings
 
     write = writer_for(WRITERS, report.output)
     paths, references = split_arguments(pods or [])
     paths = candidates.paths(paths)
-    texts = changes.texts(option_order(context))
-    with measuring(timing) as timings, progressing(report) as observer:
+    change_args = changes.ordered_values(option_order(context))
+    with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded = load_cluster(
             cluster,
             scheduler,
             observer,
-            beside=paths,
+            other_paths=paths,
             namespace=candidates.namespace,
             timings=timings,
             allowed=report.allowed,
         )
-        question = CapacityQuestion(
-            **changes.change_set(texts, paths, candidates.namespace),
+        request = CapacityQuestion(
+            **changes.change_set(change_args, paths, candidates.namespace),
             references=[
                 str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references
             ],
-            proportions=[] if proportions == _REPLICAS else _proportions(proportions),
+            proportions=[] if proportions == _REPLICAS else _parse_proportions(proportions),
             by_replicas=proportions == _REPLICAS,
             limit=limit,
-            target=wanted.target,
-            shapes=wanted.shapes(),
+            target=target_options.target,
+            shapes=target_options.shapes(),
             headroom=[parse_headroom(text) for text in headroom or []],
             place_pending=pending,
         )
-        answer = ask(loaded, question, stdin=sys.stdin.buffer, observer=observer)
-    emit_pieces(write([answer], look_of(report)), report)
-    return exit_code(answer, report)
+        result = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
+    emit_chunks(write([result], display_options(report)), report)
+    return exit_code(result, report)
 
 
-def _proportions(text: str) -> list[int]:
+def _parse_proportions(text: str) -> list[int]:
     numbers = text.split(":") if text else []
-    if not all(_PROPORTION.fullmatch(number) for number in numbers):
+    if not all(_PROPORTION_PATTERN.fullmatch(number) for number in numbers):
         raise UsageError(
             f"invalid --proportions {text!r}", hint="Use a ratio such as 3:1, in pod order, or 'replicas'."
         )

@@ -9,9 +9,9 @@ import typer
 from msgspec import Struct
 
 from kschedctl.simulation.modes import FailMode, RolloutMode
-from kschedctl.whatif.changes.change_forms import CHANGES
+from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 
-from .ordered import in_order
+from .option_order import interleave_values
 
 if TYPE_CHECKING:
     from kschedctl.questions.cluster import Cluster
@@ -36,38 +36,46 @@ class SimulationFields(ChangeSetFields):
     rollout: RolloutMode
 
 
-def _option(kind: str, description: str) -> Any:
-    known = CHANGES[kind]
-    text = f"{description} Example: {known.quoted_example}"
-    return typer.Option(f"--{kind}", metavar=known.form.strip("'"), help=text, show_default=False)
+def _change_option(kind: str, description: str) -> Any:
+    change_kind = CHANGE_SYNTAXES[kind]
+    text = f"{description} Example: {change_kind.quoted_example}"
+    return typer.Option(f"--{kind}", metavar=change_kind.metavar.strip("'"), help=text, show_default=False)
 
 
 class ChangeOptions(Struct, frozen=True):
     """Cluster changes (applied in order)."""
 
-    drain: Annotated[Texts, _option("drain", "Cordon nodes and evict all their pods at once.")] = None
-    remove_node: Annotated[Texts, _option("remove-node", "Remove nodes and the pods on them.")] = None
-    cordon: Annotated[Texts, _option("cordon", "Mark nodes as unschedulable.")] = None
-    uncordon: Annotated[Texts, _option("uncordon", "Mark nodes as schedulable.")] = None
+    drain: Annotated[Texts, _change_option("drain", "Cordon nodes and evict all their pods at once.")] = None
+    remove_node: Annotated[Texts, _change_option("remove-node", "Remove nodes and the pods on them.")] = None
+    cordon: Annotated[Texts, _change_option("cordon", "Mark nodes as unschedulable.")] = None
+    uncordon: Annotated[Texts, _change_option("uncordon", "Mark nodes as schedulable.")] = None
     fail_domain: Annotated[
-        Texts, _option("fail-domain", "Fail all nodes with this label (see --fail-mode).")
+        Texts, _change_option("fail-domain", "Fail all nodes with this label (see --fail-mode).")
     ] = None
     add_node: Annotated[
-        Texts, _option("add-node", "Add N copies of each node in a file, or of an existing node.")
+        Texts, _change_option("add-node", "Add N copies of each node in a file, or of an existing node.")
     ] = None
-    scale: Annotated[Texts, _option("scale", "Set the replica count of a workload.")] = None
+    scale: Annotated[Texts, _change_option("scale", "Set the replica count of a workload.")] = None
     replicas: Annotated[
         Texts,
-        _option("replicas", "Scale every workload that has an HPA or a KEDA ScaledObject to this bound."),
+        _change_option(
+            "replicas", "Scale every workload that has an HPA or a KEDA ScaledObject to this bound."
+        ),
     ] = None
     priority: Annotated[
-        Texts, _option("priority", "Change the priority of a pod or a workload's pods in place.")
+        Texts, _change_option("priority", "Change the priority of a pod or a workload's pods in place.")
     ] = None
-    delete: Annotated[Texts, _option("delete", "Delete an object and, for a workload, its pods.")] = None
-    taint: Annotated[Texts, _option("taint", "Add a node taint, or remove it with a trailing -.")] = None
-    label: Annotated[Texts, _option("label", "Set a node label, or remove it with a trailing -.")] = None
+    delete: Annotated[Texts, _change_option("delete", "Delete an object and, for a workload, its pods.")] = (
+        None
+    )
+    taint: Annotated[Texts, _change_option("taint", "Add a node taint, or remove it with a trailing -.")] = (
+        None
+    )
+    label: Annotated[Texts, _change_option("label", "Set a node label, or remove it with a trailing -.")] = (
+        None
+    )
     patch: Annotated[
-        Texts, _option("patch", "Apply JSON merge patches, matched by kind and metadata.name.")
+        Texts, _change_option("patch", "Apply JSON merge patches, matched by kind and metadata.name.")
     ] = None
     fail_mode: Annotated[
         FailMode,
@@ -84,12 +92,16 @@ class ChangeOptions(Struct, frozen=True):
         ),
     ] = RolloutMode.ROLLING
 
-    def texts(self, order: Sequence[str]) -> list[tuple[str, str]]:
+    def ordered_values(self, order: Sequence[str]) -> list[tuple[str, str]]:
         """Return each change's kind and value in command-line order."""
-        lists = {name: getattr(self, name) or [] for name in self.__struct_fields__ if _kind(name) in CHANGES}
-        return [(_kind(name), text) for name, text in in_order(lists, order)]
+        lists = {
+            name: getattr(self, name) or []
+            for name in self.__struct_fields__
+            if _change_kind(name) in CHANGE_SYNTAXES
+        }
+        return [(_change_kind(name), text) for name, text in interleave_values(lists, order)]
 
-    def parse(self, texts: Sequence[tuple[str, str]], namespace: str | None = None) -> list[Change]:
+    def parse(self, change_args: Sequence[tuple[str, str]], namespace: str | None = None) -> list[Change]:
         """Parse the changes, using `namespace` for references that have none.
 
         Raises:
@@ -99,13 +111,13 @@ class ChangeOptions(Struct, frozen=True):
         from kschedctl.whatif.changes.change_text import parse_change
 
         context = self._context(namespace)
-        return [change for kind, text in texts for change in parse_change(kind, text, context)]
+        return [change for kind, text in change_args for change in parse_change(kind, text, context)]
 
-    def change_texts(self, texts: Sequence[tuple[str, str]]) -> list[str]:
+    def change_texts(self, change_args: Sequence[tuple[str, str]]) -> list[str]:
         """Describe the changes for the report."""
-        from kschedctl.whatif.changes.change_text import told_change
+        from kschedctl.whatif.changes.change_text import describe_change_argument
 
-        return [told_change(kind, text, self._context(None)) for kind, text in texts]
+        return [describe_change_argument(kind, text, self._context(None)) for kind, text in change_args]
 
     def change_set(
         self, texts: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
@@ -130,7 +142,7 @@ class ChangeOptions(Struct, frozen=True):
         return ChangeContext(fail_mode=self.fail_mode, rollout=self.rollout, namespace=namespace)
 
 
-def _kind(field: str) -> str:
+def _change_kind(field: str) -> str:
     return field.replace("_", "-")
 
 
@@ -141,14 +153,14 @@ class PreparedChanges(Struct, frozen=True):
     texts: Sequence[tuple[str, str]]
 
     @classmethod
-    def of(cls, options: ChangeOptions, order: Sequence[str]) -> PreparedChanges:
+    def from_options(cls, options: ChangeOptions, order: Sequence[str]) -> PreparedChanges:
         """Collect the changes in command-line order."""
-        return cls(options, options.texts(order))
+        return cls(options, options.ordered_values(order))
 
-    def made_in(self, cluster: Cluster, namespace: str | None, *, candidates: bool = False) -> Cluster:
+    def apply_to(self, cluster: Cluster, namespace: str | None, *, has_manifests: bool = False) -> Cluster:
         """Return the cluster with the changes applied.
 
-        Set `candidates` if manifests are read later, because a change may name an object in them.
+        Set `has_manifests` if manifests are read later, because a change may name an object in them.
 
         Raises:
             UsageError: A value is malformed or names an object that does not exist.
@@ -156,7 +168,9 @@ class PreparedChanges(Struct, frozen=True):
         """
         if not self.texts:
             return cluster
-        from kschedctl.questions.changed import changed
+        from kschedctl.questions.apply_changes import with_changes_applied
 
-        made = self.options.parse(self.texts, namespace)
-        return changed(cluster, made, self.options.change_texts(self.texts), candidates=candidates)
+        changes = self.options.parse(self.texts, namespace)
+        return with_changes_applied(
+            cluster, changes, self.options.change_texts(self.texts), may_target_manifests=has_manifests
+        )

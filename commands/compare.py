@@ -11,19 +11,26 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
 from .errors import ExitCode
-from .option_groups import grouped
-from .options import CandidateOptions, ClusterOptions, LetPreempt, ReportOptions, SchedulerOptions, formats
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
+from .options import (
+    AllowPreemption,
+    ClusterOptions,
+    ManifestOptions,
+    ReportOptions,
+    SchedulerOptions,
+    output_formats,
+)
 
 if TYPE_CHECKING:
     pass
 
-WRITERS = CATALOGUE["SideBySide"].writers
+WRITERS = REPORT_KINDS["SideBySide"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -35,7 +42,7 @@ kschedctl compare release/ --drain n4 --fail-on-change
 """
 
 
-class OtherSide(Struct, frozen=True):
+class SecondRunOptions(Struct, frozen=True):
     """Options for the second run."""
 
     to_cluster: Annotated[
@@ -70,11 +77,11 @@ class OtherSide(Struct, frozen=True):
         typer.Option("--to-feature-gates", metavar="A=true,B=false", help="Feature gates to compare with."),
     ] = ""
 
-    def cluster_like(self, first: ClusterOptions) -> ClusterOptions:
+    def cluster_options(self, first: ClusterOptions) -> ClusterOptions:
         """Return the cluster options of the second run."""
         return replace(first, cluster=self.to_cluster) if self.to_cluster else first
 
-    def scheduler_like(self, first: SchedulerOptions) -> SchedulerOptions:
+    def scheduler_options(self, first: SchedulerOptions) -> SchedulerOptions:
         """Return the scheduler options of the second run."""
         return replace(
             first,
@@ -102,16 +109,16 @@ class OtherSide(Struct, frozen=True):
         return ", ".join(parts)
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def compare(
     context: typer.Context,
-    other: OtherSide,
-    candidates: CandidateOptions,
+    second_run: SecondRunOptions,
+    candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     manifests: Annotated[
         list[str] | None,
         typer.Argument(metavar="[FILE]...", help="Manifests to apply in both runs.", show_default=False),
@@ -119,7 +126,7 @@ def compare(
     anew: Annotated[
         bool, typer.Option("--anew", help="Also reschedule running pods in both runs, in order of age.")
     ] = False,
-    preemption: LetPreempt = True,
+    preemption: AllowPreemption = True,
     fail_on_change: Annotated[
         bool, typer.Option("--fail-on-change", help="Exit with code 1 if any pod's result differs.")
     ] = False,
@@ -132,36 +139,41 @@ def compare(
     or no verdict.
     """
     from kschedctl.questions.compare import ComparisonQuestion
-    from kschedctl.questions.compare import compare as ask
+    from kschedctl.questions.compare import compare as run_request
 
     from .inputs import load_cluster
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
 
     write = writer_for(WRITERS, report.output)
-    texts = changes.texts(option_order(context))
+    change_args = changes.ordered_values(option_order(context))
     paths = candidates.paths(manifests)
-    labels = ("now", other.label(changed=bool(texts)))
-    with progressing(report) as observer:
+    labels = ("now", second_run.label(changed=bool(change_args)))
+    with progress_observer(report) as observer:
         first = load_cluster(
-            cluster, scheduler, observer, beside=paths, namespace=candidates.namespace, allowed=report.allowed
-        )
-        second = load_cluster(
-            other.cluster_like(cluster),
-            other.scheduler_like(scheduler),
+            cluster,
+            scheduler,
             observer,
-            beside=[*paths, *(other.to_cluster or ())],
+            other_paths=paths,
             namespace=candidates.namespace,
             allowed=report.allowed,
         )
-        question = ComparisonQuestion(
-            **changes.simulation(texts, paths, candidates.namespace),
+        second = load_cluster(
+            second_run.cluster_options(cluster),
+            second_run.scheduler_options(scheduler),
+            observer,
+            other_paths=[*paths, *(second_run.to_cluster or ())],
+            namespace=candidates.namespace,
+            allowed=report.allowed,
+        )
+        request = ComparisonQuestion(
+            **changes.simulation(change_args, paths, candidates.namespace),
             labels=labels,
             anew=anew,
             preemption=preemption,
         )
         stdin = sys.stdin.buffer.read() if "-" in paths else b""
-        answer = ask(first, second, question, stdin=stdin, observer=observer)
-    emit_pieces(write([answer], look_of(report)), report)
-    code = exit_code(answer, report)
-    return ExitCode.NO if code is ExitCode.YES and fail_on_change and not answer.same else code
+        result = run_request(first, second, request, stdin=stdin, observer=observer)
+    emit_chunks(write([result], display_options(report)), report)
+    code = exit_code(result, report)
+    return ExitCode.NO if code is ExitCode.YES and fail_on_change and not result.same else code

@@ -8,12 +8,12 @@ from typing import Annotated, Final
 
 import typer
 
+from .base_command import HELP_SETTINGS, PROGRAM, KubectlStyleCommand
 from .errors import ExitCode
-from .verb import HELP, PROGRAM, Verb
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
-VARIABLE: Final = "_KSCHEDCTL_COMPLETE"
+COMPLETION_VARIABLE: Final = "_KSCHEDCTL_COMPLETE"
 """Set by the scripts: the program then prints completions instead of running."""
 
 
@@ -34,7 +34,7 @@ kschedctl completion powershell >> $PROFILE
 """
 
 
-@app.command(cls=Verb, context_settings=HELP, epilog=EXAMPLES)
+@app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
 def completion(
     shell: Annotated[
         Shell,
@@ -52,7 +52,7 @@ def script(shell: Shell) -> str:
     """Return the completion script for a shell."""
     from typer.completion import get_completion_script  # type: ignore[attr-defined]
 
-    return str(get_completion_script(prog_name=PROGRAM, complete_var=VARIABLE, shell=shell))
+    return str(get_completion_script(prog_name=PROGRAM, complete_var=COMPLETION_VARIABLE, shell=shell))
 
 
 def register_shells() -> None:

@@ -11,36 +11,36 @@ from msgspec import Struct
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.framework.versions import DEFAULT
-from kschedctl.writers.catalogue import CATALOGUE
 from kschedctl.writers.formats import Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS, KubectlStyleCommand, KubectlStyleGroup
 from .errors import ExitCode
-from .messages import say
-from .option_groups import grouped
+from .messages import print_stderr
+from .option_groups import expand_option_groups
 from .options import (
-    DataOptions,
     FeatureGates,
+    HtmlOutputOptions,
     IgnoreUnknownPlugins,
     KubernetesVersion,
-    PageOptions,
+    OutputOptions,
     Plugins,
-    ShownOptions,
-    TranslatedOptions,
-    formats,
+    TranslateOutputOptions,
+    ViewOutputOptions,
+    output_formats,
 )
-from .verb import HELP, Verb, VerbGroup
 
 if TYPE_CHECKING:
     from kschedctl.framework.configuration import SchedulerConfiguration
 
-WRITERS = CATALOGUE["ConfigurationVerdict"].writers
+WRITERS = REPORT_KINDS["ConfigurationVerdict"].writers
 
 app = typer.Typer(
     rich_markup_mode=None,
     pretty_exceptions_enable=False,
     add_completion=False,
-    cls=VerbGroup,
-    context_settings=HELP,
+    cls=KubectlStyleGroup,
+    context_settings=HELP_SETTINGS,
     help="View, validate or translate a kube-scheduler configuration.",
 )
 
@@ -91,31 +91,33 @@ kschedctl config translate policy-configmap.yaml -o json
 """
 
 
-@app.command(cls=Verb, epilog=VIEW_EXAMPLES)
-@grouped
-def view(options: ConfigurationOptions, shown: ShownOptions, file: File = None) -> int:
+@app.command(cls=KubectlStyleCommand, epilog=VIEW_EXAMPLES)
+@expand_option_groups
+def view(options: ConfigurationOptions, output_options: ViewOutputOptions, file: File = None) -> int:
     """Show the effective plugins, weights and arguments at each extension point.
 
     The YAML and JSON output is itself an equivalent configuration.
     """
     from kschedctl.writers import configuration as write
 
-    from .output import emit, look_of
+    from .output import display_options, emit
 
-    found = _configuration(file, options)
-    if shown.output is Format.YAML:
-        emit(write.configuration_yaml(found))
-    elif shown.output is Format.JSON:
-        emit(write.configuration_json(found))
+    effective_config = _load_configuration(file, options)
+    if output_options.output is Format.YAML:
+        emit(write.configuration_yaml(effective_config))
+    elif output_options.output is Format.JSON:
+        emit(write.configuration_json(effective_config))
     else:
-        emit(write.configuration_table(found, look_of(DataOptions())))
+        emit(write.configuration_table(effective_config, display_options(OutputOptions())))
     return ExitCode.YES
 
 
-@app.command(cls=Verb, epilog=VALIDATE_EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, epilog=VALIDATE_EXAMPLES)
+@expand_option_groups
 def validate(
-    options: ConfigurationOptions, report: Annotated[PageOptions, formats(WRITERS)], file: File = None
+    options: ConfigurationOptions,
+    report: Annotated[HtmlOutputOptions, output_formats(WRITERS)],
+    file: File = None,
 ) -> int:
     """Check whether kube-scheduler would start with a configuration.
 
@@ -123,21 +125,21 @@ def validate(
 
     Exit codes: 0 valid, 1 invalid, 2 the file could not be read.
     """
-    from kschedctl.reports.config.model import refusal, verdict_on
+    from kschedctl.reports.config.model import accepted_config_report, rejected_config_report
 
-    from .output import emit_pieces, look_of, writer_for
+    from .output import display_options, emit_chunks, writer_for
 
     try:
-        verdict = verdict_on(_configuration(file, options))
+        verdict = accepted_config_report(_load_configuration(file, options))
     except ConfigurationError as error:
-        verdict = refusal(file, options.kubernetes_version or str(DEFAULT), error)
-    emit_pieces(writer_for(WRITERS, report.output)([verdict], look_of(report)), report)
+        verdict = rejected_config_report(file, options.kubernetes_version or str(DEFAULT), error)
+    emit_chunks(writer_for(WRITERS, report.output)([verdict], display_options(report)), report)
     return ExitCode.YES if verdict.valid else ExitCode.NO
 
 
-@app.command(cls=Verb, epilog=TRANSLATE_EXAMPLES)
-@grouped
-def translate(options: VersionOptions, shown: TranslatedOptions, file: LegacyFile) -> int:
+@app.command(cls=KubectlStyleCommand, epilog=TRANSLATE_EXAMPLES)
+@expand_option_groups
+def translate(options: VersionOptions, output_options: TranslateOutputOptions, file: LegacyFile) -> int:
     """Convert a legacy scheduler configuration to the v1 API.
 
     FILE is a Policy (Kubernetes 1.22 and earlier), a ConfigMap with a Policy in policy.cfg, or a v1beta1 to
@@ -147,35 +149,35 @@ def translate(options: VersionOptions, shown: TranslatedOptions, file: LegacyFil
     Exit codes: 0 fully converted, 1 a setting has no equivalent, 2 the file could not be read.
     """
     from kschedctl.framework.versions import parse_feature_gates
-    from kschedctl.questions.translate import translation_of
+    from kschedctl.questions.translate_config import translation_of
     from kschedctl.writers import configuration as write
 
     from .output import emit
 
-    found = translation_of(
+    translation = translation_of(
         file,
         version=options.kubernetes_version,
         gates=parse_feature_gates(options.feature_gates),
         stdin=sys.stdin.buffer,
     )
-    if shown.output is Format.YAML:
-        emit(write.translation_yaml(found))
+    if output_options.output is Format.YAML:
+        emit(write.translation_yaml(translation))
     else:
-        for line in found.lost:
-            say(line, "no equivalent")
-        emit(write.translation_json(found))
-    return ExitCode.NO if found.lost else ExitCode.YES
+        for line in translation.lost:
+            print_stderr(line, "no equivalent")
+        emit(write.translation_json(translation))
+    return ExitCode.NO if translation.lost else ExitCode.YES
 
 
-def _configuration(file: str | None, options: ConfigurationOptions) -> SchedulerConfiguration:
-    from .inputs import written_of
+def _load_configuration(file: str | None, options: ConfigurationOptions) -> SchedulerConfiguration:
+    from .inputs import read_scheduler_config
     from .options import SchedulerOptions
 
-    options_of_file = SchedulerOptions(
+    scheduler_options = SchedulerOptions(
         scheduler_config=Path(file) if file else None,
         kubernetes_version=options.kubernetes_version,
         feature_gates=options.feature_gates,
         plugin=options.plugin,
         ignore_unknown_plugins=options.ignore_unknown_plugins,
     )
-    return written_of(options_of_file).configuration()
+    return read_scheduler_config(scheduler_options).configuration()

@@ -11,19 +11,19 @@ import typer
 
 from kschedctl.errors import UsageError
 from kschedctl.safe_text import safe_json
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS, KubectlStyleCommand
 from .errors import ExitCode
-from .messages import say
-from .option_groups import grouped
-from .options import DataOptions, formats
-from .verb import HELP, Verb
+from .messages import print_stderr
+from .option_groups import expand_option_groups
+from .options import OutputOptions, output_formats
 
 if TYPE_CHECKING:
+    from kschedctl.conformance.agreement import Agreement
     from kschedctl.conformance.golden_files import GoldenFile
-    from kschedctl.conformance.report import Agreement
 
-WRITERS = CATALOGUE["ConformanceReport"].writers
+WRITERS = REPORT_KINDS["ConformanceReport"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -35,10 +35,10 @@ kschedctl conformance cases.jsonl.gz --emit > results.jsonl
 """
 
 
-@app.command(cls=Verb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def conformance(
-    report: Annotated[DataOptions, formats(WRITERS)],
+    report: Annotated[OutputOptions, output_formats(WRITERS)],
     files: Annotated[
         list[str] | None,
         typer.Argument(
@@ -68,41 +68,41 @@ def conformance(
 
     Exit codes: 0 at least --min percent agree, 1 fewer agree, 2 error.
     """
-    from kschedctl.conformance.golden_files import SHIPPED, SHIPPED_KARPENTER, golden_files
+    from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR, BUNDLED_KARPENTER_CASES, golden_files
 
-    from .output import emit_pieces, look_of, writer_for
+    from .output import display_options, emit_chunks, writer_for
 
-    found = golden_files(files or [str(SHIPPED), str(SHIPPED_KARPENTER)])
+    case_files = golden_files(files or [str(BUNDLED_GOLDEN_DIR), str(BUNDLED_KARPENTER_CASES)])
     if emit:
-        _emit(found)
+        _emit_results(case_files)
         return ExitCode.YES
-    agreement = _agreement(found)
+    agreement = _measure_agreement(case_files)
     if not agreement.total.pods:
         raise UsageError(
             "the files contain no case with golden results", hint="Use --emit to run cases without comparing."
         )
-    emit_pieces(writer_for(WRITERS, report.output)([agreement.report(show)], look_of(report)), report)
+    emit_chunks(writer_for(WRITERS, report.output)([agreement.report(show)], display_options(report)), report)
     return ExitCode.YES if agreement.total.percent >= minimum else ExitCode.NO
 
 
-def _agreement(files: Sequence[GoldenFile]) -> Agreement:
-    from kschedctl.conformance.answer import answers
-    from kschedctl.conformance.report import Agreement
+def _measure_agreement(files: Sequence[GoldenFile]) -> Agreement:
+    from kschedctl.conformance.agreement import Agreement
+    from kschedctl.conformance.case_result import replay_cases
 
     agreement = Agreement()
     for file in files:
-        for answer in answers(file, sys.stdin.buffer):
-            agreement.add(file.category, answer)
+        for result in replay_cases(file, sys.stdin.buffer):
+            agreement.add(file.category, result)
     return agreement
 
 
-def _emit(files: Sequence[GoldenFile]) -> None:
-    from kschedctl.conformance.answer import answers
+def _emit_results(files: Sequence[GoldenFile]) -> None:
+    from kschedctl.conformance.case_result import replay_cases
 
     from .output import emit as write
 
     for file in files:
-        for answer in answers(file, sys.stdin.buffer):
-            write(safe_json(json.dumps(answer.output, ensure_ascii=False)))
-            if answer.failure is not None:
-                say(f"{answer.case.name}: {answer.failure}: {answer.reason}")
+        for result in replay_cases(file, sys.stdin.buffer):
+            write(safe_json(json.dumps(result.output, ensure_ascii=False)))
+            if result.failure is not None:
+                print_stderr(f"{result.case.name}: {result.failure}: {result.reason}")

@@ -8,25 +8,25 @@ import typer
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import EffectsModel
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
-from .option_groups import grouped
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
+    AllowPreemption,
     ClusterOptions,
     Effects,
-    LetPreempt,
     Namespace,
     ReportOptions,
     SchedulerOptions,
     Timeline,
     TimingOptions,
-    formats,
+    output_formats,
 )
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
 
-WRITERS = CATALOGUE["Drain"].writers
+WRITERS = REPORT_KINDS["Drain"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -39,14 +39,14 @@ kschedctl drain -l pool=user -c prod.json.gz --replace --max-surge 33%
 """
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def drain(
     context: typer.Context,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     nodes: Annotated[
         list[str] | None,
@@ -106,7 +106,7 @@ def drain(
         ),
     ] = 0,
     chunk_size: Annotated[int, typer.Option("--chunk-size", hidden=True)] = 500,
-    preemption: LetPreempt = True,
+    preemption: AllowPreemption = True,
     effects: Effects = EffectsModel.IN_FLIGHT,
     timeline: Timeline = False,
     always: Annotated[
@@ -129,13 +129,13 @@ def drain(
     pending, 2 error or no verdict.
     """
     from kschedctl.questions.drain import DrainQuestion
-    from kschedctl.questions.drain import drain as ask
+    from kschedctl.questions.drain import drain as run_request
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
     from .inputs import load_cluster
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
-    from .timings import measuring
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
+    from .timings import collect_timings
 
     targets = [*(nodes or []), *(selector or [])]
     if not targets:
@@ -144,12 +144,12 @@ def drain(
         raise UsageError("--max-surge and --max-unavailable require --replace")
     upgrade = UpgradeSettings(max_surge, max_unavailable) if replace else None
     write = writer_for(WRITERS, report.output)
-    texts = changes.texts(option_order(context))
-    with measuring(timing) as timings, progressing(report) as observer:
+    change_args = changes.ordered_values(option_order(context))
+    with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed)
-        question = DrainQuestion(
+        request = DrainQuestion(
             nodes=targets,
-            **changes.simulation(texts, (), namespace),
+            **changes.simulation(change_args, (), namespace),
             force=force,
             preemption=preemption,
             effects=effects,
@@ -161,6 +161,6 @@ def drain(
             skip_wait_for_delete_timeout=skip_wait,
             upgrade=upgrade,
         )
-        answer = ask(loaded, question, observer=observer)
-    emit_pieces(write([answer], look_of(report)), report)
-    return exit_code(answer, report)
+        result = run_request(loaded, request, observer=observer)
+    emit_chunks(write([result], display_options(report)), report)
+    return exit_code(result, report)

@@ -11,7 +11,7 @@ import typer
 
 from kschedctl.errors import InputErrors, KschedError, PluginError
 
-from .messages import say
+from .messages import print_stderr
 
 
 class ExitCode(IntEnum):
@@ -23,8 +23,8 @@ class ExitCode(IntEnum):
     INTERRUPTED = 130
 
 
-_MOST_PROBLEMS = 50
-_NEEDED_BY_FEW: Final = {
+_MAX_PROBLEMS = 50
+_OPTIONAL_LIBRARIES: Final = {
     "cronsim": "evaluating the schedule of a NodePool budget",
     "jsonschema": "reading a scenario, a catalogue or a sweep",
     "kubernetes": "reading a live cluster",
@@ -33,7 +33,7 @@ _NEEDED_BY_FEW: Final = {
 """Lazily imported libraries, and the feature that needs each."""
 
 
-def guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
+def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
     """Run a command and return its exit code, reporting any exception on stderr.
 
     Tracebacks are printed only if `arguments` contains `--debug`.
@@ -60,43 +60,45 @@ def guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
 
 def _report(error: KschedError) -> None:
     problems: Sequence[KschedError] = error.problems if isinstance(error, InputErrors) else (error,)
-    for problem in problems[:_MOST_PROBLEMS]:
-        say(str(problem), "error")
+    for problem in problems[:_MAX_PROBLEMS]:
+        print_stderr(str(problem), "error")
         if problem.hint:
-            say(problem.hint, "hint")
-    if (left := len(problems) - _MOST_PROBLEMS) > 0:
-        say(f"{left} more problems in the input", "error")
+            print_stderr(problem.hint, "hint")
+    if (omitted_count := len(problems) - _MAX_PROBLEMS) > 0:
+        print_stderr(f"{omitted_count} more problems in the input", "error")
 
 
 def _report_usage(error: typer.TyperException) -> None:
     similar = getattr(error, "possibilities", None)
     text = error.message if similar else " ".join(error.format_message().split())
-    say(text[:1].lower() + text[1:].removesuffix("."), "error")
+    print_stderr(text[:1].lower() + text[1:].removesuffix("."), "error")
     if similar:
-        say(f"did you mean {' or '.join(similar)}?", "hint")
+        print_stderr(f"did you mean {' or '.join(similar)}?", "hint")
     context = getattr(error, "ctx", None)
     if context is not None:
-        say(f"see {context.command_path} --help", "hint")
+        print_stderr(f"see {context.command_path} --help", "hint")
 
 
 def _report_missing(error: ModuleNotFoundError) -> bool:
     """Report a missing lazily imported library. Return False for any other module."""
     library = (error.name or "").partition(".")[0]
-    if library not in _NEEDED_BY_FEW:
+    if library not in _OPTIONAL_LIBRARIES:
         return False
-    say(f"{_NEEDED_BY_FEW[library]} needs the library {library}, which is not installed", "error")
-    say(f"pip install {library}", "hint")
+    print_stderr(
+        f"{_OPTIONAL_LIBRARIES[library]} needs the library {library}, which is not installed", "error"
+    )
+    print_stderr(f"pip install {library}", "hint")
     return True
 
 
 def _report_internal(error: Exception, *, debug: bool) -> None:
     if debug:
         traceback.print_exc()
-    say(f"internal error: {type(error).__name__}: {error}", "error")
-    rest = "please report it" if debug else "please report it with the output of --debug"
-    say(f"this is a bug in kschedctl, not in your input; {rest}", "hint")
+    print_stderr(f"internal error: {type(error).__name__}: {error}", "error")
+    report_hint = "please report it" if debug else "please report it with the output of --debug"
+    print_stderr(f"this is a bug in kschedctl, not in your input; {report_hint}", "hint")
 
 
 def _interrupted() -> int:
-    say("interrupted")
+    print_stderr("interrupted")
     return ExitCode.INTERRUPTED

@@ -12,26 +12,26 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions, PreparedChanges
-from .option_groups import grouped
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
-    CandidateOptions,
     ClusterOptions,
+    ManifestOptions,
     PodSelector,
     ReportOptions,
     SchedulerOptions,
     TimingOptions,
-    formats,
+    output_formats,
 )
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
 
 if TYPE_CHECKING:
-    from kschedctl.questions.nodes import NodesAskedAbout
+    from kschedctl.questions.node_details import NodeDetailSelection
 
-WRITERS = CATALOGUE["Explanation"].writers
+WRITERS = REPORT_KINDS["Explanation"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -64,19 +64,19 @@ class NodeOptions(Struct, frozen=True):
         ),
     ] = ""
 
-    def asked(self) -> NodesAskedAbout | None:
+    def selected_nodes(self) -> NodeDetailSelection | None:
         """Return the nodes to report in detail, or None if there are none."""
-        from kschedctl.questions.nodes import NodesAskedAbout
+        from kschedctl.questions.node_details import NodeDetailSelection
 
         patterns = self.node or ()
         if not self.versus:
-            return NodesAskedAbout(patterns) if patterns else None
+            return NodeDetailSelection(patterns) if patterns else None
         first, comma, second = self.versus.partition(",")
         if not comma or not first or not second:
             raise UsageError(
                 f"--versus expects two node names, got {self.versus!r}", hint="Use --versus A,B."
             )
-        return NodesAskedAbout(patterns, (first.strip(), second.strip()))
+        return NodeDetailSelection(patterns, (first.strip(), second.strip()))
 
 
 class SuggestionOptions(Struct, frozen=True):
@@ -98,25 +98,27 @@ class SuggestionOptions(Struct, frozen=True):
         ),
     ] = None
 
-    def table(self) -> Mapping[str, float]:
+    def fix_costs(self) -> Mapping[str, float]:
         """Return the cost of each kind of fix, from `--costs` or the defaults."""
-        from kschedctl.advice.costs import COSTS, costs_of
+        from kschedctl.advice.costs import COSTS, parse_costs
         from kschedctl.sources.document import load_document
 
-        return COSTS if self.costs is None else costs_of(load_document(str(self.costs)).data, str(self.costs))
+        return (
+            COSTS if self.costs is None else parse_costs(load_document(str(self.costs)).data, str(self.costs))
+        )
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def explain(
     context: typer.Context,
-    why_not: NodeOptions,
+    node_options: NodeOptions,
     suggestions: SuggestionOptions,
-    candidates: CandidateOptions,
+    candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     pods: Annotated[
         list[str] | None,
@@ -136,29 +138,29 @@ def explain(
 
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error or no verdict.
     """
-    from kschedctl.advice.limits import FULL, brief_for
-    from kschedctl.questions.explain import explain_question
-    from kschedctl.questions.scheduler import versions_in
-    from kschedctl.reports.explain.overview import explained
+    from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
+    from kschedctl.questions.explain import explain_request
+    from kschedctl.questions.scheduler import parse_version_pair
+    from kschedctl.reports.explain.pending_overview import explain_headline
 
     from .output import observer_for, writer_for
-    from .pod_arguments import asked_for, tell
-    from .timings import measuring
+    from .pod_selection import print_pod_results, select_pods
+    from .timings import collect_timings
 
     observer = observer_for(report)
-    prepared = PreparedChanges.of(changes, option_order(context))
-    if (versions := versions_in(scheduler.kubernetes_version)) is not None:
-        from .pod_arguments import asked_in_versions
-        from .versions import tell_of_versions
+    prepared = PreparedChanges.from_options(changes, option_order(context))
+    if (versions := parse_version_pair(scheduler.kubernetes_version)) is not None:
+        from .pod_selection import explain_with_versions
+        from .versions import print_version_comparison
 
-        answers_of_both = asked_in_versions(
+        version_results = explain_with_versions(
             pods or [], candidates, cluster, scheduler, versions, observer, prepared, selector, report.allowed
         )
-        return tell_of_versions(answers_of_both, report)
+        return print_version_comparison(version_results, report)
     write = writer_for(WRITERS, report.output)
-    costs, nodes = suggestions.table(), why_not.asked()
-    with measuring(timing) as timings:
-        found = asked_for(
+    costs, nodes = suggestions.fix_costs(), node_options.selected_nodes()
+    with collect_timings(timing) as timings:
+        selection = select_pods(
             pods or [],
             candidates,
             cluster,
@@ -171,15 +173,19 @@ def explain(
             with_not_started=True,
             allowed=report.allowed,
         )
-        count = found.question[0].cluster.session.cluster.nodes.count if found.question else 0
-        limits = FULL if suggestions.suggest else brief_for(len(found.question), count)
-        answers = found.answers(
+        node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
+        limits = (
+            FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)
+        )
+        results = selection.evaluate(
             partial(
-                explain_question,
-                suggest=limits,
-                costs=costs,
-                nodes=nodes,
-                rooms=report.tells_nodes and not found.pending,
+                explain_request,
+                search_limits=limits,
+                fix_costs=costs,
+                detail_nodes=nodes,
+                with_node_capacities=report.includes_node_details and not selection.pending,
             )
         )
-        return tell(found, chain(answers, found.not_started), write, explained, report)
+        return print_pod_results(
+            selection, chain(results, selection.not_started), write, explain_headline, report
+        )

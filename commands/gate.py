@@ -12,28 +12,28 @@ import typer
 
 from kschedctl.errors import UsageError
 from kschedctl.parallel import Workers
-from kschedctl.writers.catalogue import CATALOGUE
-from kschedctl.writers.formats import Format, Look
+from kschedctl.writers.formats import DisplayOptions, Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
-from .option_groups import grouped
+from .base_command import HELP_SETTINGS, KubectlStyleCommand
+from .option_groups import expand_option_groups
 from .options import (
-    FOLDER_VARIABLE,
-    CandidateOptions,
+    JOBLIB_FOLDER_VARIABLE,
     ClusterOptions,
     Filename,
     IgnorePending,
     Kustomize,
+    ManifestOptions,
     Recursive,
     ReportOptions,
     SchedulerOptions,
-    formats,
+    output_formats,
 )
-from .verb import HELP, Verb
 
 if TYPE_CHECKING:
     from kschedctl.questions.cluster import Cluster
 
-WRITERS = CATALOGUE["Gate"].writers
+WRITERS = REPORT_KINDS["Gate"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -45,12 +45,12 @@ helm template shop | kschedctl gate scenario.yaml -f -
 """
 
 
-@app.command(cls=Verb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def gate(
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     files: Annotated[list[str], typer.Argument(metavar="FILE...", help="Scenario files, or - for stdin.")],
     filename: Filename = None,
     kustomize: Kustomize = None,
@@ -87,20 +87,23 @@ def gate(
     from kschedctl.questions.gate import gate as run_gate
 
     from .inputs import check_stdin, load_cluster, scheduling_options
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
 
     write = writer_for(WRITERS, report.output)
-    outputs = [(writer_for(WRITERS, wanted), path) for wanted, path in map(_output, output_file or [])]
-    manifests = CandidateOptions(filename, kustomize, recursive).paths()
+    outputs = [
+        (writer_for(WRITERS, output_format), path)
+        for output_format, path in map(_parse_output_file, output_file or [])
+    ]
+    manifests = ManifestOptions(filename, kustomize, recursive).paths()
     check_stdin(cluster, scheduler, [*files, *manifests])
-    with progressing(report) as observer:
+    with progress_observer(report) as observer:
 
         def load(paths: tuple[str, ...]) -> Cluster:
-            given = ClusterOptions([Path(path) for path in paths]) if paths else cluster
-            return load_cluster(given, scheduler, observer, allowed=report.allowed)
+            cluster_options = ClusterOptions([Path(path) for path in paths]) if paths else cluster
+            return load_cluster(cluster_options, scheduler, observer, allowed=report.allowed)
 
-        answer = run_gate(
+        result = run_gate(
             files,
             load,
             scheduling_options(scheduler),
@@ -108,15 +111,20 @@ def gate(
             ignore_pending=ignore_pending,
             stdin=sys.stdin.buffer,
             observer=observer,
-            workers=Workers(jobs, folder=os.environ.get(FOLDER_VARIABLE, "")),
+            workers=Workers(jobs, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, "")),
         )
-    for to_file, path in outputs:
-        _write(path, to_file([answer], Look(width=120, allowed_caveats=look_of(report).allowed_caveats)))
-    emit_pieces(write([answer], look_of(report)), report)
-    return exit_code(answer, report)
+    for file_writer, path in outputs:
+        _write(
+            path,
+            file_writer(
+                [result], DisplayOptions(width=120, allowed_caveats=display_options(report).allowed_caveats)
+            ),
+        )
+    emit_chunks(write([result], display_options(report)), report)
+    return exit_code(result, report)
 
 
-def _output(text: str) -> tuple[Format, Path]:
+def _parse_output_file(text: str) -> tuple[Format, Path]:
     name, equals, path = text.partition("=")
     if not equals or not path or name not in list(Format):
         raise UsageError(
@@ -127,7 +135,7 @@ def _output(text: str) -> tuple[Format, Path]:
 
 
 def _write(path: Path, pieces: Iterable[str]) -> None:
-    from kschedctl.sources.atomic import replacing
+    from kschedctl.sources.atomic_write import open_atomic
 
-    with replacing(str(path)) as file:
+    with open_atomic(str(path)) as file:
         file.write("".join(pieces).encode())

@@ -15,21 +15,21 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
 from kschedctl.errors import ClusterError, UsageError
-from kschedctl.extenders.call import Transport
+from kschedctl.extenders.transport import Transport
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.versions import parse_feature_gates
-from kschedctl.objects.kind_names import kind_named
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import Observer
-from kschedctl.plugins.outside import load_plugin
+from kschedctl.plugins.out_of_tree import load_plugin
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.scheduler import WrittenScheduler, versions_in, written_scheduler
+from kschedctl.questions.scheduler import WrittenScheduler, parse_version_pair, read_scheduler_settings
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.sources.load import Loaded, load, together
+from kschedctl.sources.load import LoadedObjects, concat_loaded, load
 from kschedctl.sources.namespacing import explicit_namespace
 
-from .messages import say
+from .messages import print_stderr
 from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def load_cluster(
     scheduler: SchedulerOptions,
     observer: Observer,
     *,
-    beside: Iterable[Path | str | None] = (),
+    other_paths: Iterable[Path | str | None] = (),
     every_failure: bool = False,
     namespace: str | None = None,
     timings: Timings | None = None,
@@ -56,7 +56,7 @@ def load_cluster(
         cluster: The cluster source.
         scheduler: The scheduler settings.
         observer: Receives progress updates.
-        beside: Other paths that the command reads, to check that stdin is used only once.
+        other_paths: Other paths that the command reads, to check that stdin is used only once.
         every_failure: Run every filter on every node instead of stopping at the first failure.
         namespace: The namespace to list if cluster-wide listing is forbidden.
         timings: Collects plugin timings.
@@ -65,23 +65,23 @@ def load_cluster(
     Raises:
         KschedError: The options conflict, or the cluster or configuration is invalid.
     """
-    if versions_in(scheduler.kubernetes_version) is not None:
+    if parse_version_pair(scheduler.kubernetes_version) is not None:
         raise UsageError(
             "this command accepts only one --kubernetes-version",
             hint="Use explain or simulate to compare two versions.",
         )
-    found = load_clusters(
+    clusters = load_clusters(
         cluster,
         scheduler,
         observer,
         [scheduler.kubernetes_version],
-        beside=beside,
+        other_paths=other_paths,
         every_failure=every_failure,
         namespace=namespace,
         timings=timings,
         allowed=allowed,
     )
-    return found[0]
+    return clusters[0]
 
 
 def load_clusters(
@@ -90,58 +90,60 @@ def load_clusters(
     observer: Observer,
     versions: Sequence[str | None],
     *,
-    beside: Iterable[Path | str | None] = (),
+    other_paths: Iterable[Path | str | None] = (),
     every_failure: bool = False,
     namespace: str | None = None,
     timings: Timings | None = None,
     allowed: Sequence[str] = (),
 ) -> list[Cluster]:
     """Read the cluster once and return it with each scheduler version (see `load_cluster`)."""
-    check_stdin(cluster, scheduler, beside)
-    read = written_of(scheduler)
-    written = [replace(read, version=version) for version in versions]
-    for one in written:
-        one.check()  # reject a bad configuration before the slow cluster read
+    check_stdin(cluster, scheduler, other_paths)
+    base_config = read_scheduler_config(scheduler)
+    configs = [replace(base_config, version=version) for version in versions]
+    for item in configs:
+        item.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure), timings=timings)
-    with_autoscaling = _autoscaling(scheduler)
-    loaded, source = _load(cluster, namespace, observer, read)
-    found = [
-        with_autoscaling(Cluster.of(loaded, source, one, options)).with_allowed_caveats(*allowed)
-        for one in written
+    with_autoscaling = _autoscaling_setup(scheduler)
+    loaded, source = _load_objects(cluster, namespace, observer, base_config)
+    clusters = [
+        with_autoscaling(Cluster.of(loaded, source, item, options)).with_allowed_caveats(*allowed)
+        for item in configs
     ]
     if len(source) > len(cluster.cluster or ()) and (origin := loaded.snapshots[-1].origin):
-        found = [replace(one, live_context=origin.context or "") for one in found]
+        clusters = [replace(item, live_context=origin.context or "") for item in clusters]
     if cluster.pod_templates is not None:
         from kschedctl.sources.custom_workloads import load_pod_templates
 
         templates = load_pod_templates(str(cluster.pod_templates))
-        found = [replace(one, pod_templates=templates) for one in found]
-    return [replace(one, transport=transport_of(scheduler, one.scheduler)) for one in found]
+        clusters = [replace(item, pod_templates=templates) for item in clusters]
+    return [replace(item, transport=extender_transport(scheduler, item.scheduler)) for item in clusters]
 
 
-def cluster_maker(
+def cluster_loader(
     cluster: ClusterOptions, scheduler: SchedulerOptions, observer: Observer, allowed: Sequence[str] = ()
 ) -> Callable[[tuple[str, ...], WrittenScheduler], Cluster]:
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
-    options, with_autoscaling = scheduling_options(scheduler), _autoscaling(scheduler)
-    read: dict[tuple[str, ...], tuple[Loaded, Sequence[str]]] = {}
+    options, with_autoscaling = scheduling_options(scheduler), _autoscaling_setup(scheduler)
+    loaded_by_paths: dict[tuple[str, ...], tuple[LoadedObjects, Sequence[str]]] = {}
     transports: dict[bool, Transport | None] = {False: None}
 
-    def cluster_of(paths: tuple[str, ...], written: WrittenScheduler) -> Cluster:
-        written.check()
-        if paths not in read:
-            given = ClusterOptions([Path(path) for path in paths]) if paths else cluster
-            read[paths] = _load(given, None, observer, written)
-        found = with_autoscaling(Cluster.of(*read[paths], written, options)).with_allowed_caveats(*allowed)
-        asked = bool(found.scheduler.extenders)
-        if asked not in transports:
-            transports[asked] = transport_of(scheduler, found.scheduler)
-        return replace(found, transport=transports[asked])
+    def load_for_paths(paths: tuple[str, ...], scheduler_config: WrittenScheduler) -> Cluster:
+        scheduler_config.check()
+        if paths not in loaded_by_paths:
+            cluster_options = ClusterOptions([Path(path) for path in paths]) if paths else cluster
+            loaded_by_paths[paths] = _load_objects(cluster_options, None, observer, scheduler_config)
+        loaded_cluster = with_autoscaling(
+            Cluster.of(*loaded_by_paths[paths], scheduler_config, options)
+        ).with_allowed_caveats(*allowed)
+        has_extenders = bool(loaded_cluster.scheduler.extenders)
+        if has_extenders not in transports:
+            transports[has_extenders] = extender_transport(scheduler, loaded_cluster.scheduler)
+        return replace(loaded_cluster, transport=transports[has_extenders])
 
-    return cluster_of
+    return load_for_paths
 
 
-def _autoscaling(options: SchedulerOptions) -> Callable[[Cluster], Cluster]:
+def _autoscaling_setup(options: SchedulerOptions) -> Callable[[Cluster], Cluster]:
     """Read the autoscaler's files before the slow cluster read, and return a function that applies them."""
     instance_types = read_instance_types(options.instance_types, sys.stdin.buffer)
     node_groups = read_node_groups(options.node_groups, sys.stdin.buffer)
@@ -150,17 +152,17 @@ def _autoscaling(options: SchedulerOptions) -> Callable[[Cluster], Cluster]:
     )
 
 
-def _load(
+def _load_objects(
     cluster: ClusterOptions, namespace: str | None, observer: Observer, scheduler: WrittenScheduler
-) -> tuple[Loaded, Sequence[str]]:
+) -> tuple[LoadedObjects, Sequence[str]]:
     """Read the files, then any remaining kinds from the live cluster if one is selected."""
     paths = [str(path) for path in cluster.cluster or ()]
-    files = load(paths, stdin=sys.stdin.buffer, observer=observer) if paths else None
-    live = cluster.kubeconfig or cluster.kube_context or cluster.as_user or cluster.as_groups
-    if files is not None and not live:
-        return files, paths
-    given = frozenset(map(type, files.objects)) if files is not None else frozenset()
-    if Pod in given:
+    file_objects = load(paths, stdin=sys.stdin.buffer, observer=observer) if paths else None
+    is_live = cluster.kubeconfig or cluster.kube_context or cluster.as_user or cluster.as_groups
+    if file_objects is not None and not is_live:
+        return file_objects, paths
+    supplied_kinds = frozenset(map(type, file_objects.objects)) if file_objects is not None else frozenset()
+    if Pod in supplied_kinds:
         raise UsageError(
             "--cluster contains pods, so it cannot be combined with --kubeconfig, --context or --as",
             hint=f"With a live cluster, use it only for kinds that you cannot list, such as nodes. {CLUSTER_VARIABLE} "
@@ -168,29 +170,32 @@ def _load(
         )
     from kschedctl.live import TakeOptions, read_cluster
 
-    from .live import connected
+    from .live import connect_to_cluster
 
     try:
-        connection = connected(cluster)
+        connection = connect_to_cluster(cluster)
     except ClusterError as error:
         hint = f"{error.hint}, or read files with --cluster FILE"
         raise ClusterError(error.message, place=error.place, hint=hint) from None
     options = TakeOptions(
         timeout=cluster.timeout,
         namespace=explicit_namespace(namespace) or "",
-        given=given,
+        given=supplied_kinds,
         keep_annotations=scheduler.plugin_annotations(),
     )
-    found = read_cluster(connection, datetime.now(UTC), options, observer)
-    return together(files, found) if files is not None else found, [*paths, str(connection)]
+    live_objects = read_cluster(connection, datetime.now(UTC), options, observer)
+    return concat_loaded(file_objects, live_objects) if file_objects is not None else live_objects, [
+        *paths,
+        str(connection),
+    ]
 
 
 def check_stdin(
-    cluster: ClusterOptions, scheduler: SchedulerOptions, beside: Iterable[Path | str | None]
+    cluster: ClusterOptions, scheduler: SchedulerOptions, other_paths: Iterable[Path | str | None]
 ) -> None:
     """Raise UsageError if more than one path is `-`."""
     paths = [
-        *beside,
+        *other_paths,
         *(cluster.cluster or ()),
         scheduler.scheduler_config,
         scheduler.instance_types,
@@ -200,18 +205,20 @@ def check_stdin(
         raise UsageError("stdin (-) can be used for only one input")
 
 
-def written_of(options: SchedulerOptions) -> WrittenScheduler:
+def read_scheduler_config(options: SchedulerOptions) -> WrittenScheduler:
     """Read the scheduler configuration and load custom plugins."""
     path = options.scheduler_config
-    written = written_scheduler(
+    scheduler_config = read_scheduler_settings(
         None if path is None else str(path),
-        version=None if versions_in(options.kubernetes_version) else options.kubernetes_version,
+        version=None if parse_version_pair(options.kubernetes_version) else options.kubernetes_version,
         gates=parse_feature_gates(options.feature_gates),
         stdin=sys.stdin.buffer,
         registry=IN_TREE.with_plugins(*map(load_plugin, options.plugin or ())),
         ignore_unknown=options.ignore_unknown_plugins,
     )
-    return replace(written, platform=options.platform, learn_mutations=not options.no_learn_mutations)
+    return replace(
+        scheduler_config, platform=options.platform, learn_mutations=not options.no_learn_mutations
+    )
 
 
 def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False) -> SchedulingOptions:
@@ -224,7 +231,7 @@ def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False
     )
 
 
-def transport_of(options: SchedulerOptions, configuration: SchedulerConfiguration) -> Transport | None:
+def extender_transport(options: SchedulerOptions, configuration: SchedulerConfiguration) -> Transport | None:
     """Return the extender transport: HTTP if allowed, otherwise a recording, otherwise None.
 
     Raises:
@@ -234,22 +241,22 @@ def transport_of(options: SchedulerOptions, configuration: SchedulerConfiguratio
     recording = options.extender_recording
     if not options.allow_extenders and recording is None:
         return None
-    from kschedctl.extenders.recording import Recorded, Recorder
+    from kschedctl.extenders.recording import RecordingTransport, ReplayTransport
 
     if not options.allow_extenders:
         assert recording is not None
         if not os.path.exists(recording):
             hint = "Add --allow-extenders to call the extenders and record their responses."
             raise UsageError(f"extender recording {recording} not found", hint=hint)
-        return Recorded(recording)
-    from kschedctl.extenders.http import HttpTransport, hosts
+        return ReplayTransport(recording)
+    from kschedctl.extenders.http import HttpTransport, extender_hosts
 
     if configuration.extenders:
-        addresses = ", ".join(hosts(configuration.extenders))
-        say(f"sending pods and nodes to extenders at {addresses}")
+        addresses = ", ".join(extender_hosts(configuration.extenders))
+        print_stderr(f"sending pods and nodes to extenders at {addresses}")
     http = HttpTransport()
     atexit.register(http.close)
-    return http if recording is None else Recorder(http, recording)
+    return http if recording is None else RecordingTransport(http, recording)
 
 
 def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
@@ -258,7 +265,7 @@ def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
     kubectl's `TYPE NAME...` form becomes one `[NAMESPACE/]TYPE/NAME` reference per name.
     """
     names_only = not any(map(os.path.isfile, arguments))
-    if len(arguments) > 1 and names_only and kind_named(arguments[0]) and not os.path.exists(arguments[0]):
+    if len(arguments) > 1 and names_only and find_kind(arguments[0]) and not os.path.exists(arguments[0]):
         kind, *names = arguments
         parts = (name.rpartition("/") for name in names)
         return [], [f"{namespace}{slash}{kind}/{name}" for namespace, slash, name in parts]

@@ -10,7 +10,7 @@ from typing import Final
 from kschedctl.errors import InputError, UsageError
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RenderedManifests
 
-from .messages import say
+from .messages import print_stderr
 
 _RENDERERS: Final = {"kustomize": "build", "kubectl": "kustomize"}
 
@@ -46,7 +46,7 @@ def render(directory: str) -> RenderedManifests:
             hint="If the build needs flags such as --enable-helm, run it yourself and pipe it to -f -.",
         )
     for message in messages:
-        say(message, name)
+        print_stderr(message, name)
     manifests = RenderedManifests(KUSTOMIZE_PREFIX + directory)
     manifests.content = result.stdout
     return manifests

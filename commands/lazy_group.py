@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, cast
 import typer
 from typer.core import TyperCommand
 
-from .verb import VerbGroup
+from .base_command import KubectlStyleGroup
 
 if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
     from typer._click import Command, Context
@@ -20,20 +20,20 @@ if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name
 _build_command = cache(typer.main.get_command)
 
 
-class LazyGroup(VerbGroup):
+class LazyGroup(KubectlStyleGroup):
     """A command group that prints its help from a table of summaries, without importing the commands."""
 
-    verbs: Mapping[str, str] = {}
+    summaries: Mapping[str, str] = {}
 
     def list_commands(self, ctx: Context) -> list[str]:
         """Return the command names in table order."""
-        return list(self.verbs)
+        return list(self.summaries)
 
     def get_command(self, ctx: Context, cmd_name: str) -> Command | None:
         """Import a command on first use."""
         if cmd_name in self.commands:
             return self.commands[cmd_name]
-        if cmd_name not in self.verbs:
+        if cmd_name not in self.summaries:
             return None
         app = cast(typer.Typer, import_module(f"{__package__}.{cmd_name.replace('-', '_')}").app)
         command = _build_command(app)
@@ -43,9 +43,9 @@ class LazyGroup(VerbGroup):
 
     def shell_complete(self, ctx: Context, incomplete: str) -> list[CompletionItem]:
         """Complete command names without importing the commands."""
-        self.commands = {name: TyperCommand(name, short_help=line) for name, line in self.verbs.items()}
+        self.commands = {name: TyperCommand(name, short_help=line) for name, line in self.summaries.items()}
         return super().shell_complete(ctx, incomplete)
 
-    def line_about(self, ctx: Context, name: str) -> str:
+    def command_summary(self, ctx: Context, name: str) -> str:
         """Return the command's summary from the table."""
-        return self.verbs[name]
+        return self.summaries[name]

@@ -9,13 +9,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from .messages import say
+from .messages import print_stderr
 
 if TYPE_CHECKING:
     from kschedctl.live import Connection
 
 
-class LiveChoice(Protocol):
+class LiveClusterOptions(Protocol):
     """The options that select a live cluster."""
 
     @property
@@ -39,7 +39,7 @@ class LiveChoice(Protocol):
         """The time limit for reading the cluster, in seconds."""
 
 
-def connected(options: LiveChoice, *, quiet: bool = False) -> Connection:
+def connect_to_cluster(options: LiveClusterOptions, *, quiet: bool = False) -> Connection:
     """Connect, and print the context and server to stderr unless `quiet` is set.
 
     Raises:
@@ -59,5 +59,5 @@ def connected(options: LiveChoice, *, quiet: bool = False) -> Connection:
         environment=os.environ,
     )
     if not quiet:
-        say(f"reading {connection}")
+        print_stderr(f"reading {connection}")
     return connection

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 
-def say(text: str, label: str = "") -> None:
+def print_stderr(text: str, label: str = "") -> None:
     """Print one line to stderr, with an optional label such as `error` or `hint`.
 
     Control characters and line breaks are escaped. The text may quote user input, which could otherwise start a

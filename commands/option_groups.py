@@ -15,23 +15,25 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 from msgspec import NODEFAULT, Struct
 
 
-def grouped(verb: Callable[..., int]) -> Callable[..., int]:
+def expand_option_groups(command: Callable[..., int]) -> Callable[..., int]:
     """Expand each struct parameter of a command into one option per field."""
-    hints = get_type_hints(verb, include_extras=True)
-    groups: dict[str, Any] = {name: _bare(hint) for name, hint in hints.items() if _is_group(_bare(hint))}
+    hints = get_type_hints(command, include_extras=True)
+    groups: dict[str, Any] = {
+        name: _unannotated(hint) for name, hint in hints.items() if _is_group(_unannotated(hint))
+    }
     parameters = []
-    for name, parameter in inspect.signature(verb).parameters.items():
+    for name, parameter in inspect.signature(command).parameters.items():
         if name in groups:
-            parameters += _parameters_of(groups[name], hints[name])
+            parameters += _group_parameters(groups[name], hints[name])
         else:
             keyword_only = inspect.Parameter.KEYWORD_ONLY
             parameters.append(parameter.replace(annotation=hints[name], kind=keyword_only))
 
-    @functools.wraps(verb)
+    @functools.wraps(command)
     def call(**values: Any) -> int:
         for name, group in groups.items():
             values[name] = group(**{field: values.pop(field) for field in group.__struct_fields__})
-        return verb(**values)
+        return command(**values)
 
     call.__signature__ = inspect.Signature(parameters, return_annotation=int)  # type: ignore[attr-defined]
     del call.__wrapped__
@@ -43,15 +45,15 @@ def _is_group(kind: Any) -> bool:
     return isinstance(kind, type) and issubclass(kind, Struct)
 
 
-def _bare(hint: Any) -> Any:
+def _unannotated(hint: Any) -> Any:
     return get_args(hint)[0] if get_origin(hint) is Annotated else hint
 
 
-def _parameters_of(group: Any, hint: Any) -> list[inspect.Parameter]:
+def _group_parameters(group: Any, hint: Any) -> list[inspect.Parameter]:
     hints = get_type_hints(group, include_extras=True)
-    for own in get_args(hint)[1:]:
-        assert isinstance(own, Mapping), "group annotations must map field names to options"
-        hints |= own
+    for overrides in get_args(hint)[1:]:
+        assert isinstance(overrides, Mapping), "group annotations must map field names to options"
+        hints |= overrides
     heading = (inspect.getdoc(group) or "Options").splitlines()[0].rstrip(".")
     # `structs.fields` would evaluate all annotations again.
     defaults = dict(zip(reversed(group.__struct_fields__), reversed(group.__struct_defaults__), strict=False))
@@ -60,13 +62,13 @@ def _parameters_of(group: Any, hint: Any) -> list[inspect.Parameter]:
             name,
             inspect.Parameter.KEYWORD_ONLY,
             default=_default(defaults.get(name, NODEFAULT)),
-            annotation=_under(heading, hints[name]),
+            annotation=_with_heading(heading, hints[name]),
         )
         for name in group.__struct_fields__
     ]
 
 
-def _under(heading: str, hint: Any) -> Any:
+def _with_heading(heading: str, hint: Any) -> Any:
     """Return a copy of a field's option that is listed under `heading`, unless it has its own."""
     kind, option, *rest = get_args(hint)
     option = copy(option)

@@ -22,7 +22,7 @@ from .durations import parse_timeout
 
 _NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 CLUSTER_VARIABLE: Final = "KSCHEDCTL_CLUSTER"
-FOLDER_VARIABLE: Final = "JOBLIB_TEMP_FOLDER"
+JOBLIB_FOLDER_VARIABLE: Final = "JOBLIB_TEMP_FOLDER"
 """Names the directory in which joblib workers share files."""
 
 Kubeconfig = Annotated[
@@ -52,7 +52,7 @@ Timeout = Annotated[
         help="Time limit for reading the live cluster, such as 30s or 5m; 0 means no limit.",
     ),
 ]
-TIMEOUT: Final = 120.0
+DEFAULT_TIMEOUT: Final = 120.0
 KubernetesVersion = Annotated[
     str | None,
     typer.Option(
@@ -74,7 +74,7 @@ Effects = Annotated[
         "(immediate).",
     ),
 ]
-LetPreempt = Annotated[
+AllowPreemption = Annotated[
     bool, typer.Option("--preemption/--no-preemption", help="Allow pods to preempt lower-priority pods.")
 ]
 IgnorePending = Annotated[
@@ -167,7 +167,7 @@ class ClusterOptions(Struct, frozen=True):
     kube_context: KubeContext = None
     as_user: AsUser = None
     as_groups: AsGroups = None
-    timeout: Timeout = TIMEOUT
+    timeout: Timeout = DEFAULT_TIMEOUT
     pod_templates: Annotated[
         Path | None,
         typer.Option(
@@ -198,15 +198,15 @@ Namespace = Annotated[
 ]
 
 
-def with_directories(paths: Iterable[Path | str], *, recursive: bool) -> list[str]:
+def mark_recursive(paths: Iterable[Path | str], *, recursive: bool) -> list[str]:
     """Convert paths to strings, marking directories for recursive reading if requested."""
-    from kschedctl.sources.content import EVERYTHING_BELOW
+    from kschedctl.sources.content import RECURSIVE_SUFFIX
 
-    texts = [str(path) for path in paths]
-    return [t.rstrip("/") + EVERYTHING_BELOW if recursive and os.path.isdir(t) else t for t in texts]
+    path_texts = [str(path) for path in paths]
+    return [t.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(t) else t for t in path_texts]
 
 
-class CandidateOptions(Struct, frozen=True):
+class ManifestOptions(Struct, frozen=True):
     """Input options."""
 
     filename: Filename = None
@@ -222,7 +222,7 @@ class CandidateOptions(Struct, frozen=True):
 
     def paths(self, arguments: Iterable[str] | None = None) -> list[str]:
         """Return the manifests named by the arguments, `-f` and `-k`. Each call runs kustomize again."""
-        paths = with_directories([*(arguments or ()), *(self.filename or ())], recursive=self.recursive)
+        paths = mark_recursive([*(arguments or ()), *(self.filename or ())], recursive=self.recursive)
         if self.kustomize:
             from .kustomize import render
 
@@ -322,9 +322,9 @@ class SchedulerOptions(Struct, frozen=True):
     ] = None
 
 
-def output_option(known: Iterable[Format]) -> Any:
+def output_option(supported: Iterable[Format]) -> Any:
     """Build an `--output` option that accepts, lists and completes only these formats."""
-    names = [str(one) for one in known]
+    names = [str(output_format) for output_format in supported]
 
     def parse(text: str) -> Format:
         if text not in names:
@@ -344,12 +344,12 @@ def output_option(known: Iterable[Format]) -> Any:
     )
 
 
-def formats(known: Iterable[Format]) -> Mapping[str, Any]:
+def output_formats(supported: Iterable[Format]) -> Mapping[str, Any]:
     """Return the annotation that sets a command's output formats (see `option_groups`)."""
-    return {"output": Annotated[Format, output_option(known)]}
+    return {"output": Annotated[Format, output_option(supported)]}
 
 
-class DataOptions(Struct, frozen=True):
+class OutputOptions(Struct, frozen=True):
     """Output options."""
 
     output: Annotated[Format, typer.Option("--output", "-o")] = Format.TABLE
@@ -360,13 +360,13 @@ class DataOptions(Struct, frozen=True):
     debug: Debug = False
 
 
-class PageOptions(DataOptions, frozen=True):
+class HtmlOutputOptions(OutputOptions, frozen=True):
     """Output options."""
 
     open_it: Annotated[bool, typer.Option("--open", help="Open the HTML report in a browser.")] = False
 
     @property
-    def tells_nodes(self) -> bool:
+    def includes_node_details(self) -> bool:
         """Whether the output format includes per-node details."""
         return self.output in (Format.WIDE, Format.JSON, Format.YAML, Format.HTML)
 
@@ -380,7 +380,7 @@ class PageOptions(DataOptions, frozen=True):
         force_setattr(self, "output", Format.HTML)
 
 
-class ReportOptions(PageOptions, frozen=True):
+class ReportOptions(HtmlOutputOptions, frozen=True):
     """Output options."""
 
     strict_caveats: Annotated[
@@ -426,14 +426,14 @@ class TimingOptions(Struct, frozen=True):
     ] = None
 
 
-class TranslatedOptions(Struct, frozen=True):
+class TranslateOutputOptions(Struct, frozen=True):
     """Output options."""
 
     output: Annotated[Format, output_option((Format.YAML, Format.JSON))] = Format.YAML
     debug: Debug = False
 
 
-class ShownOptions(Struct, frozen=True):
+class ViewOutputOptions(Struct, frozen=True):
     """Output options."""
 
     output: Annotated[Format, output_option((Format.YAML, Format.JSON, Format.TABLE))] = Format.YAML

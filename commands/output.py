@@ -12,11 +12,11 @@ from typing import Final, TypeVar
 from kschedctl.errors import UsageError
 from kschedctl.observer import Observer
 from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, worst_answer
-from kschedctl.writers.formats import Format, Look
+from kschedctl.writers.formats import DisplayOptions, Format
 
 from .errors import ExitCode
-from .messages import say
-from .options import DataOptions, PageOptions, ReportOptions
+from .messages import print_stderr
+from .options import HtmlOutputOptions, OutputOptions, ReportOptions
 from .streams import use_utf8
 
 W = TypeVar("W")
@@ -28,9 +28,9 @@ _EXIT_CODES: Final = {
     "undecided": ExitCode.FAILED,
     "error": ExitCode.FAILED,
 }
-_WIDEST: Final = 1_000
+_MAX_WIDTH: Final = 1_000
 """Maximum table width. A larger COLUMNS would only add padding."""
-_UNBROKEN: Final = 100_000
+_QUIET_WIDTH: Final = 100_000
 """The width for `-q`, which keeps each verdict on one line for scripts."""
 
 
@@ -42,9 +42,9 @@ def emit(text: str) -> None:
     sys.stdout.flush()
 
 
-def emit_pieces(pieces: Iterable[str], options: DataOptions) -> None:
+def emit_chunks(pieces: Iterable[str], options: OutputOptions) -> None:
     """Stream a report to stdout, or open it in a browser. Each piece consists of whole lines."""
-    if isinstance(options, PageOptions) and options.open_it:
+    if isinstance(options, HtmlOutputOptions) and options.open_it:
         from .browser import open_page
 
         open_page(pieces)
@@ -56,13 +56,13 @@ def emit_pieces(pieces: Iterable[str], options: DataOptions) -> None:
         sys.stdout.flush()
 
 
-def look_of(options: DataOptions) -> Look:
+def display_options(options: OutputOptions) -> DisplayOptions:
     """Choose the width, color and character set for stdout."""
     terminal = sys.stdout.isatty()
     color = terminal and not options.no_color and not os.environ.get("NO_COLOR")
-    width = min(max(60, shutil.get_terminal_size((80, 24)).columns), _WIDEST)
-    return Look(
-        width=_UNBROKEN if options.quiet else width,
+    width = min(max(60, shutil.get_terminal_size((80, 24)).columns), _MAX_WIDTH)
+    return DisplayOptions(
+        width=_QUIET_WIDTH if options.quiet else width,
         color=color and os.environ.get("TERM") != "dumb",
         unicode=options.output not in _TERMINAL_FORMATS
         or (sys.stdout.encoding or "").lower().startswith("utf"),
@@ -74,17 +74,17 @@ def look_of(options: DataOptions) -> Look:
     )
 
 
-def writer_for(writers: Mapping[Format, Callable[[], W]], wanted: Format) -> W:
+def writer_for(writers: Mapping[Format, Callable[[], W]], output_format: Format) -> W:
     """Import and return the writer for a format.
 
     Raises:
         UsageError: The command does not support the format.
     """
-    if wanted not in writers:
+    if output_format not in writers:
         raise UsageError(
-            f"-o {wanted} is not available for this report", hint=f"Use one of {', '.join(writers)}."
+            f"-o {output_format} is not available for this report", hint=f"Use one of {', '.join(writers)}."
         )
-    return writers[wanted]()
+    return writers[output_format]()
 
 
 class ReportedAnswers:
@@ -110,18 +110,18 @@ class ReportedAnswers:
         code = ExitCode.NO if is_blocked and answer != "error" else _EXIT_CODES[answer]
         unevaluated = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
         for text in unevaluated:
-            say(text, "error" if code is ExitCode.FAILED else "warning")
+            print_stderr(text, "error" if code is ExitCode.FAILED else "warning")
         if unevaluated:
-            say("`kschedctl snapshot rbac` prints the required permissions", "hint")
+            print_stderr("`kschedctl snapshot rbac` prints the required permissions", "hint")
         for text in dict.fromkeys(
             c.message for c in self._caveats if options.quiet and c.code == "other-version"
         ):
-            say(text, "warning")
+            print_stderr(text, "warning")
         unknowns = [caveat for caveat in self._caveats if caveat.is_open]
         if not options.strict_caveats or not unknowns or is_blocked:
             return code
         for text in dict.fromkeys(map(_strict_error, unknowns)):
-            say(text, "error")
+            print_stderr(text, "error")
         return ExitCode.FAILED
 
 
@@ -138,10 +138,10 @@ def _strict_error(caveat: Caveat) -> str:
 
 def observer_for(options: ReportOptions) -> Observer:
     """Return an observer that prints warnings, and notes with `--verbose`."""
-    return _Messages(notes=options.verbose and not options.quiet)
+    return _StderrObserver(notes=options.verbose and not options.quiet)
 
 
-class _Messages:
+class _StderrObserver:
     """An observer that prints to stderr."""
 
     def __init__(self, *, notes: bool) -> None:
@@ -155,9 +155,9 @@ class _Messages:
         """Print a warning once, even if its file is read repeatedly."""
         if text not in self._warnings:
             self._warnings.add(text)
-            say(text, "warning")
+            print_stderr(text, "warning")
 
     def note(self, text: str) -> None:
         """Print a note if notes are enabled."""
         if self._notes:
-            say(text, "note")
+            print_stderr(text, "note")

@@ -11,21 +11,21 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions, SimulationFields
-from .option_groups import grouped
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
-    CandidateOptions,
     ClusterOptions,
     Headrooms,
     IgnorePending,
+    ManifestOptions,
     ReportOptions,
     SchedulerOptions,
-    formats,
+    output_formats,
 )
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.whatif.capacity.headroom import Headroom
 
-WRITERS = CATALOGUE["NodePlan"].writers
+WRITERS = REPORT_KINDS["NodePlan"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -45,8 +45,8 @@ kschedctl plan release/ --catalogue shapes.yaml --survive zones=1
 kschedctl plan --shrink -c prod.json.gz
 kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
 """
-_MOST_MIXES: Final = 200
-_SURVIVED = re.compile(r"(?P<kind>nodes|zones)=(?P<count>[1-9][0-9]{0,3})", re.ASCII)
+_MAX_MIXES: Final = 200
+_SURVIVE_PATTERN = re.compile(r"(?P<kind>nodes|zones)=(?P<count>[1-9][0-9]{0,3})", re.ASCII)
 
 
 class PriceOptions(Struct, frozen=True):
@@ -83,7 +83,7 @@ class PriceOptions(Struct, frozen=True):
     ] = None
 
 
-class RoomOptions(Struct, frozen=True):
+class SpareCapacityOptions(Struct, frozen=True):
     """Spare capacity options."""
 
     survive: Annotated[
@@ -97,15 +97,15 @@ class RoomOptions(Struct, frozen=True):
     ] = None
     headroom: Headrooms = None
 
-    def survived(self, kind: str) -> int:
+    def failures_to_survive(self, kind: str) -> int:
         """Return the `--survive` count for `nodes` or `zones`, or 0 if it is not set."""
-        found = 0
+        count = 0
         for text in self.survive or ():
-            parts = _SURVIVED.fullmatch(text)
+            parts = _SURVIVE_PATTERN.fullmatch(text)
             if parts is None:
                 raise UsageError(f"--survive expects nodes=N or zones=N, got {text!r}")
-            found = int(parts["count"]) if parts["kind"] == kind else found
-        return found
+            count = int(parts["count"]) if parts["kind"] == kind else count
+        return count
 
 
 class ShrinkOptions(Struct, frozen=True):
@@ -125,18 +125,18 @@ class ShrinkOptions(Struct, frozen=True):
     ] = None
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def plan(
     context: typer.Context,
     prices: PriceOptions,
-    room: RoomOptions,
-    smaller: ShrinkOptions,
-    candidates: CandidateOptions,
+    spare: SpareCapacityOptions,
+    shrink_options: ShrinkOptions,
+    candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     manifests: Annotated[
         list[str] | None,
         typer.Argument(
@@ -156,37 +156,41 @@ def plan(
     from kschedctl.whatif.capacity.headroom import parse_headroom
 
     from .inputs import load_cluster
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
 
-    _check(prices, smaller, scheduler)
-    write = writer_for(CATALOGUE["Consolidation" if smaller.shrink else "NodePlan"].writers, report.output)
-    texts = changes.texts(option_order(context))
+    _check_options(prices, shrink_options, scheduler)
+    write = writer_for(
+        REPORT_KINDS["Consolidation" if shrink_options.shrink else "NodePlan"].writers, report.output
+    )
+    change_args = changes.ordered_values(option_order(context))
     paths = candidates.paths(manifests)
-    survived = {kind: room.survived(kind) for kind in ("nodes", "zones")}
-    beside = [*filter(None, [prices.catalogue]), *paths]
-    with progressing(report) as observer:
+    failure_counts = {kind: spare.failures_to_survive(kind) for kind in ("nodes", "zones")}
+    other_paths = [*filter(None, [prices.catalogue]), *paths]
+    with progress_observer(report) as observer:
         loaded = load_cluster(
             cluster,
             scheduler,
             observer,
-            beside=beside,
+            other_paths=other_paths,
             namespace=candidates.namespace,
             allowed=report.allowed,
         )
-        asked: _Asked = {
-            **changes.simulation(texts, paths, candidates.namespace),
-            "headroom": [parse_headroom(text) for text in room.headroom or []],
-            "survive_nodes": survived["nodes"],
-            "survive_zones": survived["zones"],
+        shared_args: _SharedRequestArgs = {
+            **changes.simulation(change_args, paths, candidates.namespace),
+            "headroom": [parse_headroom(text) for text in spare.headroom or []],
+            "survive_nodes": failure_counts["nodes"],
+            "survive_zones": failure_counts["zones"],
             "fail_mode": changes.fail_mode,
         }
-        answer = _answer(loaded, asked, prices, smaller, observer, ignore_pending=ignore_pending)
-    emit_pieces(write([answer], look_of(report)), report)
-    return exit_code(answer, report)
+        result = _run_plan(
+            loaded, shared_args, prices, shrink_options, observer, ignore_pending=ignore_pending
+        )
+    emit_chunks(write([result], display_options(report)), report)
+    return exit_code(result, report)
 
 
-class _Asked(SimulationFields):
+class _SharedRequestArgs(SimulationFields):
     """Arguments shared by `PlanQuestion` and `ConsolidationQuestion`."""
 
     headroom: list[Headroom]
@@ -195,11 +199,11 @@ class _Asked(SimulationFields):
     fail_mode: FailMode
 
 
-def _answer(
+def _run_plan(
     cluster: Cluster,
-    asked: _Asked,
+    shared_args: _SharedRequestArgs,
     prices: PriceOptions,
-    smaller: ShrinkOptions,
+    shrink_options: ShrinkOptions,
     observer: Observer,
     *,
     ignore_pending: bool,
@@ -207,32 +211,35 @@ def _answer(
     """Plan a scale-down with `--shrink`, and a scale-up otherwise."""
     from kschedctl.questions.consolidate import ConsolidationQuestion, consolidate
     from kschedctl.questions.plan import PlanQuestion
-    from kschedctl.questions.plan import plan as buy
-    from kschedctl.whatif.fleet.consolidation import MOST_WALKS
+    from kschedctl.questions.plan import plan as plan_nodes
+    from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
     catalogue, trials, stdin = prices.catalogue, prices.trials, sys.stdin.buffer
-    if smaller.shrink:
-        fewer = ConsolidationQuestion(
-            catalogue=catalogue, keep=smaller.keep or [], most_walks=trials or MOST_WALKS, **asked
+    if shrink_options.shrink:
+        shrink_request = ConsolidationQuestion(
+            catalogue=catalogue,
+            keep=shrink_options.keep or [],
+            most_walks=trials or DEFAULT_MAX_REMOVAL_ORDERS,
+            **shared_args,
         )
-        return consolidate(cluster, fewer, stdin=stdin, observer=observer)
-    more = PlanQuestion(
+        return consolidate(cluster, shrink_request, stdin=stdin, observer=observer)
+    plan_request = PlanQuestion(
         catalogue=catalogue or "",
         max_cost=prices.max_cost,
-        most_trials=trials or _MOST_MIXES,
+        most_trials=trials or _MAX_MIXES,
         ignore_pending=ignore_pending,
-        **asked,
+        **shared_args,
     )
-    return buy(cluster, more, stdin=stdin, observer=observer)
+    return plan_nodes(cluster, plan_request, stdin=stdin, observer=observer)
 
 
-def _check(prices: PriceOptions, smaller: ShrinkOptions, scheduler: SchedulerOptions) -> None:
+def _check_options(prices: PriceOptions, shrink_options: ShrinkOptions, scheduler: SchedulerOptions) -> None:
     """Reject conflicting options."""
-    if smaller.shrink and prices.max_cost is not None:
+    if shrink_options.shrink and prices.max_cost is not None:
         raise UsageError("--max-cost cannot be combined with --shrink")
-    if not smaller.shrink and smaller.keep:
+    if not shrink_options.shrink and shrink_options.keep:
         raise UsageError("--keep requires --shrink")
-    if not smaller.shrink and not (prices.catalogue or scheduler.instance_types):
+    if not shrink_options.shrink and not (prices.catalogue or scheduler.instance_types):
         raise UsageError(
             "--catalogue is required unless --shrink is set",
             hint="Pass a file of node types and prices with --catalogue FILE or --instance-types FILE.",

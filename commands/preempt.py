@@ -7,24 +7,24 @@ from typing import Annotated
 
 import typer
 
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions, PreparedChanges
-from .option_groups import grouped
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
-    CandidateOptions,
     ClusterOptions,
     DryRun,
+    ManifestOptions,
     PodSelector,
     ReportOptions,
     SchedulerOptions,
     TimingOptions,
-    formats,
+    output_formats,
 )
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
 
-WRITERS = CATALOGUE["Preemption"].writers
+WRITERS = REPORT_KINDS["Preemption"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -35,15 +35,15 @@ kschedctl preempt pod/web-7 -n shop -c prod.json.gz --graph evictions.dot
 """
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def preempt(
     context: typer.Context,
-    candidates: CandidateOptions,
+    candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     pods: Annotated[
         list[str] | None,
@@ -67,32 +67,32 @@ def preempt(
 
     Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error or no verdict.
     """
-    from kschedctl.questions.preempt import preempt_question
-    from kschedctl.reports.explain.overview import preempted
+    from kschedctl.questions.preempt import evaluate_preemption
+    from kschedctl.reports.explain.pending_overview import preempt_headline
 
     from .output import observer_for, writer_for
-    from .pod_arguments import asked_for, tell
-    from .timings import measuring
+    from .pod_selection import print_pod_results, select_pods
+    from .timings import collect_timings
 
     write = writer_for(WRITERS, report.output)
-    with measuring(timing) as timings:
-        found = asked_for(
+    with collect_timings(timing) as timings:
+        selection = select_pods(
             pods or [],
             candidates,
             cluster,
             scheduler,
             observer_for(report),
-            changes=PreparedChanges.of(changes, option_order(context)),
+            changes=PreparedChanges.from_options(changes, option_order(context)),
             selector=selector,
             timings=timings,
             with_resizes=True,
             allowed=report.allowed,
         )
-        rooms = (report.tells_nodes or not report.quiet) and not found.pending
-        answers = found.answers(partial(preempt_question, rooms=rooms))
+        with_free_capacity = (report.includes_node_details or not report.quiet) and not selection.pending
+        results = selection.evaluate(partial(evaluate_preemption, rooms=with_free_capacity))
         if graph is None:
-            return tell(found, answers, write, preempted, report)
-        from kschedctl.reports.preempt.graph import graph_of_answers
+            return print_pod_results(selection, results, write, preempt_headline, report)
+        from kschedctl.reports.preempt.graph import record_preemption_graph
 
-        with graph_of_answers(graph) as passed:
-            return tell(found, passed(answers), write, preempted, report)
+        with record_preemption_graph(graph) as record_in_graph:
+            return print_pod_results(selection, record_in_graph(results), write, preempt_headline, report)

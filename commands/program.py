@@ -17,13 +17,13 @@ import typer
 
 from kschedctl._version import __version__
 
-from .errors import ExitCode, guarded
+from .base_command import HELP_SETTINGS, PROGRAM
+from .errors import ExitCode, run_guarded
 from .lazy_group import LazyGroup
-from .messages import say
-from .streams import settle_streams
-from .verb import HELP, PROGRAM
+from .messages import print_stderr
+from .streams import configure_streams
 
-VERBS: Final = {
+COMMAND_SUMMARIES: Final = {
     "explain": "Show where a pod would be scheduled, or why it is unschedulable.",
     "preempt": "Show which pods a pod would preempt.",
     "simulate": "Apply manifests and changes, then schedule all pending pods.",
@@ -42,15 +42,15 @@ VERBS: Final = {
 """Command summaries for `--help`. Each command is the `app` in the module of the same name."""
 
 
-def _version(wanted: bool) -> None:
-    if wanted:
+def _print_version(requested: bool) -> None:
+    if requested:
         typer.echo(f"kschedctl {__version__}")
         raise typer.Exit
 
 
 def _main(
     _: bool = typer.Option(
-        False, "--version", callback=_version, is_eager=True, help="Show the version and exit."
+        False, "--version", callback=_print_version, is_eager=True, help="Show the version and exit."
     ),
 ) -> None:
     """Simulate and explain kube-scheduler decisions without changing a cluster.
@@ -62,18 +62,18 @@ def _main(
     """
 
 
-def root() -> LazyGroup:
+def root_command() -> LazyGroup:
     """Build the root command."""
     app = typer.Typer(
         rich_markup_mode=None,
         pretty_exceptions_enable=False,
         add_completion=False,
-        context_settings=HELP,
+        context_settings=HELP_SETTINGS,
     )
     app.callback(cls=LazyGroup)(_main)
     group = typer.main.get_group(app)
     assert isinstance(group, LazyGroup)
-    group.verbs = VERBS
+    group.summaries = COMMAND_SUMMARIES
     return group
 
 
@@ -83,35 +83,35 @@ def run(arguments: Sequence[str] | None = None) -> None:
     If `arguments` is given, the caller owns the process, so signal handlers and garbage collection are
     unchanged.
     """
-    settle_streams()
+    configure_streams()
     if arguments is None:
-        _settle_the_process()
-    given = list(sys.argv[1:] if arguments is None else arguments)
+        _configure_process()
+    argv = list(sys.argv[1:] if arguments is None else arguments)
     if "_KSCHEDCTL_COMPLETE" in os.environ:
         import_module(f"{__package__}.completion").register_shells()
     name = program_name(sys.argv[0])
 
     def command() -> int | None:
-        code: int | None = root().main(given, prog_name=name, standalone_mode=False)
+        code: int | None = root_command().main(argv, prog_name=name, standalone_mode=False)
         if code == ExitCode.INTERRUPTED:  # typer has caught it
             raise KeyboardInterrupt
         sys.stdout.flush()
         return code
 
     with warnings.catch_warnings():
-        warnings.showwarning = lambda message, *_, **__: say(str(message), "warning")
-        sys.exit(guarded(command, given))
+        warnings.showwarning = lambda message, *_, **__: print_stderr(str(message), "warning")
+        sys.exit(run_guarded(command, argv))
 
 
-def _settle_the_process() -> None:
+def _configure_process() -> None:
     """Tune the interpreter for a short-lived process."""
     # NumPy starts a thread per core for linear algebra, which kschedctl does not use.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     atexit.register(_skip_freeing_memory)
     # Unwind on termination signals, so that partly written files are removed.
-    for number in (signal.SIGTERM, getattr(signal, "SIGHUP", signal.SIGTERM)):
-        if signal.getsignal(number) is signal.SIG_DFL:
-            signal.signal(number, _end)
+    for signal_number in (signal.SIGTERM, getattr(signal, "SIGHUP", signal.SIGTERM)):
+        if signal.getsignal(signal_number) is signal.SIG_DFL:
+            signal.signal(signal_number, _exit_on_signal)
 
 
 def _skip_freeing_memory() -> None:
@@ -127,8 +127,8 @@ def _skip_freeing_memory() -> None:
     gc.freeze()
 
 
-def _end(number: int, _: FrameType | None) -> None:
-    sys.exit(128 + number)
+def _exit_on_signal(signal_number: int, _: FrameType | None) -> None:
+    sys.exit(128 + signal_number)
 
 
 def program_name(path: str) -> str:

@@ -17,26 +17,26 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def progressing(options: ReportOptions) -> Iterator[Observer]:
+def progress_observer(options: ReportOptions) -> Iterator[Observer]:
     """Yield an observer that shows progress bars if stderr is a terminal."""
-    notes = observer_for(options)
+    messages = observer_for(options)
     if options.quiet or not sys.stderr.isatty():
-        yield notes
+        yield messages
         return
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as bars:
-        yield _Bars(bars, notes)
+        yield _ProgressBars(bars, messages)
 
 
-class _Bars:
+class _ProgressBars:
     """An observer with one progress bar per task."""
 
-    def __init__(self, bars: Progress, notes: Observer) -> None:
+    def __init__(self, bars: Progress, messages: Observer) -> None:
         self._bars = bars
-        self._notes = notes
+        self._messages = messages
         self._tasks: dict[str, TaskID] = {}
 
     def progress(self, what: str, done: int, total: int | None) -> None:
@@ -48,8 +48,8 @@ class _Bars:
 
     def warning(self, text: str) -> None:
         """Pass the warning on."""
-        self._notes.warning(text)
+        self._messages.warning(text)
 
     def note(self, text: str) -> None:
         """Pass the note on."""
-        self._notes.note(text)
+        self._messages.note(text)

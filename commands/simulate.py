@@ -12,37 +12,37 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import EffectsModel, QueueMode
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
 from .durations import parse_seconds
-from .option_groups import grouped
+from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
-    CandidateOptions,
+    AllowPreemption,
     ClusterOptions,
     Effects,
     IgnorePending,
-    LetPreempt,
+    ManifestOptions,
     ReportOptions,
     SchedulerOptions,
     Timeline,
     TimingOptions,
-    formats,
+    output_formats,
 )
-from .ordered import OrderedVerb, option_order
-from .verb import HELP
 
 if TYPE_CHECKING:
     from kschedctl.questions.simulate import SimulationQuestion
     from kschedctl.reports.simulate.model import Simulation
     from kschedctl.whatif.scenarios.scenario import Scenario
 
-WRITERS = CATALOGUE["Simulation"].writers
+WRITERS = REPORT_KINDS["Simulation"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
 
-_QUEUES: Final = {"Error": "backoff", "Gated": "gated"}
+_QUEUE_BY_OUTCOME: Final = {"Error": "backoff", "Gated": "gated"}
 """The scheduling queue that holds a pod, by the outcome of its last attempt."""
 
 EXAMPLES = """
@@ -88,13 +88,13 @@ class ReplayOptions(Struct, frozen=True):
             raise UsageError("--until requires --queue replay or --arrivals")
 
 
-class AttemptOptions(Struct, frozen=True):
+class SimulationFlags(Struct, frozen=True):
     """Simulation options."""
 
     single_pass: Annotated[
         bool, typer.Option("--single-pass", help="Try each pod once, without requeuing it.")
     ] = False
-    preemption: LetPreempt = True
+    preemption: AllowPreemption = True
     ignore_pending: IgnorePending = False
     effects: Effects = EffectsModel.IN_FLIGHT
     timeline: Timeline = False
@@ -104,17 +104,17 @@ class AttemptOptions(Struct, frozen=True):
     ] = False
 
 
-@app.command(cls=OrderedVerb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def simulate(
     context: typer.Context,
-    attempts: AttemptOptions,
+    simulation_options: SimulationFlags,
     replay: ReplayOptions,
-    candidates: CandidateOptions,
+    candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     manifests: Annotated[
         list[str] | None,
@@ -138,102 +138,104 @@ def simulate(
 
     Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error or no verdict.
     """
-    from kschedctl.questions.scheduler import versions_in
-    from kschedctl.questions.simulate import simulate as ask
-    from kschedctl.questions.versions import simulate_in_versions
+    from kschedctl.questions.scheduler import parse_version_pair
+    from kschedctl.questions.simulate import simulate as run_request
+    from kschedctl.questions.version_comparison import simulate_in_versions
 
     from .inputs import load_clusters
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
-    from .timings import measuring
-    from .versions import tell_of_versions
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
+    from .timings import collect_timings
+    from .versions import print_version_comparison
 
     write = writer_for(WRITERS, report.output)
-    texts = changes.texts(option_order(context))
+    change_args = changes.ordered_values(option_order(context))
     paths = candidates.paths(manifests)
-    written = _scenario(scenario)
-    if written is not None:
+    loaded_scenario = _load_scenario(scenario)
+    if loaded_scenario is not None:
         from kschedctl.questions.gate import allowed_by
 
-        report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(written)])
-    versions = versions_in(scheduler.kubernetes_version)
-    with measuring(timing) as timings, progressing(report) as observer:
+        report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
+    versions = parse_version_pair(scheduler.kubernetes_version)
+    with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded = load_clusters(
-            _cluster(cluster, written),
+            _cluster_options(cluster, loaded_scenario),
             scheduler,
             observer,
             versions or [scheduler.kubernetes_version],
-            beside=[scenario, replay.arrivals, *paths],
+            other_paths=[scenario, replay.arrivals, *paths],
             namespace=candidates.namespace,
             timings=timings,
             allowed=report.allowed,
         )
-        question = _question(paths, candidates.namespace, changes, texts, attempts, replay)
-        if written is not None:
+        request = _build_request(
+            paths, candidates.namespace, changes, change_args, simulation_options, replay
+        )
+        if loaded_scenario is not None:
             from kschedctl.questions.gate import question_of
 
-            question = question.over(question_of(written))
+            request = request.over(question_of(loaded_scenario))
         if versions is not None:
             stdin = sys.stdin.buffer.read() if "-" in (*paths, replay.arrivals) else b""
-            both = simulate_in_versions((loaded[0], loaded[1]), question, stdin, observer)
-            return tell_of_versions([both], report)
-        answer = ask(loaded[0], question, stdin=sys.stdin.buffer, observer=observer)
+            version_results = simulate_in_versions((loaded[0], loaded[1]), request, stdin, observer)
+            return print_version_comparison([version_results], report)
+        result = run_request(loaded[0], request, stdin=sys.stdin.buffer, observer=observer)
         if timings is not None:
-            timings.pending = queues(answer)
-    emit_pieces(write([answer], look_of(report)), report)
-    return exit_code(answer, report)
+            timings.pending = pending_by_queue(result)
+    emit_chunks(write([result], display_options(report)), report)
+    return exit_code(result, report)
 
 
-def queues(answer: Simulation) -> dict[str, int]:
+def pending_by_queue(result: Simulation) -> dict[str, int]:
     """Count the pods left in each scheduling queue."""
-    left = dict.fromkeys(("active", "backoff", "gated", "unschedulable"), 0)
-    for group in answer.pending:
-        left[_QUEUES.get(group.outcome, "unschedulable")] += group.count
-    return left
+    counts = dict.fromkeys(("active", "backoff", "gated", "unschedulable"), 0)
+    for group in result.pending:
+        counts[_QUEUE_BY_OUTCOME.get(group.outcome, "unschedulable")] += group.count
+    return counts
 
 
-def _scenario(path: str | None) -> Scenario | None:
+def _load_scenario(path: str | None) -> Scenario | None:
     """Load a file that must contain exactly one scenario."""
     if path is None:
         return None
     from kschedctl.whatif.scenarios.scenario import load_scenarios
 
-    found = load_scenarios([path], sys.stdin.buffer)
-    if len(found) > 1:
+    scenarios = load_scenarios([path], sys.stdin.buffer)
+    if len(scenarios) > 1:
         raise UsageError(
-            f"{path} contains {len(found)} scenarios, expected one",
+            f"{path} contains {len(scenarios)} scenarios, expected one",
             hint="Use kschedctl gate to run all of them.",
         )
-    return found[0]
+    return scenarios[0]
 
 
-def _question(
+def _build_request(
     paths: list[str],
     namespace: str | None,
     changes: ChangeOptions,
-    texts: list[tuple[str, str]],
-    attempts: AttemptOptions,
+    change_args: list[tuple[str, str]],
+    simulation_options: SimulationFlags,
     replay: ReplayOptions,
 ) -> SimulationQuestion:
     """Build the request from the options."""
     from kschedctl.questions.simulate import SimulationQuestion
 
     return SimulationQuestion(
-        **changes.simulation(texts, paths, namespace),
-        single_pass=attempts.single_pass,
-        effects=attempts.effects,
-        timeline=attempts.timeline,
+        **changes.simulation(change_args, paths, namespace),
+        single_pass=simulation_options.single_pass,
+        effects=simulation_options.effects,
+        timeline=simulation_options.timeline,
         replay=replay.queue is QueueMode.REPLAY,
         arrivals=replay.arrivals,
         until=replay.until,
-        preemption=attempts.preemption,
-        detail=attempts.detail,
-        ignore_pending=attempts.ignore_pending,
+        preemption=simulation_options.preemption,
+        detail=simulation_options.detail,
+        ignore_pending=simulation_options.ignore_pending,
     )
 
 
-def _cluster(options: ClusterOptions, written: Scenario | None) -> ClusterOptions:
+def _cluster_options(options: ClusterOptions, loaded_scenario: Scenario | None) -> ClusterOptions:
     """Prefer the scenario's cluster, if it names one."""
-    if written is None or not written.cluster:
+    if loaded_scenario is None or not loaded_scenario.cluster:
         return options
-    return ClusterOptions([Path(path) for path in written.cluster])
+    return ClusterOptions([Path(path) for path in loaded_scenario.cluster])

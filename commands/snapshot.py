@@ -11,29 +11,29 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from kschedctl.errors import UsageError
-from kschedctl.writers.catalogue import CATALOGUE
 from kschedctl.writers.formats import Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS, KubectlStyleCommand, KubectlStyleGroup
 from .errors import ExitCode
-from .messages import say
-from .option_groups import grouped
-from .options import Debug, PageOptions, ReportOptions, ShownOptions, formats
+from .messages import print_stderr
+from .option_groups import expand_option_groups
+from .options import Debug, HtmlOutputOptions, ReportOptions, ViewOutputOptions, output_formats
 from .snapshot_options import ConversionTarget, LiveOptions, Redact, RedactOptions
-from .verb import HELP, Verb, VerbGroup
 
 if TYPE_CHECKING:
-    from kschedctl.sources.load import Loaded
+    from kschedctl.sources.load import LoadedObjects
     from kschedctl.sources.snapshot import Snapshot
 
-INFO_WRITERS = CATALOGUE["SnapshotInfo"].writers
-DIFF_WRITERS = CATALOGUE["SnapshotDiff"].writers
+INFO_WRITERS = REPORT_KINDS["SnapshotInfo"].writers
+DIFF_WRITERS = REPORT_KINDS["SnapshotDiff"].writers
 
 app = typer.Typer(
     rich_markup_mode=None,
     pretty_exceptions_enable=False,
     add_completion=False,
-    cls=VerbGroup,
-    context_settings=HELP,
+    cls=KubectlStyleGroup,
+    context_settings=HELP_SETTINGS,
     help="Save, inspect, compare and convert cluster snapshots.",
 )
 
@@ -69,8 +69,8 @@ kschedctl snapshot convert cluster.yaml --redact names -o anon.json
 RBAC_EXAMPLES = "kschedctl snapshot rbac | kubectl apply -f -"
 
 
-@app.command(cls=Verb, epilog=TAKE_EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, epilog=TAKE_EXAMPLES)
+@expand_option_groups
 def take(
     live: LiveOptions,
     redaction: RedactOptions,
@@ -86,36 +86,36 @@ def take(
     """
     from kschedctl.live import TakeOptions, take_snapshot
 
-    from .live import connected
-    from .progress import progressing
+    from .live import connect_to_cluster
+    from .progress import progress_observer
 
     check_redaction(redaction, output, keep_annotations or ())
-    connection = connected(live, quiet=quiet)
+    connection = connect_to_cluster(live, quiet=quiet)
     options = TakeOptions(
         chunk_size=live.chunk_size, timeout=live.timeout, keep_annotations=tuple(keep_annotations or ())
     )
-    with progressing(ReportOptions(quiet=quiet)) as observer:
+    with progress_observer(ReportOptions(quiet=quiet)) as observer:
         snapshot = take_snapshot(connection, datetime.now(UTC), options, observer)
-    write(redacted(snapshot, redaction), ConversionTarget.SNAPSHOT, output)
+    write_output(apply_redaction(snapshot, redaction), ConversionTarget.SNAPSHOT, output)
     if not quiet:
-        for line in summary(snapshot, output):
-            say(line)
+        for line in summary_lines(snapshot, output):
+            print_stderr(line)
     return ExitCode.YES
 
 
-@app.command(cls=Verb, epilog=INFO_EXAMPLES)
-@grouped
-def info(report: Annotated[PageOptions, formats(INFO_WRITERS)], inputs: Inputs) -> int:
+@app.command(cls=KubectlStyleCommand, epilog=INFO_EXAMPLES)
+@expand_option_groups
+def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inputs: Inputs) -> int:
     """Show a snapshot's age, version, object counts, capacity and missing kinds."""
     from msgspec.structs import replace
 
-    from kschedctl.reports.snapshot.info import info_of
+    from kschedctl.reports.snapshot.info import snapshot_info
 
-    from .output import emit_pieces, look_of, writer_for
+    from .output import display_options, emit_chunks, writer_for
 
     write_report = writer_for(INFO_WRITERS, report.output)
-    loaded = loaded_from(inputs)
-    found = info_of(loaded, inputs)
+    loaded = load_paths(inputs)
+    found = snapshot_info(loaded, inputs)
     if found.pods.pending:
         from kschedctl.advice.pending_events import simulated_messages
         from kschedctl.questions.cluster import Cluster
@@ -127,18 +127,18 @@ def info(report: Annotated[PageOptions, formats(INFO_WRITERS)], inputs: Inputs) 
         )
         if simulated is not None:
             found = replace(found, self_check=self_check(recorded, simulated))
-    if report.tells_nodes:
-        from kschedctl.questions.rooms import rooms_of_loaded
+    if report.includes_node_details:
+        from kschedctl.questions.node_capacity import loaded_node_capacities
 
-        found = replace(found, rooms=rooms_of_loaded(loaded, inputs))
-    emit_pieces(write_report([found], look_of(report)), report)
+        found = replace(found, rooms=loaded_node_capacities(loaded, inputs))
+    emit_chunks(write_report([found], display_options(report)), report)
     return ExitCode.YES
 
 
-@app.command(cls=Verb, epilog=DIFF_EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, epilog=DIFF_EXAMPLES)
+@expand_option_groups
 def diff(
-    report: Annotated[PageOptions, formats(DIFF_WRITERS)],
+    report: Annotated[HtmlOutputOptions, output_formats(DIFF_WRITERS)],
     before: Annotated[str, typer.Argument(metavar="BEFORE", help="A snapshot, file or directory.")],
     after: Annotated[str, typer.Argument(metavar="AFTER", help="The cluster to compare it with.")],
 ) -> int:
@@ -146,18 +146,18 @@ def diff(
 
     Exit code 0: the same; 1: different; 2: no answer.
     """
-    from kschedctl.reports.snapshot.diff import diff_of
+    from kschedctl.reports.snapshot.diff import diff_snapshots
 
-    from .output import emit_pieces, look_of, writer_for
+    from .output import display_options, emit_chunks, writer_for
 
     write_report = writer_for(DIFF_WRITERS, report.output)
-    found = diff_of((before, loaded_from([before])), (after, loaded_from([after])))
-    emit_pieces(write_report([found], look_of(report)), report)
-    return ExitCode.YES if found.same else ExitCode.NO
+    snapshot_diff = diff_snapshots((before, load_paths([before])), (after, load_paths([after])))
+    emit_chunks(write_report([snapshot_diff], display_options(report)), report)
+    return ExitCode.YES if snapshot_diff.same else ExitCode.NO
 
 
-@app.command(cls=Verb, epilog=CONVERT_EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, epilog=CONVERT_EXAMPLES)
+@expand_option_groups
 def convert(
     redaction: RedactOptions,
     inputs: Inputs,
@@ -175,38 +175,38 @@ def convert(
 
     The output holds only the fields that affect scheduling.
     """
-    from kschedctl.sources.conversion import snapshot_of
+    from kschedctl.sources.snapshot_conversion import to_snapshot
 
     check_redaction(redaction, output, keep_annotations or ())
-    loaded = loaded_from(inputs)
+    loaded = load_paths(inputs)
     if to is None:
         to = (
             ConversionTarget.LIST
             if loaded.snapshots and redaction.redact is None
             else ConversionTarget.SNAPSHOT
         )
-    snapshot = redacted(snapshot_of(loaded, inputs, keep_annotations or ()), redaction)
-    write(snapshot, to, output)
+    snapshot = apply_redaction(to_snapshot(loaded, inputs, keep_annotations or ()), redaction)
+    write_output(snapshot, to, output)
     for note in snapshot.header.notes:
-        say(f"note: {note.text}")
+        print_stderr(f"note: {note.text}")
     return ExitCode.YES
 
 
-@app.command(cls=Verb, epilog=RBAC_EXAMPLES)
-@grouped
-def rbac(shown: ShownOptions) -> int:
+@app.command(cls=KubectlStyleCommand, epilog=RBAC_EXAMPLES)
+@expand_option_groups
+def rbac(output_options: ViewOutputOptions) -> int:
     """Print the ClusterRole with the minimum permissions needed to read a cluster."""
-    from kschedctl.sources.access import cluster_role
+    from kschedctl.sources.missing_kinds import cluster_role
     from kschedctl.writers import cluster_role as role
 
     from .output import emit
 
     as_text = {Format.YAML: role.role_yaml, Format.JSON: role.role_json, Format.TABLE: role.role_table}
-    emit(as_text[shown.output](cluster_role()))
+    emit(as_text[output_options.output](cluster_role()))
     return ExitCode.YES
 
 
-def loaded_from(paths: Sequence[str]) -> Loaded:
+def load_paths(paths: Sequence[str]) -> LoadedObjects:
     """Load the objects in the given paths.
 
     Raises:
@@ -233,20 +233,20 @@ def check_redaction(options: RedactOptions, output: str, keep_annotations: Seque
         raise UsageError("--names-to and -o must not name the same file")
 
 
-def redacted(snapshot: Snapshot, options: RedactOptions) -> Snapshot:
+def apply_redaction(snapshot: Snapshot, options: RedactOptions) -> Snapshot:
     """Apply `--redact` and `--names-to`, if set."""
     if options.redact is not Redact.NAMES:
         return snapshot
-    from kschedctl.sources.conversion import save_names
     from kschedctl.sources.redaction import redact_names
+    from kschedctl.sources.snapshot_conversion import save_name_map
 
-    found = redact_names(snapshot)
+    result = redact_names(snapshot)
     if options.names_to is not None:
-        save_names(found.originals, str(options.names_to))
-    return found.snapshot
+        save_name_map(result.originals, str(options.names_to))
+    return result.snapshot
 
 
-def write(snapshot: Snapshot, target: ConversionTarget, output: str) -> None:
+def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> None:
     """Write a snapshot in the target form; `-` is stdout.
 
     Raises:
@@ -271,7 +271,7 @@ def write(snapshot: Snapshot, target: ConversionTarget, output: str) -> None:
             snapshot_writer.save_snapshot(snapshot, output)
 
 
-def summary(snapshot: Snapshot, output: str) -> list[str]:
+def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     """Return lines that summarize what was read and what is missing."""
     from collections import Counter
 
@@ -282,8 +282,8 @@ def summary(snapshot: Snapshot, output: str) -> list[str]:
     others = sum(counts.values()) - counts[Node] - counts[Pod]
     lines = [f"{counts[Node]} nodes, {counts[Pod]} pods and {others} other objects written to {output}"]
     lines += (f"note: {note.text}" for note in snapshot.header.notes)
-    weak = [entry for entry in snapshot.header.missing if entry.weakens]
-    lines += (f"missing: {entry.resource} ({entry.reason}): {entry.weakens}" for entry in weak)
-    if any(entry.rule for entry in weak):
+    missing_kinds = [entry for entry in snapshot.header.missing if entry.weakens]
+    lines += (f"missing: {entry.resource} ({entry.reason}): {entry.weakens}" for entry in missing_kinds)
+    if any(entry.rule for entry in missing_kinds):
         lines.append("hint: `kschedctl snapshot rbac` prints the required permissions")
     return lines

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 from msgspec import Struct
 
-from .options import TIMEOUT, AsGroups, AsUser, Kubeconfig, KubeContext, Timeout
+from .options import DEFAULT_TIMEOUT, AsGroups, AsUser, Kubeconfig, KubeContext, Timeout
 
 
 class LiveOptions(Struct, frozen=True):
@@ -25,7 +25,7 @@ class LiveOptions(Struct, frozen=True):
             "--chunk-size", min=0, metavar="N", help="Number of objects per list request; 0 disables paging."
         ),
     ] = 500
-    timeout: Timeout = TIMEOUT
+    timeout: Timeout = DEFAULT_TIMEOUT
 
 
 class Redact(StrEnum):

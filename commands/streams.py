@@ -14,18 +14,18 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 
-def settle_streams() -> None:
+def configure_streams() -> None:
     """Make write errors raise KschedError on stdout and be ignored on stderr.
 
     A closed stdin reads as empty. Streams that are already replaced, as in tests, are unchanged.
     """
     if sys.stdin is None:
         sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: SIM115 - lives as long as the process
-    sys.stdout = _settled(sys.stdout, _Report, 1)
-    sys.stderr = _settled(sys.stderr, _Message, 2)
+    sys.stdout = _wrap_stream(sys.stdout, _StdoutStream, 1)
+    sys.stderr = _wrap_stream(sys.stderr, _StderrStream, 2)
 
 
-class _Output(io.FileIO):
+class _FailSafeStream(io.FileIO):
     """A stream that discards output after a failure, because the interpreter flushes again at exit."""
 
     def write(self, data: Buffer, /) -> int:
@@ -33,26 +33,26 @@ class _Output(io.FileIO):
         try:
             return super().write(data)
         except BrokenPipeError:
-            self._give_up()
+            self._redirect_to_devnull()
         except OSError as error:
-            self._give_up()
+            self._redirect_to_devnull()
             if not (sys.platform == "win32" and error.errno == errno.EINVAL):  # a closed pipe on Windows
-                self.fail(error)
+                self.on_write_error(error)
         return memoryview(data).nbytes
 
-    def fail(self, error: OSError) -> None:
+    def on_write_error(self, error: OSError) -> None:
         """Handle a write error."""
 
-    def _give_up(self) -> None:
+    def _redirect_to_devnull(self) -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), self.fileno())
 
 
-class _Report(_Output):
-    def fail(self, error: OSError) -> None:
+class _StdoutStream(_FailSafeStream):
+    def on_write_error(self, error: OSError) -> None:
         raise KschedError(f"cannot write the report: {error.strerror}") from error
 
 
-class _Message(_Output):
+class _StderrStream(_FailSafeStream):
     """Stderr, whose write errors cannot be reported anywhere."""
 
 
@@ -67,18 +67,20 @@ def _encoding(stream: TextIO) -> str:
     return "utf-8" if sys.platform == "win32" and not os.environ.get("PYTHONIOENCODING") else stream.encoding
 
 
-def _settled(stream: TextIO | None, kind: type[_Output], number: int) -> TextIO:
+def _wrap_stream(stream: TextIO | None, stream_type: type[_FailSafeStream], descriptor: int) -> TextIO:
     if stream is None:
-        os.dup2(os.open(os.devnull, os.O_RDONLY), number)  # writing fails, as it does on a closed stream
-        return io.TextIOWrapper(io.BufferedWriter(kind(number, "w", closefd=False)), encoding="utf-8")
+        os.dup2(os.open(os.devnull, os.O_RDONLY), descriptor)  # writing fails, as it does on a closed stream
+        return io.TextIOWrapper(
+            io.BufferedWriter(stream_type(descriptor, "w", closefd=False)), encoding="utf-8"
+        )
     buffer = getattr(stream, "buffer", None)
     raw = getattr(buffer, "raw", buffer)
     if type(raw) is not io.FileIO:
         return stream
     stream.flush()
     return io.TextIOWrapper(
-        io.BufferedWriter(kind(raw.fileno(), "w", closefd=False)),
+        io.BufferedWriter(stream_type(raw.fileno(), "w", closefd=False)),
         encoding=_encoding(stream),
         errors="backslashreplace",  # names need not be ASCII, terminals may be
-        line_buffering=number == 2 or raw.isatty(),
+        line_buffering=descriptor == 2 or raw.isatty(),
     )

@@ -12,16 +12,23 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.parallel import Backend, Workers
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
-from .option_groups import grouped
-from .options import FOLDER_VARIABLE, ClusterOptions, IgnorePending, ReportOptions, SchedulerOptions, formats
-from .verb import HELP, Verb
+from .base_command import HELP_SETTINGS, KubectlStyleCommand
+from .option_groups import expand_option_groups
+from .options import (
+    JOBLIB_FOLDER_VARIABLE,
+    ClusterOptions,
+    IgnorePending,
+    ReportOptions,
+    SchedulerOptions,
+    output_formats,
+)
 
 if TYPE_CHECKING:
     pass
 
-WRITERS = CATALOGUE["SweepReport"].writers
+WRITERS = REPORT_KINDS["SweepReport"].writers
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -32,7 +39,7 @@ kschedctl sweep sweep.yaml --backend ray -o html > sweep.html
 """
 
 
-_ADDRESSES: Final = {Backend.DASK: "DASK_SCHEDULER_ADDRESS", Backend.RAY: "RAY_ADDRESS"}
+_ADDRESS_VARIABLES: Final = {Backend.DASK: "DASK_SCHEDULER_ADDRESS", Backend.RAY: "RAY_ADDRESS"}
 """The environment variable that holds each backend's cluster address."""
 
 
@@ -58,11 +65,11 @@ class ProcessOptions(Struct, frozen=True):
     @property
     def workers(self) -> Workers:
         """The worker settings, from the options and the environment."""
-        address = os.environ.get(_ADDRESSES.get(self.backend, ""), "")
-        return Workers(self.jobs, self.backend, address, os.environ.get(FOLDER_VARIABLE, ""))
+        address = os.environ.get(_ADDRESS_VARIABLES.get(self.backend, ""), "")
+        return Workers(self.jobs, self.backend, address, os.environ.get(JOBLIB_FOLDER_VARIABLE, ""))
 
 
-class MapOptions(Struct, frozen=True):
+class HeatMapOptions(Struct, frozen=True):
     """Heat map options."""
 
     rows: Annotated[
@@ -79,14 +86,14 @@ class MapOptions(Struct, frozen=True):
     ] = "pending"
 
 
-@app.command(cls=Verb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def sweep(
     processes: ProcessOptions,
-    heat_map: MapOptions,
+    heat_map: HeatMapOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
-    report: Annotated[ReportOptions, formats(WRITERS)],
+    report: Annotated[ReportOptions, output_formats(WRITERS)],
     file: Annotated[str, typer.Argument(metavar="FILE", help="Sweep file, or - for stdin.")],
     plan: Annotated[
         bool,
@@ -114,12 +121,12 @@ def sweep(
     Exit codes: 0 all expectations are met, 1 an expectation fails, 2 a scenario could not run.
     """
     from kschedctl.questions.sweep import SweepQuestion
-    from kschedctl.questions.sweep import sweep as ask
+    from kschedctl.questions.sweep import sweep as run_request
     from kschedctl.reports.sweep.model import SweepMap
 
-    from .inputs import check_stdin, cluster_maker, written_of
-    from .output import emit_pieces, exit_code, look_of, writer_for
-    from .progress import progressing
+    from .inputs import check_stdin, cluster_loader, read_scheduler_config
+    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .progress import progress_observer
 
     write = writer_for(WRITERS, report.output)
     check_stdin(cluster, scheduler, [file])
@@ -128,7 +135,7 @@ def sweep(
     workers = processes.workers
     if scheduler.allow_extenders and scheduler.extender_recording and not workers.is_this_process:
         raise UsageError("recording extender responses requires a single process", hint="Add --jobs 1.")
-    question = SweepQuestion(
+    request = SweepQuestion(
         workers=workers,
         results=None if results is None else str(results),
         resume=resume,
@@ -136,14 +143,14 @@ def sweep(
         plan_only=plan,
         shown=SweepMap(rows=heat_map.rows, columns=heat_map.columns, measure=heat_map.show),
     )
-    with progressing(report) as observer:
-        answer = ask(
+    with progress_observer(report) as observer:
+        result = run_request(
             file,
-            cluster_maker(cluster, scheduler, observer, report.allowed),
-            question,
-            scheduler=written_of(scheduler),
+            cluster_loader(cluster, scheduler, observer, report.allowed),
+            request,
+            scheduler=read_scheduler_config(scheduler),
             stdin=sys.stdin.buffer,
             observer=observer,
         )
-    emit_pieces(write([answer], look_of(report)), report)
-    return exit_code(answer, report)
+    emit_chunks(write([result], display_options(report)), report)
+    return exit_code(result, report)

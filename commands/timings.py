@@ -14,24 +14,24 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def measuring(options: TimingOptions) -> Iterator[Timings | None]:
+def collect_timings(options: TimingOptions) -> Iterator[Timings | None]:
     """Collect plugin timings and write them if the block succeeds. Yield None if timings are off."""
     if not options.timings and options.metrics_file is None:
         yield None
         return
     from kschedctl.framework.timings import Timings
 
-    from .messages import say
+    from .messages import print_stderr
 
     timings = Timings()
     yield timings
-    from kschedctl.sources.atomic import replacing
+    from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.writers.timings import metrics_text, timings_lines
 
     sys.stdout.flush()
     if options.timings:
         for line in timings_lines(timings):
-            say(line)
+            print_stderr(line)
     if options.metrics_file is not None:
-        with replacing(str(options.metrics_file)) as sink:
+        with open_atomic(str(options.metrics_file)) as sink:
             sink.write(metrics_text(timings).encode())

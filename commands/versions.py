@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.reports.versions.model import ExplanationVersions, SimulationVersions
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .errors import ExitCode
 from .options import ReportOptions
-from .output import ReportedAnswers, emit_pieces, look_of, writer_for
+from .output import ReportedAnswers, display_options, emit_chunks, writer_for
 
-WRITERS = CATALOGUE["ExplanationVersions"].writers
+WRITERS = REPORT_KINDS["ExplanationVersions"].writers
 
 
-def tell_of_versions(
-    answers: Sequence[ExplanationVersions | SimulationVersions], report: ReportOptions
+def print_version_comparison(
+    results: Sequence[ExplanationVersions | SimulationVersions], report: ReportOptions
 ) -> ExitCode:
     """Print the comparison and return the worse exit code of the two versions."""
     write = writer_for(WRITERS, report.output)
-    emit_pieces(write(answers, look_of(report)), report)
-    return ReportedAnswers(answers).exit_code(report)
+    emit_chunks(write(results, display_options(report)), report)
+    return ReportedAnswers(results).exit_code(report)

@@ -7,17 +7,17 @@ from typing import Annotated, Final
 
 import typer
 
-from kschedctl.writers.catalogue import CATALOGUE
 from kschedctl.writers.formats import Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
+from .base_command import HELP_SETTINGS, KubectlStyleCommand
 from .errors import ExitCode
-from .option_groups import grouped
-from .options import PageOptions, output_option
-from .verb import HELP, Verb
+from .option_groups import expand_option_groups
+from .options import HtmlOutputOptions, output_option
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
-_FORMATS: Final = [form for form in Format if any(form in kind.writers for kind in CATALOGUE.values())]
+_FORMATS: Final = [form for form in Format if any(form in kind.writers for kind in REPORT_KINDS.values())]
 
 EXAMPLES = """
 kschedctl view report.json > report.html
@@ -26,14 +26,14 @@ kschedctl drain n4 -o json | kschedctl view - -o markdown
 """
 
 
-class ViewOptions(PageOptions, frozen=True):
+class ViewOptions(HtmlOutputOptions, frozen=True):
     """Output options."""
 
     output: Annotated[Format, output_option(_FORMATS)] = Format.HTML
 
 
-@app.command(cls=Verb, context_settings=HELP, epilog=EXAMPLES)
-@grouped
+@app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@expand_option_groups
 def view(
     report: ViewOptions,
     file: Annotated[
@@ -44,11 +44,13 @@ def view(
 
     Exit codes: 0 converted, 2 the file is not a valid report.
     """
-    from kschedctl.writers.saved import read_saved
+    from kschedctl.writers.saved_reports import read_saved_reports
 
-    from .output import emit_pieces, look_of, writer_for
+    from .output import display_options, emit_chunks, writer_for
 
-    found = read_saved(file, sys.stdin.buffer)
-    pieces = found.written(writer_for(found.kind.writers, report.output)(found.reports, look_of(report)))
-    emit_pieces(pieces, report)
+    saved = read_saved_reports(file, sys.stdin.buffer)
+    pieces = saved.render_all(
+        writer_for(saved.kind.writers, report.output)(saved.reports, display_options(report))
+    )
+    emit_chunks(pieces, report)
     return ExitCode.YES

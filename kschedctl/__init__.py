@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kschedctl.questions.simulate import SimulationQuestion, simulate
     from kschedctl.questions.sweep import SweepQuestion, clusters_at, sweep
     from kschedctl.questions.transaction import Transaction, pods_in
-    from kschedctl.questions.translate import translation_of
+    from kschedctl.questions.translate_config import translation_of
     from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
     from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
     from kschedctl.whatif.capacity.headroom import Headroom
@@ -136,7 +136,7 @@ _EXPORTS: Final = {
     "questions.simulate": ("SimulationQuestion", "simulate"),
     "questions.sweep": ("SweepQuestion", "clusters_at", "sweep"),
     "questions.transaction": ("Transaction", "pods_in"),
-    "questions.translate": ("translation_of",),
+    "questions.translate_config": ("translation_of",),
     "scheduling.options": ("SchedulingOptions", "Sampling", "TieBreak"),
     "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
     "whatif.capacity.headroom": ("Headroom",),

@@ -32,7 +32,7 @@ class Place:
         field: str | None = None,
         template: str | None = None,
     ) -> None:
-        self.file = None if file is None else shown_path(file)
+        self.file = None if file is None else printable_path(file)
         self.document = document
         self.line = line
         self.field = field
@@ -66,7 +66,7 @@ class Place:
         return ": ".join(p for p in (head, self.field) if p)
 
 
-def shown_path(path: str) -> str:
+def printable_path(path: str) -> str:
     r"""Return a printable file name, with invalid UTF-8 bytes escaped as `\xff`."""
     return path.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
@@ -90,8 +90,8 @@ class KschedError(Exception):
         self.hint = hint
 
     def __str__(self) -> str:
-        where = str(self.place) if self.place else ""
-        return f"{where}: {self.message}" if where else self.message
+        location = str(self.place) if self.place else ""
+        return f"{location}: {self.message}" if location else self.message
 
 
 class InputError(KschedError):

@@ -18,7 +18,7 @@ class Observer(Protocol):
         """Report a detail for verbose output (`-v`), such as a skipped kind."""
 
 
-class Silent:
+class SilentObserver:
     """The default observer, which discards everything."""
 
     def progress(self, what: str, done: int, total: int | None) -> None:
@@ -31,4 +31,4 @@ class Silent:
         """Ignore the note."""
 
 
-SILENT: Observer = Silent()
+SILENT: Observer = SilentObserver()

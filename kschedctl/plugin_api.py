@@ -11,13 +11,12 @@
 `kschedctl.testing` checks a plugin against the contract.
 """
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
-from kschedctl.framework.configuration.args import PluginArgs
+from kschedctl.framework.configuration.plugin_args import PluginArgs
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.node_plugin import Never, NodeInfo, NodePlugin
 from kschedctl.framework.plugin import (
@@ -29,10 +28,11 @@ from kschedctl.framework.plugin import (
     PreScoreResult,
 )
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause
 from kschedctl.framework.status import Code, Detail, Status
 from kschedctl.framework.verdicts import PASS, Verdicts
 from kschedctl.objects.pod_requests import to_resource_units
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 
 __all__ = [
     "PASS",
@@ -72,4 +72,4 @@ def units(resource: str, quantity: str) -> int:
     Raises:
         ValueError: `quantity` cannot be parsed.
     """
-    return to_resource_units(resource, parse(quantity))
+    return to_resource_units(resource, parse_quantity(quantity))

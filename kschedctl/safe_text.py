@@ -29,29 +29,29 @@ _WORKFLOW_COMMAND: Final = re.compile(r"^([ \t]*):(?=:[A-Za-z].*::)", re.MULTILI
 """GitHub workflow commands, which take effect at the start of a line, even if indented: `::error title=x::`."""
 
 
-def safe_text(text: str, *, lines: bool = False) -> str:
-    r"""Replace each unsafe character with an escape such as `\u{1b}`. Keep newlines only if `lines` is set."""
-    return (re.compile(_UNSAFE_IN_LINES) if lines else _ANY_UNSAFE).sub(_shown, text)
+def safe_text(text: str, *, keep_newlines: bool = False) -> str:
+    r"""Replace each unsafe character with an escape such as `\u{1b}`. Keep newlines only if `keep_newlines` is set."""
+    return (re.compile(_UNSAFE_IN_LINES) if keep_newlines else _ANY_UNSAFE).sub(_display_escape, text)
 
 
-def without_commands(text: str) -> str:
+def escape_workflow_commands(text: str) -> str:
     r"""Escape the leading colon of each workflow command as `\u{3a}`. Call this after wrapping lines."""
     return _WORKFLOW_COMMAND.sub(r"\1\\u{3a}", text)
 
 
-def gives_commands(text: str) -> bool:
+def has_ci_commands(text: str) -> bool:
     """Return whether the text contains a command that a CI system would execute."""
     return _WORKFLOW_COMMAND.search(text) is not None or re.search(_LOGGING_COMMAND, text) is not None
 
 
-def safe_command(text: str, mark: str) -> str:
-    r"""Replace the first `#` of each CI logging command with the escape sequence `mark`."""
-    return re.sub(_LOGGING_COMMAND, lambda _: mark, text)
+def escape_logging_commands(text: str, escape: str) -> str:
+    r"""Replace the first `#` of each CI logging command with the escape sequence `escape`."""
+    return re.sub(_LOGGING_COMMAND, lambda _: escape, text)
 
 
 def safe_json(text: str) -> str:
     r"""Escape unsafe characters in JSON text as `\u202e`. The decoded value is unchanged."""
-    return re.sub(_UNSAFE_IN_LINES, _escaped, text)
+    return re.sub(_UNSAFE_IN_LINES, _json_escape, text)
 
 
 def is_safe_json(text: str) -> bool:
@@ -79,11 +79,11 @@ def _with_safe_text(value: Any) -> Any:
     return value
 
 
-def _shown(match: re.Match[str]) -> str:
+def _display_escape(match: re.Match[str]) -> str:
     return f"\\u{{{ord(match[0]):x}}}"
 
 
-def _escaped(match: re.Match[str]) -> str:
+def _json_escape(match: re.Match[str]) -> str:
     code = ord(match[0])
     if code < 0x10000:
         return f"\\u{code:04x}"

@@ -8,56 +8,56 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.advice.groups import GroupAdvice
-from kschedctl.advice.json_patch import patched
-from kschedctl.advice.measure import (
-    Addition,
-    Consequence,
-    Departure,
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.fix_step import (
+    ControllerEffect,
+    ObjectCreation,
     ObjectPatch,
+    ObjectReplacement,
+    PodEviction,
     PodPatch,
     Reference,
-    Replacement,
 )
+from kschedctl.advice.group_search import GroupAdvice
+from kschedctl.advice.json_patch import apply_patch
 from kschedctl.advice.search import Suggestion
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
+from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.written import with_written
+from kschedctl.scheduling.apply_decision import evict_and_retry
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.scheduling.effects import evict_and_retry
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 Data = dict[str, Any]
 
 
-def changed(objects: Sequence[Data], pod: Data, suggestion: Suggestion) -> tuple[list[Data], Data]:
+def apply_suggestion(objects: Sequence[Data], pod: Data, suggestion: Suggestion) -> tuple[list[Data], Data]:
     """Return the manifests and the pod with a suggestion applied."""
-    found, candidate = deepcopy(list(objects)), deepcopy(pod)
+    result, candidate = deepcopy(list(objects)), deepcopy(pod)
     for change in suggestion.changes:
         for edit in change.edits:
-            match edit.edit if isinstance(edit, Consequence) else edit:
+            match edit.edit if isinstance(edit, ControllerEffect) else edit:
                 case PodPatch(operations):
-                    candidate = patched(candidate, operations)
+                    candidate = apply_patch(candidate, operations)
                 case ObjectPatch(target, operations):
-                    at = next(i for i, obj in enumerate(found) if _is(obj, target))
-                    found[at] = patched(found[at], operations)
-                case Addition(added):
-                    found = [obj for obj in found if not any(_is(obj, _reference(new)) for new in added)]
-                    found += map(_written, added)
-                case Replacement(made):
-                    at = next(i for i, obj in enumerate(found) if _is(obj, _reference(made)))
-                    found[at] = _written(made)
-                case Departure(target=target):
-                    gone = next(obj for obj in found if _is(obj, target))
-                    found.remove(gone)
-                    _release(found, gone)
-    return found, candidate
+                    at = next(i for i, obj in enumerate(result) if _is(obj, target))
+                    result[at] = apply_patch(result[at], operations)
+                case ObjectCreation(added):
+                    result = [obj for obj in result if not any(_is(obj, _reference(new)) for new in added)]
+                    result += map(_written, added)
+                case ObjectReplacement(made):
+                    at = next(i for i, obj in enumerate(result) if _is(obj, _reference(made)))
+                    result[at] = _written(made)
+                case PodEviction(target=target):
+                    gone = next(obj for obj in result if _is(obj, target))
+                    result.remove(gone)
+                    _release(result, gone)
+    return result, candidate
 
 
-def group_holds(
+def failing_group_fixes(
     objects: Sequence[Data], pods: Sequence[Data], advice: GroupAdvice, like: Session
 ) -> list[str]:
     """Apply each suggestion for the first pod's group, and describe those that do not work.
@@ -68,20 +68,22 @@ def group_holds(
         advice: The advice for the first pod.
         like: A session with the scheduler to use.
     """
-    alike = {pod.full_name for pod in advice.alike}
+    equivalent = {pod.full_name for pod in advice.equivalent_pods}
     broken = []
-    first = next((pod for pod in pods if full_name(pod) in alike), pods[0])
-    for one in advice.found:
-        found, _ = changed(objects, first, one)
-        asked = [changed(objects, pod, one)[1] if full_name(pod) in alike else pod for pod in pods]
-        session = _session([typed(obj) for obj in found], like)
-        made = [with_written(msgspec.convert(pod, Pod), pod) for pod in asked]
-        with judging(session, made[0], made) as decision:
-            group = None if isinstance(decision, Invalid) else decision.group
+    first = next((pod for pod in pods if full_name(pod) in equivalent), pods[0])
+    for fix in advice.fixes:
+        result, _ = apply_suggestion(objects, first, fix)
+        asked = [
+            apply_suggestion(objects, pod, fix)[1] if full_name(pod) in equivalent else pod for pod in pods
+        ]
+        session = _session([typed(obj) for obj in result], like)
+        made = [with_manifest(msgspec.convert(pod, Pod), pod) for pod in asked]
+        with evaluate_pod(session, made[0], made) as decision:
+            group = None if isinstance(decision, AdmissionRejection) else decision.group
         placed = group is not None and group.outcome in ("Scheduled", "WaitingForPreemption")
-        node = group.node_of(full_name(pods[0])) if group is not None and placed else None
-        if node != one.proof.node:
-            broken.append(f"{one.text}: {node}, not {one.proof.node}")
+        node = group.member_node(full_name(pods[0])) if group is not None and placed else None
+        if node != fix.verification.node:
+            broken.append(f"{fix.text}: {node}, not {fix.verification.node}")
     return broken
 
 
@@ -95,8 +97,8 @@ def _session(objects: Sequence[Any], like: Session, **more: Any) -> Session:
         objects,
         like.scheduler.configuration,
         like.scheduler.options,
-        missing_classes_refuse=like.admission.context.missing_classes_refuse,
-        looked_at=like.cluster.looked_at,
+        reject_missing_classes=like.admission.context.missing_classes_refuse,
+        snapshot_time=like.cluster.looked_at,
         **more,
     )
 
@@ -132,25 +134,25 @@ def _release(objects: list[Data], pod: Data) -> None:
 
 def typed(data: Data) -> Any:
     """Convert a manifest to a typed object that retains the original manifest."""
-    return with_written(msgspec.convert(data, BY_GVK[data["apiVersion"], data["kind"]].type), data)
+    return with_manifest(msgspec.convert(data, KIND_BY_GVK[data["apiVersion"], data["kind"]].type), data)
 
 
-def explained(objects: Sequence[Data], pod: Data, like: Session, **more: Any) -> str | None:
+def selected_node(objects: Sequence[Data], pod: Data, like: Session, **more: Any) -> str | None:
     """Return the node that the pod is scheduled on, with preemption if needed, or None."""
     session = _session([typed(obj) for obj in objects], like, **more)
     candidate: Pod = msgspec.convert(pod, Pod)
-    with judging(session, with_written(candidate, pod)) as found:
-        if isinstance(found, Invalid):
+    with evaluate_pod(session, with_manifest(candidate, pod)) as result:
+        if isinstance(result, AdmissionRejection):
             return None
         if (
-            found.outcome is Outcome.UNSCHEDULABLE
-            and found.preemption
-            and found.preemption.nominated is not None
+            result.outcome is Outcome.UNSCHEDULABLE
+            and result.preemption
+            and result.preemption.nominated is not None
         ):
-            return evict_and_retry(session.scheduler, found).selected_node
-        return found.selected_node
+            return evict_and_retry(session.scheduler, result).selected_node
+        return result.selected_node
 
 
-def holds(objects: Sequence[Data], pod: Data, suggestion: Suggestion, like: Session) -> bool:
+def fix_works(objects: Sequence[Data], pod: Data, suggestion: Suggestion, like: Session) -> bool:
     """Check that applying the suggestion schedules the pod on the predicted node."""
-    return explained(*changed(objects, pod, suggestion), like) == suggestion.proof.node
+    return selected_node(*apply_suggestion(objects, pod, suggestion), like) == suggestion.verification.node

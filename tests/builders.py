@@ -8,19 +8,19 @@ from typing import Any
 import msgspec
 
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.extenders.call import Transport
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.extenders.transport import Transport
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.status import Status
 from kschedctl.framework.versions import Version, feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.plugins.outside import enabling
+from kschedctl.plugins.out_of_tree import config_with_plugins
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.scheduling.decision import Decision
 from kschedctl.scheduling.options import SchedulingOptions, TieBreak
@@ -111,12 +111,12 @@ def _present(data: Data) -> Data:
 
 def made(data: Data) -> TopLevel:
     """Convert a manifest to a typed object."""
-    return msgspec.convert(data, BY_GVK[data["apiVersion"], data["kind"]].type)
+    return msgspec.convert(data, KIND_BY_GVK[data["apiVersion"], data["kind"]].type)
 
 
 def admission_gates(**changes: Any) -> AdmissionGates:
     """Return the 1.36 admission gates, with overrides."""
-    known = AdmissionGates.of(feature_gates(V1_36).enabled, V1_36.facts.admission)
+    known = AdmissionGates.from_gates(feature_gates(V1_36).enabled, V1_36.facts.admission)
     return msgspec.structs.replace(known, **changes)
 
 
@@ -135,13 +135,13 @@ def session(
     **options: Any,
 ) -> Session:
     """Build a session. By default, ties go to the first node by name and `plugins` are enabled."""
-    flat = [one for item in objects for one in ([item] if isinstance(item, dict) else item)]
+    flat = [entry for item in objects for entry in ([item] if isinstance(item, dict) else item)]
     if plugins and config is None:
-        config = enabling(plugins)
+        config = config_with_plugins(plugins)
     registry = IN_TREE.with_plugins(*plugins)
     configuration = load_configuration(config, version, feature_gates(version, gates or {}), registry)
     chosen = SchedulingOptions(**{"tie_break": TieBreak.FIRST, "score_single": True} | options)
-    loaded = [one if isinstance(one, TopLevel) else made(one) for one in flat]
+    loaded = [entry if isinstance(entry, TopLevel) else made(entry) for entry in flat]
     return Session(loaded, configuration, chosen, transport=transport)
 
 
@@ -156,21 +156,21 @@ def profile(plugin: str | None = None, args: Data | None = None, **parts: Any) -
     }
 
 
-def enter(asked: Session, data: Data) -> PodRecord:
+def enter(loaded: Session, data: Data) -> PodRecord:
     """Add a pending pod to the cluster."""
     candidate = made(data)
     assert isinstance(candidate, Pod)
-    record = asked.enter(candidate)
-    assert not isinstance(record, Invalid), str(record)
+    record = loaded.add_candidate(candidate)
+    assert not isinstance(record, AdmissionRejection), str(record)
     return record
 
 
-def decide(asked: Session, data: Data) -> Decision:
+def decide(loaded: Session, data: Data) -> Decision:
     """Return the scheduling decision for a single pod."""
-    return asked.scheduler.decide(enter(asked, data), asked.cluster)
+    return loaded.scheduler.decide(enter(loaded, data), loaded.cluster)
 
 
-def told(status: Status | None) -> str:
+def format_status(status: Status | None) -> str:
     """Format a status as `code plugin: reasons`, or as an empty string if the node passes."""
     return "" if status is None else f"{status.code.upstream} {status.plugin}: {status.message}"
 
@@ -178,16 +178,16 @@ def told(status: Status | None) -> str:
 def rejections(decision: Decision) -> dict[str, str]:
     """Map each rejected node, sorted by name, to the status that kube-scheduler reports."""
     names = decision.cluster.nodes.names
-    by_row = {name: told(decision.status_of(row)) for row, name in enumerate(names)}
+    by_row = {name: format_status(decision.row_status(row)) for row, name in enumerate(names)}
     return {name: by_row[name] for name in sorted(by_row) if by_row[name]}
 
 
 def codes(decision: Decision) -> dict[str, str]:
     """Map each node, sorted by name, to U (Unschedulable), UU (unresolvable), or "" if it passes."""
-    found = rejections(decision)
+    result = rejections(decision)
     short = {U: "U", UU: "UU"}
     return {
-        name: short[found[name].split(" ", 1)[0]] if name in found else ""
+        name: short[result[name].split(" ", 1)[0]] if name in result else ""
         for name in sorted(decision.cluster.nodes.names)
     }
 
@@ -195,16 +195,16 @@ def codes(decision: Decision) -> dict[str, str]:
 def feasible(decision: Decision) -> list[str]:
     """Return the sorted names of the feasible nodes."""
     assert decision.feasible is not None
-    return sorted(decision.names[row] for row in decision.feasible.tolist())
+    return sorted(decision.node_names[row] for row in decision.feasible.tolist())
 
 
 def column(decision: Decision, plugin: str, kind: str = "normalized") -> dict[str, int] | None:
     """Map node names to a plugin's raw, normalized or weighted scores. Return None if it did not score."""
     assert decision.scores is not None
-    names = [decision.names[row] for row in decision.scores.feasible.tolist()]
-    for found in decision.scores.columns:
-        if found.plugin == plugin:
-            by_name = dict(zip(names, getattr(found, kind).tolist(), strict=True))
+    names = [decision.node_names[row] for row in decision.scores.feasible.tolist()]
+    for item in decision.scores.columns:
+        if item.plugin == plugin:
+            by_name = dict(zip(names, getattr(item, kind).tolist(), strict=True))
             return {name: by_name[name] for name in sorted(by_name)}
     return None
 

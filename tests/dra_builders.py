@@ -6,20 +6,20 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.dra.allocator import Allocator, AllocatorFailure, NoSolution, Outcome, Solution
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.dra.allocator import AllocationOutcome, Allocator, AllocatorFailure, DeviceSolution, NoSolution
+from kschedctl.dra.claim_tracker import ClaimTracker, DeviceInventory
 from kschedctl.dra.claims import DeviceClaimProblem
-from kschedctl.dra.classes import ClassIndex
-from kschedctl.dra.features import Features, from_gates
-from kschedctl.dra.ledger import ClaimLedger, Devices
-from kschedctl.dra.pod_claims import NodeAnswer, NodeFit, PodClaims, filter_node, pre_filter
+from kschedctl.dra.device_classes import DeviceClassIndex
+from kschedctl.dra.features import Features, features_from_gates
+from kschedctl.dra.pod_claims import NodeFilterResult, NodeFit, PodClaims, filter_node, pre_filter
 from kschedctl.framework.versions import Version, feature_gates
 from kschedctl.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.objects.dra import AllocationResult, DeviceClass, ResourceClaim, ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.resource import AllocationResult, DeviceClass, ResourceClaim, ResourceSlice
 
 T = TypeVar("T", bound=TopLevel)
 Raw = dict[str, Any]
@@ -32,7 +32,7 @@ V1_36_3 = V1_36.at_patch(3)
 
 def features_of(version: Version = V1_36_3, **gates: bool) -> Features:
     """Return a version's DRA features, with optional feature gate overrides."""
-    return from_gates(feature_gates(version, gates).enabled, version.facts.devices)
+    return features_from_gates(feature_gates(version, gates).enabled, version.facts.devices)
 
 
 IN_1_36, IN_1_34 = features_of(), features_of(V1_34)
@@ -154,54 +154,58 @@ def pod(name: str, *claims: str, containers: list[Raw] | None = None, **fields: 
 
 def ledger(
     *objects: ResourceSlice | ResourceClaim | DeviceClass, features: Features = IN_1_36
-) -> ClaimLedger:
+) -> ClaimTracker:
     """Build a ledger from the objects. The DeviceClass `any` is always included."""
     classes = [o for o in objects if isinstance(o, DeviceClass)]
-    offered = Devices(
+    offered = DeviceInventory(
         [o for o in objects if isinstance(o, ResourceSlice)],
-        ClassIndex([device_class(), *classes], features.extended),
+        DeviceClassIndex([device_class(), *classes], features.extended_rules),
     )
-    return ClaimLedger(offered, [o for o in objects if isinstance(o, ResourceClaim)], features=features)
+    return ClaimTracker(offered, [o for o in objects if isinstance(o, ResourceClaim)], features=features)
 
 
-def allocate(book: ClaimLedger, *claims: ResourceClaim, on: Node | str = "n1") -> str | list[str]:
+def allocate(book: ClaimTracker, *claims: ResourceClaim, on: Node | str = "n1") -> str | list[str]:
     """Allocate the ResourceClaims and return their devices as `request=pool/device`, or the failure reason."""
     where = on if isinstance(on, Node) else node(on)
-    return shown(book.allocator, where, *claims)
+    return allocation_summary(book.allocator, where, *claims)
 
 
-def shown(allocator: Allocator, where: Node, *claims: ResourceClaim) -> str | list[str]:
-    cycle = allocator.cycle(claims)
-    outcome: Outcome = cycle.allocate(where)
+def allocation_summary(allocator: Allocator, where: Node, *claims: ResourceClaim) -> str | list[str]:
+    cycle = allocator.start_cycle(claims)
+    outcome: AllocationOutcome = cycle.allocate(where)
     match outcome:
         case AllocatorFailure(text):
             return text
         case NoSolution(invalid):
             return "invalid pools" if invalid else "none"
-        case Solution():
-            return [taken for result in cycle.results(outcome, where) for taken in devices_of(result)]
+        case DeviceSolution():
+            return [
+                taken for result in cycle.allocation_results(outcome, where) for taken in devices_of(result)
+            ]
 
 
 def devices_of(result: AllocationResult) -> list[str]:
     return [f"{r.request}={r.pool}/{r.device}" for r in result.devices.results]
 
 
-def judge(book: ClaimLedger, who: AdmittedPod, where: Node) -> NodeAnswer | DeviceClaimProblem | None:
+def run_filters(
+    book: ClaimTracker, candidate: AdmittedPod, where: Node
+) -> NodeFilterResult | DeviceClaimProblem | None:
     """Run PreFilter and Filter for a pod on one node."""
-    claims = pre_filter(who, {}, book)
+    claims = pre_filter(candidate, {}, book)
     if not isinstance(claims, PodClaims):
         return claims
     return filter_node(claims, where, {}, book)
 
 
-def reason(answer: NodeAnswer | DeviceClaimProblem | None) -> str:
+def reason(answer: NodeFilterResult | DeviceClaimProblem | None) -> str:
     """Return the rejection message, or `fits`."""
     if answer is None or isinstance(answer, NodeFit):
         return "fits"
-    return answer.text if isinstance(answer, DeviceClaimProblem) else answer.problem.text
+    return answer.message if isinstance(answer, DeviceClaimProblem) else answer.problem.message
 
 
-def taking(name: str, amount: str, **fields: Any) -> dict[str, Any]:
+def counter_device(name: str, amount: str, **fields: Any) -> dict[str, Any]:
     """Build a device that consumes `amount` of the counter `mem` in the counter set `set`."""
     uses = [{"counterSet": "set", "counters": {"mem": {"value": amount}}}]
     return device(name, consumesCounters=uses, **fields)

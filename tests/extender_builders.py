@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from kschedctl.extenders.call import Call, CallError, Reply
+from kschedctl.extenders.transport import ExtenderCall, ExtenderCallError, HttpReply
 
 Data = dict[str, Any]
 URL = "http://x.example/sched"
@@ -39,21 +39,21 @@ class Answers:
 
     def __init__(self, answers: Mapping[str, Any]) -> None:
         self.answers = answers
-        self.calls: list[Call] = []
+        self.calls: list[ExtenderCall] = []
 
-    def send(self, call: Call) -> Reply:
+    def send(self, call: ExtenderCall) -> HttpReply:
         self.calls.append(call)
         answer = self.answers.get(f"{call.extender.url_prefix} {call.verb}", self.answers.get(call.verb))
-        if isinstance(answer, CallError):
+        if isinstance(answer, ExtenderCallError):
             raise answer
-        if isinstance(answer, Reply):
+        if isinstance(answer, HttpReply):
             return answer
         if answer is None:
             answer = _default(call)
-        return Reply(200, answer if isinstance(answer, bytes) else json.dumps(answer).encode())
+        return HttpReply(200, answer if isinstance(answer, bytes) else json.dumps(answer).encode())
 
 
-def _default(call: Call) -> Any:
+def _default(call: ExtenderCall) -> Any:
     match call.verb:
         case "filter":
             return {"Nodes": call.request["Nodes"], "NodeNames": call.request["NodeNames"]}

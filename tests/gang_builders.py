@@ -10,7 +10,7 @@ from builders import Data, enter, pod, session
 from kschedctl.framework.versions import Version
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.gangs.decision import GroupDecision, MemberDecision
-from kschedctl.gangs.run import QueueRun
+from kschedctl.gangs.queue_run import QueueRun
 from kschedctl.scheduling.decision import Decision
 from kschedctl.scheduling.options import Sampling, TieBreak
 
@@ -72,7 +72,7 @@ def play(
     config: Data | None = None,
 ) -> list[str]:
     """Run the queue and return one line per scheduling cycle, in order."""
-    asked = session(
+    loaded = session(
         *objects,
         version=version,
         gates=GATES[version.minor] | dict(gates or {}),
@@ -81,9 +81,9 @@ def play(
         sampling=Sampling.UPSTREAM,
         score_single=False,
     )
-    run = QueueRun(asked.scheduler, asked.cluster)
+    run = QueueRun(loaded.scheduler, loaded.cluster)
     for data in pods:
-        run.enter(enter(asked, data))
+        run.add(enter(loaded, data))
     lines = []
     while (entity := run.pop()) is not None:
         decision = run.decide(entity)
@@ -99,11 +99,11 @@ def _line(decision: Decision | GroupDecision) -> str:
     said = [_member(member, names) for member in decision.members()]
     victims = sorted(records[pod].name for pod in decision.victims)
     evicts = f" evicts {' '.join(victims)}" if victims else ""
-    message = f" ({decision.verdict.message})" if decision.verdict.message else ""
-    return f"{decision.root.key[1]}: {decision.verdict.outcome}{message}{evicts}; {', '.join(said)}"
+    message = f" ({decision.root_verdict.message})" if decision.root_verdict.message else ""
+    return f"{decision.root.key[1]}: {decision.root_verdict.outcome}{message}{evicts}; {', '.join(said)}"
 
 
 def _member(member: MemberDecision, names: list[str]) -> str:
-    if member.selected is not None:
-        return f"{member.pod.name} {names[member.selected]}"
+    if member.selected_row is not None:
+        return f"{member.pod.name} {names[member.selected_row]}"
     return f"{member.pod.name} -" + (f" to {member.nomination}" if member.nomination else "")

@@ -7,9 +7,9 @@ from builders import node, pod
 
 def write_hostile_inputs(folder, text):
     """Write a cluster, a pod and every other input file, with `text` in each name, label, taint and resource."""
-    one = node("n1", labels={"l": text, text: "x"}, taints=[f"k={text}:NoSchedule"], cpu="1")
-    two = node("n2" + text, cpu="1", more={f"example.com/{text}": "1"})
-    running = pod("r" + text, two["metadata"]["name"], namespace="d" + text, cpu="1", priority=-1)
+    first_node = node("n1", labels={"l": text, text: "x"}, taints=[f"k={text}:NoSchedule"], cpu="1")
+    second_node = node("n2" + text, cpu="1", more={f"example.com/{text}": "1"})
+    running = pod("r" + text, second_node["metadata"]["name"], namespace="d" + text, cpu="1", priority=-1)
     running["metadata"]["ownerReferences"] = [
         {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": text, "uid": "u", "controller": True}
     ]
@@ -40,7 +40,7 @@ def write_hostile_inputs(folder, text):
         "axes": [loss, copies, {"loseDomains": text}],
     }
     result = {"pod": "default/new", "outcome": text, "event": text}
-    case = {"scenario": {"name": text, "objects": [one, two], "pods": [pod("new")]}}
+    case = {"scenario": {"name": text, "objects": [first_node, second_node], "pods": [pod("new")]}}
     head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     shape = {
         "name": "large",
@@ -48,7 +48,7 @@ def write_hostile_inputs(folder, text):
         "node": {"metadata": {"labels": {"l": text}}, "status": {"allocatable": {"cpu": "4", "pods": "110"}}},
     }
     written = {
-        "cluster.json": [one, two, running, pending, budget],
+        "cluster.json": [first_node, second_node, running, pending, budget],
         "pod.json": [pod("new", cpu="1", priority=10)],
         "scenario.json": [scenario],
         "sweep.json": [sweep],

@@ -3,30 +3,32 @@
 from collections.abc import Mapping
 from typing import Final
 
-REACHED: Final[dict[str, tuple[float, str]]] = {}
+KNOWN_AGREEMENT: Final[dict[str, tuple[float, str]]] = {}
 """Category of the full corpus -> percent of its pods that agree, cut to two decimals, and the cause of the gap.
 
 A category that is not here agrees on every pod.
 """
 
-REFUSED_AS_INVALID: Final[dict[str, tuple[float, str]]] = {}
-"""Like `REACHED`, for whether the API server and kschedctl reject the same pods as invalid."""
+KNOWN_REJECTION_AGREEMENT: Final[dict[str, tuple[float, str]]] = {}
+"""Like `KNOWN_AGREEMENT`, for whether the API server and kschedctl reject the same pods as invalid."""
 
-TOLD_AS_INVALID: Final[dict[str, tuple[float, str]]] = {
+KNOWN_MESSAGE_AGREEMENT: Final[dict[str, tuple[float, str]]] = {
     "1.37/invalid": (99.59, "one message about a pod-level request above its limit differs"),
 }
-"""Like `REACHED`, for the error messages of the pods that the API server rejects."""
+"""Like `KNOWN_AGREEMENT`, for the error messages of the pods that the API server rejects."""
 
 
-def verdict(category: str, agreeing: int, pods: int, table: Mapping[str, tuple[float, str]] = REACHED) -> str:
+def verdict(
+    category: str, agreeing: int, pods: int, table: Mapping[str, tuple[float, str]] = KNOWN_AGREEMENT
+) -> str:
     """Describe how a category's agreement differs from the table, or return "" if it matches."""
     expected, _ = table.get(category, (100.0, ""))
-    found = cut_percent(agreeing, pods)
-    if found < expected:
-        return f"{category}: {found} % of {pods} pods agree, which was {expected} % before"
-    if category in table and found > expected:
-        change = "take its line out of" if found == 100.0 else f"write {found} for it into"
-        return f"{category}: {found} % agree now, more than {expected} %: {change} {__file__}"
+    result = cut_percent(agreeing, pods)
+    if result < expected:
+        return f"{category}: {result} % of {pods} pods agree, which was {expected} % before"
+    if category in table and result > expected:
+        change = "take its line out of" if result == 100.0 else f"write {result} for it into"
+        return f"{category}: {result} % agree now, more than {expected} %: {change} {__file__}"
     return ""
 
 

@@ -7,20 +7,20 @@ from typing import Any
 
 from builders import Data, made, session
 
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.versions import Version, version_of
+from kschedctl.framework.versions import Version, get_version
 from kschedctl.objects.kinds import KINDS
 from kschedctl.run.api_server import ApiServer
-from kschedctl.run.entries import Entry, create, delete, find, write
-from kschedctl.run.run import Run, RunOptions
-from kschedctl.run.story import Happening, RunEvent
+from kschedctl.run.event_log import EventType, RunEvent
+from kschedctl.run.event_loop import RunOptions, SchedulerRun
+from kschedctl.run.timed_changes import TimedChange, create_object, delete_object, find_object, put_object
 from kschedctl.scheduling.options import Sampling, TieBreak
 
-V1_36 = version_of("1.36")
+V1_36 = get_version("1.36")
 
 
-class Story:
+class ScriptedRun:
     """A cluster with a script of timed actions, which `play` runs."""
 
     def __init__(
@@ -32,7 +32,7 @@ class Story:
         plugins: Sequence[type[AnyPlugin]] = (),
         **world: Any,
     ) -> None:
-        found = session(
+        result = session(
             *objects,
             config=config,
             version=version,
@@ -42,23 +42,23 @@ class Story:
             sampling=Sampling.UPSTREAM,
             score_single=False,
         )
-        self.admission: Admission = found.admission
-        self.run = Run(found.cluster, found.scheduler, RunOptions(**world))
-        self._entries: list[Entry] = []
+        self.admission: AdmissionChain = result.admission
+        self.run = SchedulerRun(result.cluster, result.scheduler, RunOptions(**world))
+        self._entries: list[TimedChange] = []
 
-    def create(self, at: float, *objects: Data) -> Story:
+    def create(self, at: float, *objects: Data) -> ScriptedRun:
         """Create objects at time `at`."""
         for data in objects:
-            self._do(at, lambda api, data=data: create(api, made(data), self.admission))
+            self._do(at, lambda api, data=data: create_object(api, made(data), self.admission))
         return self
 
-    def change(self, at: float, kind: str, name: str, change: Mapping[str, Any]) -> Story:
+    def change(self, at: float, kind: str, name: str, change: Mapping[str, Any]) -> ScriptedRun:
         """Set fields of an object at time `at`, using paths such as `spec.unschedulable`."""
 
         def apply(api: ApiServer) -> None:
             import msgspec
 
-            old = find(api, _type(kind), name)
+            old = find_object(api, _type(kind), name)
             assert old is not None
             data = msgspec.to_builtins(old)
             for path, value in change.items():
@@ -67,31 +67,31 @@ class Story:
                 for parent in parents:
                     part = part.setdefault(parent, {})
                 part[last] = value
-            write(api, msgspec.convert(data, type(old)), self.admission)
+            put_object(api, msgspec.convert(data, type(old)), self.admission)
 
         return self._do(at, apply)
 
-    def delete(self, at: float, kind: str, name: str, grace: int | None = None) -> Story:
+    def delete(self, at: float, kind: str, name: str, grace: int | None = None) -> ScriptedRun:
         """Delete an object at time `at`."""
-        return self._do(at, lambda api: delete(api, _type(kind), name, grace=grace))
+        return self._do(at, lambda api: delete_object(api, _type(kind), name, grace=grace))
 
-    def _do(self, at: float, apply: Any) -> Story:
-        self._entries.append(Entry(at, apply))
+    def _do(self, at: float, apply: Any) -> ScriptedRun:
+        self._entries.append(TimedChange(at, apply))
         return self
 
-    def play(self, until: float | None = None) -> Story:
+    def play(self, until: float | None = None) -> ScriptedRun:
         """Run the script."""
         self.run.run(self._entries, until)
         return self
 
     @property
-    def told(self) -> list[str]:
+    def event_lines(self) -> list[str]:
         """Return the events as `TIME what pod ...`, without namespaces."""
-        return [_line(event) for event in self.run.story.events]
+        return [_line(event) for event in self.run.event_log.events]
 
     def of(self, pod: str) -> list[str]:
-        """Return one pod's events, formatted as in `told` but without the pod name."""
-        events = [e for e in self.run.story.events if e.pod == f"default/{pod}"]
+        """Return one pod's events, formatted as in `event_lines` but without the pod name."""
+        events = [e for e in self.run.event_log.events if e.pod == f"default/{pod}"]
         return [_line(event).replace(f" {pod}", "", 1) for event in events]
 
     @property
@@ -106,18 +106,18 @@ def _type(kind: str) -> Any:
 
 def _line(event: RunEvent) -> str:
     name = event.pod.removeprefix("default/")
-    parts = [f"{event.at:g}", event.happening.value, name]
-    match event.happening:
-        case Happening.WAITS:
+    parts = [f"{event.at:g}", event.event_type.value, name]
+    match event.event_type:
+        case EventType.WAITS:
             parts += [event.node or "", "for", *event.plugins]
-        case Happening.SCHEDULED | Happening.NOMINATED:
+        case EventType.SCHEDULED | EventType.NOMINATED:
             parts.append(event.node or "-")
-        case Happening.QUEUED:
-            parts += [event.queue, event.by]
-        case Happening.FAILED:
+        case EventType.QUEUED:
+            parts += [event.queue, event.trigger]
+        case EventType.FAILED:
             parts += [*event.plugins, "->", event.queue]
-        case Happening.GATED:
+        case EventType.GATED:
             parts += event.plugins
-        case Happening.PREEMPTED:
-            parts += [event.node or "", "by", event.by.removeprefix("default/")]
+        case EventType.PREEMPTED:
+            parts += [event.node or "", "by", event.trigger.removeprefix("default/")]
     return " ".join(parts)

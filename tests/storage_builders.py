@@ -7,10 +7,10 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.object_store import ObjectStore
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.store import ObjectStore
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import Version, feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
@@ -28,10 +28,10 @@ from kschedctl.objects.storage import (
     VolumeAttachment,
 )
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.scheduling.apply_decision import place_pod as place
 from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.effects import place
 from kschedctl.scheduling.options import SchedulingOptions, TieBreak
+from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.volumes.catalog import StorageCatalog
 
 Data = dict[str, Any]
@@ -51,8 +51,8 @@ def node(name: str, zone: str = "", **labels: str) -> Node:
 
 def bare_node(name: str, labels: Mapping[str, str]) -> Node:
     """Build a node with exactly these labels."""
-    room = {"allocatable": {"pods": "110", "cpu": "4", "memory": "8Gi"}}
-    return msgspec.convert({"metadata": {"name": name, "labels": dict(labels)}, "status": room}, Node)
+    status = {"allocatable": {"pods": "110", "cpu": "4", "memory": "8Gi"}}
+    return msgspec.convert({"metadata": {"name": name, "labels": dict(labels)}, "status": status}, Node)
 
 
 def storage_class(
@@ -218,7 +218,7 @@ def volume_of_pod(**source: Data) -> Volume:
 
 
 def catalog(*objects: TopLevel) -> StorageCatalog:
-    return StorageCatalog.of(ObjectStore(objects))
+    return StorageCatalog.from_store(ObjectStore(objects))
 
 
 def cluster(*members: Node | AdmittedPod | TopLevel) -> ClusterState:
@@ -257,13 +257,13 @@ def place_pod(state: ClusterState, candidate: AdmittedPod, by: Scheduler | None 
 def reasons(decision: Decision) -> dict[str, tuple[str, ...]]:
     """Map each rejected node to its reasons."""
     names = decision.cluster.nodes.names
-    statuses = {name: decision.status_of(row) for row, name in enumerate(names)}
+    statuses = {name: decision.row_status(row) for row, name in enumerate(names)}
     return {name: status.reasons for name, status in statuses.items() if status is not None}
 
 
 def codes(decision: Decision) -> set[str]:
     """Return the status codes of the rejected nodes."""
-    statuses = [decision.status_of(row) for row in range(decision.cluster.nodes.count)]
+    statuses = [decision.row_status(row) for row in range(decision.cluster.nodes.count)]
     return {status.code.upstream for status in statuses if status is not None}
 
 
@@ -277,6 +277,6 @@ def victims(decision: Decision) -> dict[str, list[str]]:
     }
 
 
-def told(decision: Decision, name: str) -> list[str]:
+def detail_messages(decision: Decision, name: str) -> list[str]:
     """Return the detail messages for one node."""
-    return [detail.text for detail in decision.details_of(decision.cluster.nodes.row_of[name])]
+    return [detail.text for detail in decision.row_details(decision.cluster.nodes.row_of[name])]

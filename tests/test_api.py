@@ -32,7 +32,7 @@ TIE = str(FIXTURES / "explain-tie" / "cluster.yaml")
 ANY = str(FIXTURES / "explain-tie" / "pod.yaml")
 
 
-def test_pods_of_manifests_are_explained():
+def test_explain_returns_node_ties_and_source_location():
     (answer,) = explain(Cluster.load(TIE), ANY)
     assert (answer.outcome, answer.selected_node) == ("Scheduled", "a")
     assert answer.ties is not None
@@ -41,7 +41,7 @@ def test_pods_of_manifests_are_explained():
     assert (answer.pod.source.file, answer.pod.source.line) == (ANY, 2)
 
 
-def test_another_version_is_another_scheduler():
+def test_version_and_feature_gates_configure_the_scheduler():
     cluster = Cluster.load(
         TIE, scheduler=scheduler_of(version="1.34", gates={"StorageCapacityScoring": True})
     )
@@ -52,7 +52,7 @@ def test_another_version_is_another_scheduler():
     assert answer.ties.chance == pytest.approx(1 / 3)
 
 
-def test_a_refused_configuration_is_named_with_its_line(tmp_path):
+def test_invalid_scheduler_config_error_has_file_and_line(tmp_path):
     path = tmp_path / "scheduler.yaml"
     path.write_text("\n\nkind: KubeSchedulerConfiguration\n")
     with pytest.raises(ConfigurationError) as caught:
@@ -60,7 +60,7 @@ def test_a_refused_configuration_is_named_with_its_line(tmp_path):
     assert str(caught.value) == f"{path}, line 3: Object 'apiVersion' is missing"
 
 
-def test_pods_made_in_python_are_explained():
+def test_explain_accepts_pod_built_in_python():
     spec = PodSpec(containers=(Container(name="main", image="example.com/app:1"),))
     pod = Pod(api_version="v1", kind="Pod", metadata=ObjectMeta(name="made"), spec=spec)
     assert explain_pod(Cluster.load(TIE), pod).pod.full_name == "default/made"
@@ -68,7 +68,7 @@ def test_pods_made_in_python_are_explained():
 
 @pytest.mark.parametrize("sampling", Sampling)
 @pytest.mark.parametrize("rule", TieBreak)
-def test_answers_do_not_depend_on_earlier_ones(rule, sampling):
+def test_results_do_not_depend_on_pod_order(rule, sampling):
     options = SchedulingOptions(tie_break=rule, sampling=sampling, every_failure=True)
     cluster = Cluster.load(str(FIXTURES / "quickstart" / "cluster.yaml"), options=options)
     pods = [str(FIXTURES / "quickstart" / name) for name in ("pod.yaml", "trainer.yaml")]
@@ -77,13 +77,13 @@ def test_answers_do_not_depend_on_earlier_ones(rule, sampling):
 
 
 @pytest.mark.parametrize("rule", TieBreak)
-def test_the_same_question_has_the_same_answer(rule):
+def test_repeated_explain_gives_same_result(rule):
     cluster = Cluster.load(TIE, options=SchedulingOptions(tie_break=rule, every_failure=True))
     first, *others = [explain(cluster, ANY) for _ in range(6)]
     assert others == [first] * 5
 
 
-def test_pods_of_manifests_are_tried_and_the_cluster_stays_as_it_was():
+def test_transaction_does_not_modify_the_cluster():
     cluster = Cluster.load(str(FIXTURES / "quickstart" / "cluster.yaml"))
     before = explain(cluster, str(FIXTURES / "quickstart" / "pod.yaml"))
     (trainer,) = pods_in(cluster, str(FIXTURES / "quickstart" / "trainer.yaml"))
@@ -97,15 +97,15 @@ def test_pods_of_manifests_are_tried_and_the_cluster_stays_as_it_was():
     assert explain_existing(after, "trainer", "ml").pod.running_on == "gpu-1"
 
 
-def test_deployments_are_tried_by_one_pod():
+def test_pods_from_workload_manifests_can_be_placed_in_transaction():
     cluster = Cluster.load(str(FIXTURES / "release-shop" / "cluster.yaml"))
-    found = pods_in(cluster, str(FIXTURES / "release-shop" / "manifests"))
-    assert len({pod.full_name for pod in found}) == len(found) > 1
+    result = pods_in(cluster, str(FIXTURES / "release-shop" / "manifests"))
+    assert len({pod.full_name for pod in result}) == len(result) > 1
     with cluster.transaction(diagnose=False) as trial:
-        assert {answer.outcome for answer in trial.place_all(found)} <= {"Scheduled", "Unschedulable"}
+        assert {answer.outcome for answer in trial.place_all(result)} <= {"Scheduled", "Unschedulable"}
 
 
-def test_running_pods_are_judged_with_themselves_taken_out():
+def test_running_pod_is_evaluated_as_if_recreated():
     cluster = Cluster.load(str(FIXTURES / "explain-somewhere" / "cluster.yaml"))
     answer = explain_existing(cluster, "load-1")
     assert answer.pod.running_on == "n3"
@@ -114,7 +114,7 @@ def test_running_pods_are_judged_with_themselves_taken_out():
 
 
 @pytest.mark.parametrize("pending", [explain_pending, preempt_pending], ids=["explain", "preempt"])
-def test_pending_pods_are_answered_one_by_one_and_equal_ones_once(pending, tmp_path):
+def test_equivalent_pending_pods_share_one_result(pending, tmp_path):
     path = tmp_path / "cluster.json"
     waiting = [pod("a", cpu="1"), pod("b", cpu="1"), pod("c", cpu="9")]
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), *waiting]}))
@@ -125,7 +125,7 @@ def test_pending_pods_are_answered_one_by_one_and_equal_ones_once(pending, tmp_p
     assert (second.outcome, second.pod.name, second.pod.equal_pods) == ("Unschedulable", "c", [])
 
 
-def test_changes_made_in_python_are_told_in_words():
+def test_reports_describe_changes_passed_from_python():
     cluster = Cluster.load(TIE)
     change = Cordon("a")
     assert simulate(cluster, SimulationQuestion(changes=[change])).changes == ["cordon a"]
@@ -133,7 +133,7 @@ def test_changes_made_in_python_are_told_in_words():
     assert capacity(cluster, CapacityQuestion(manifests=[ANY], changes=[change])).changes == ["cordon a"]
 
 
-def test_what_is_not_there_is_an_error():
+def test_unknown_pod_or_manifest_without_pods_raises():
     cluster = Cluster.load(TIE)
     with pytest.raises(UsageError):
         explain_existing(cluster, "none")
@@ -141,7 +141,7 @@ def test_what_is_not_there_is_an_error():
         explain(cluster, TIE)
 
 
-def test_questions_leave_no_pod_behind():
+def test_explain_leaves_no_pod_in_cluster_state():
     cluster = Cluster.load(TIE)
     state = cluster.session.cluster
     rows, revision = len(state.pods), state.journal.revision

@@ -23,7 +23,7 @@ REQUIRED = {requirement.name: requirement for requirement in map(Requirement, PR
         ("CPython 3.12 freebsd14 amd64", False),
     ],
 )
-def test_cel_marker(platform, has_wheel):
+def test_cel_library_is_required_only_on_platforms_with_a_wheel(platform, has_wheel):
     keys = ("platform_python_implementation", "python_version", "sys_platform", "platform_machine")
     assert (
         REQUIRED["cel-expr-python"].marker.evaluate(dict(zip(keys, platform.split(), strict=True)))

@@ -16,7 +16,7 @@ from builders import node, pod
 from kschedctl import IN_TREE, scheduler_of
 from kschedctl import testing as kit
 from kschedctl.plugin_api import AdmittedPod, NodeInfo
-from kschedctl.plugins.outside import load_plugin
+from kschedctl.plugins.out_of_tree import load_plugin
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.explain import explain
 from kschedctl.testing import check_plugin, try_plugin
@@ -64,7 +64,7 @@ def run(code):
 @pytest.mark.parametrize(
     ("name", "cls", "instance_only"), [("pod", AdmittedPod, []), ("node", NodeInfo, ["node"])]
 )
-def test_plugin_page_lists_every_attribute(name, cls, instance_only):
+def test_plugin_docs_list_every_pod_and_node_attribute(name, cls, instance_only):
     public = {attribute for attribute in [*dir(cls), *instance_only] if not attribute.startswith("_")}
     assert set(re.findall(rf"`{name}\.(\w+)", PLUGIN_PAGE)) == public
 
@@ -94,7 +94,7 @@ def test_documented_plugin_loads_from_a_file():
 
 
 @pytest.mark.parametrize("name", MODULES)
-def test_the_example_of_a_module_runs(name, capsys):
+def test_module_docstring_examples_run(name, capsys):
     text = inspect.getdoc(importlib.import_module(f"kschedctl.questions.{name}"))
     example = re.search(r"^    from kschedctl(?:.*\n)(?:(?:    .*)?\n)*", text, re.MULTILINE)
     names = run(textwrap.dedent(example[0]))

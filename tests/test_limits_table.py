@@ -4,17 +4,17 @@ from pathlib import Path
 
 import pytest
 
-from commands.options import TIMEOUT
-from commands.output import _WIDEST
+from commands.options import DEFAULT_TIMEOUT
+from commands.output import _MAX_WIDTH
 from kschedctl.dra import cel_budget, search
 from kschedctl.objects.quantity import MAX_DIGITS
-from kschedctl.questions.gates import _MOST_WORK
+from kschedctl.questions.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
 from kschedctl.sources import content, yaml_builder
-from kschedctl.sources.intake import _MAX_LIST_DEPTH
-from kschedctl.whatif.capacity.capacity import MOST_SETS
-from kschedctl.whatif.disruption.survival import _MOST_TRIALS
-from kschedctl.whatif.sweeps.grid import _MOST_SCENARIOS
-from kschedctl.workloads.limits import MOST_NODES, MOST_PODS, MOST_REPLICAS, SUPPORTED_PODS
+from kschedctl.sources.object_collector import _MAX_LIST_DEPTH
+from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
+from kschedctl.whatif.disruption.failure_tolerance import _MAX_TRIALS
+from kschedctl.whatif.sweeps.sweep_file import _MAX_SCENARIOS
+from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_GENERATED_PODS, MAX_REPLICAS, SUPPORTED_PODS
 
 DOCS = Path(__file__).parents[1] / "docs"
 ROWS = [
@@ -36,20 +36,20 @@ MIB, GIB = 2**20, 2**30
         ("Nested Lists", f"{_MAX_LIST_DEPTH} levels"),
         ("aliases", f"{yaml_builder.MAX_ALIASED_NODES:,}"),
         ("Quantity", f"{MAX_DIGITS:,}"),
-        ("replicas", f"{MOST_REPLICAS:,}"),
-        ("Created pods", f"{MOST_PODS:,}"),
-        ("Added nodes", f"{MOST_NODES:,}"),
-        ("Failure combinations", f"{_MOST_TRIALS:,}"),
-        ("Scenarios", f"{_MOST_SCENARIOS:,}"),
-        ("Sets that", f"{MOST_SETS:,}"),
+        ("replicas", f"{MAX_REPLICAS:,}"),
+        ("Created pods", f"{MAX_GENERATED_PODS:,}"),
+        ("Added nodes", f"{MAX_ADDED_NODES:,}"),
+        ("Failure combinations", f"{_MAX_TRIALS:,}"),
+        ("Scenarios", f"{_MAX_SCENARIOS:,}"),
+        ("Sets that", f"{DEFAULT_MAX_SETS:,}"),
         ("Pods that", f"{SUPPORTED_PODS:,}"),
-        ("feature gates", f"{_MOST_WORK:,}"),
+        ("feature gates", f"{_MAX_GATES_TIMES_OBJECTS:,}"),
         ("selector cost", f"{cel_budget.COST_LIMIT:,}"),
         ("selector iterations", f"{cel_budget.MAX_LIST_ITERATIONS:,}"),
-        ("string size", f"{2**cel_budget._MOST_BITS // MIB} MiB"),
+        ("string size", f"{2**cel_budget._MAX_SIZE_BITS // MIB} MiB"),
         ("Device placements", f"{search.MAX_STEPS:,}"),
-        ("Table width", f"{_WIDEST:,}"),
-        ("Wait for", f"{TIMEOUT:g} s"),
+        ("Table width", f"{_MAX_WIDTH:,}"),
+        ("Wait for", f"{DEFAULT_TIMEOUT:g} s"),
     ],
 )
 def test_documented_limit_matches_the_code(row, limit):

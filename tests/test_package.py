@@ -16,7 +16,7 @@ VERBS = sorted((ROOT / "commands").glob("*.py"))
 
 
 @pytest.mark.parametrize("path", VERBS, ids=lambda path: path.name)
-def test_verbs_import_each_other_wherever_they_lie(path):
+def test_command_modules_use_relative_imports(path):
     """Imports must be relative because the package has a different name once installed."""
     for part in ast.walk(ast.parse(path.read_text())):
         if isinstance(part, ast.ImportFrom) and not part.level:
@@ -54,9 +54,9 @@ def installed(tmp_path_factory):
 @pytest.mark.parametrize(
     "start", [("-m", "kschedctl"), ("-c", "from kschedctl.commands.main import run; run()")]
 )
-def test_the_program_runs_as_it_is_installed(installed, tmp_path, start):
+def test_cli_runs_from_installed_layout(installed, tmp_path, start):
     fixture = ROOT / "fixtures/quickstart"
-    done = subprocess.run(
+    result = subprocess.run(
         [
             sys.executable,
             *start,
@@ -72,9 +72,11 @@ def test_the_program_runs_as_it_is_installed(installed, tmp_path, start):
         text=True,
         check=False,
     )
-    assert (done.returncode, done.stdout) == (0, "✓ shop/web-5 can be scheduled on worker-5\n"), done.stderr
+    assert (result.returncode, result.stdout) == (0, "✓ shop/web-5 can be scheduled on worker-5\n"), (
+        result.stderr
+    )
 
 
-def test_no_other_name_is_taken(installed):
+def test_installs_only_the_kschedctl_top_level_package(installed):
     assert os.listdir(installed) == ["kschedctl"]
     assert (installed / "kschedctl/commands/main.py").is_file()

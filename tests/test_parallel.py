@@ -7,52 +7,52 @@ import pytest
 
 from kschedctl import parallel
 from kschedctl.errors import UsageError
-from kschedctl.parallel import Backend, WorkerError, Workers, each
+from kschedctl.parallel import Backend, WorkerError, Workers, parallel_map
 
 
 def total(shared, item):
     return sum(shared) + item
 
 
-def who(shared, item):
+def worker_pid(shared, item):
     return os.getpid()
 
 
-def end(shared, item):
+def crash(shared, item):
     os._exit(1)
 
 
-def test_alone_in_order():
-    assert list(each(total, [1, 2], [10, 20])) == [13, 23]
+def test_serial_run_keeps_result_order():
+    assert list(parallel_map(total, [1, 2], [10, 20])) == [13, 23]
 
 
-def test_alone_in_this_process():
-    assert set(each(who, None, range(5))) == {os.getpid()}
+def test_serial_run_stays_in_current_process():
+    assert set(parallel_map(worker_pid, None, range(5))) == {os.getpid()}
 
 
-def test_in_two_processes():
+def test_two_workers_compute_all_results():
     workers = Workers(2)
-    assert sorted(each(total, [1, 2], range(40), workers)) == [3 + item for item in range(40)]
+    assert sorted(parallel_map(total, [1, 2], range(40), workers)) == [3 + item for item in range(40)]
 
 
-def test_in_other_processes():
-    found = set(each(who, None, range(8), Workers(2)))
-    assert os.getpid() not in found
+def test_workers_run_in_separate_processes():
+    result = set(parallel_map(worker_pid, None, range(8), Workers(2)))
+    assert os.getpid() not in result
 
 
-def test_small_work_stays_here():
-    assert set(each(who, None, range(5), Workers(None))) == {os.getpid()}
+def test_auto_mode_runs_small_jobs_in_current_process():
+    assert set(parallel_map(worker_pid, None, range(5), Workers(None))) == {os.getpid()}
 
 
-def test_what_takes_long_goes_elsewhere(monkeypatch):
-    monkeypatch.setattr(parallel, "_PAYS", -1.0)
+def test_auto_mode_runs_slow_jobs_in_worker_processes(monkeypatch):
+    monkeypatch.setattr(parallel, "_SERIAL_SECONDS_BEFORE_POOL", -1.0)
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1}, raising=False)
-    assert os.getpid() not in set(each(who, None, range(4), Workers(None)))
+    assert os.getpid() not in set(parallel_map(worker_pid, None, range(4), Workers(None)))
 
 
-def test_a_process_that_ends():
+def test_worker_crash_raises_worker_error():
     with pytest.raises(WorkerError, match="exited unexpectedly"):
-        list(each(end, None, range(4), Workers(2)))
+        list(parallel_map(crash, None, range(4), Workers(2)))
 
 
 @pytest.mark.parametrize(
@@ -63,8 +63,8 @@ def test_a_process_that_ends():
         pytest.param(Backend.RAY, "ray", r"kschedctl\[ray\]", id="ray"),
     ],
 )
-def test_a_library_that_is_not_there(monkeypatch, backend, missing, hint):
+def test_missing_backend_library_gives_install_hint(monkeypatch, backend, missing, hint):
     monkeypatch.setitem(sys.modules, missing, None)
     with pytest.raises(UsageError, match=f"requires {missing}") as error:
-        list(each(total, [], [1, 2], Workers(2, backend)))
+        list(parallel_map(total, [], [1, 2], Workers(2, backend)))
     assert hint.replace("\\", "") in error.value.hint

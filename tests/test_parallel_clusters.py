@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 from kschedctl import SweepQuestion, clusters_at, sweep
-from kschedctl.parallel import Backend, WorkerError, Workers, each, job
+from kschedctl.parallel import Backend, WorkerError, Workers, job, parallel_map
 from tests.simulation.files import VERSION, catalogue
 from tests.whatif.builders import node, replica
 
@@ -44,9 +44,10 @@ async def serve():
         await server.finished()
 
 if role == "doomed":
-    from kschedctl.questions import trials
-    run, lives = trials._run, iter(range(3))
-    trials._run = lambda *a: os.kill(os.getpid(), signal.SIGKILL) if next(lives, None) is None else run(*a)
+    from kschedctl.questions import sweep_trials
+    run, lives = sweep_trials._run_scenario, iter(range(3))
+    die = lambda: os.kill(os.getpid(), signal.SIGKILL)
+    sweep_trials._run_scenario = lambda *a: die() if next(lives, None) is None else run(*a)
 if role == "successor":
     sys.stdin.read()  # until the doomed worker is dead
 sys.addaudithook(deny_client_files)
@@ -118,10 +119,10 @@ def test_dask_needs_no_shared_folder_and_survives_a_killed_worker(run_sweep, sta
     assert address.startswith("tcp://127.0.0.1:")
     workers = Workers(None, Backend.DASK, address)
     with monkeypatch.context() as patch:
-        patch.setattr("kschedctl.parallel.on_dask._MAX_WAIT_FOR_WORKERS", 0)
-        patch.setattr("kschedctl.parallel.on_dask._POLL_INTERVAL", 0.01)
+        patch.setattr("kschedctl.parallel.dask_backend._MAX_WAIT_FOR_WORKERS", 0)
+        patch.setattr("kschedctl.parallel.dask_backend._POLL_INTERVAL", 0.01)
         with pytest.raises(WorkerError, match="no workers"):
-            list(each(max, 0, [1], workers))
+            list(parallel_map(max, 0, [1], workers))
 
     # The worker that dies in its fourth scenario is the only one that has the cluster data.
     doomed = start_dask("doomed")
@@ -129,7 +130,7 @@ def test_dask_needs_no_shared_folder_and_survives_a_killed_worker(run_sweep, sta
     assert run_sweep(workers) == run_sweep(Workers())
     assert doomed.wait() == -9
 
-    results = each(max, 0, range(5), Workers(1, Backend.DASK, address))
+    results = parallel_map(max, 0, range(5), Workers(1, Backend.DASK, address))
     assert next(results) == 0
     scheduler.kill()
     with pytest.raises(WorkerError, match="lost the connection"):
@@ -138,7 +139,7 @@ def test_dask_needs_no_shared_folder_and_survives_a_killed_worker(run_sweep, sta
 
 @pytest.mark.parametrize("backend", [Backend.DASK, pytest.param(Backend.RAY, marks=RAY)])
 def test_local_cluster_listens_on_loopback(backend):
-    results = each(max, 2, [3], Workers(1, backend))
+    results = parallel_map(max, 2, [3], Workers(1, backend))
     assert next(results) == 3
     processes = [psutil.Process(), *psutil.Process().children(recursive=True)]
     pids = {process.pid for process in processes}
@@ -153,18 +154,18 @@ def test_local_cluster_listens_on_loopback(backend):
 @pytest.mark.parametrize(
     ("backend", "scheme"), [(Backend.DASK, "tcp"), pytest.param(Backend.RAY, "ray", marks=RAY)]
 )
-def test_unreachable_cluster(backend, scheme, monkeypatch):
-    monkeypatch.setattr(f"kschedctl.parallel.on_{backend}.CONNECT_TIMEOUT", 0.2)
+def test_unreachable_dask_or_ray_cluster_raises_worker_error(backend, scheme, monkeypatch):
+    monkeypatch.setattr(f"kschedctl.parallel.{backend}_backend.CONNECT_TIMEOUT", 0.2)
     with socket.socket() as reserved:
         reserved.bind(("127.0.0.1", 0))
         target = f"127.0.0.1:{reserved.getsockname()[1]}"
         with pytest.raises(WorkerError, match=f"cannot connect to .* at {target}"):
-            list(each(max, 0, [1], Workers(1, backend, f"{scheme}://{target}")))
+            list(parallel_map(max, 0, [1], Workers(1, backend, f"{scheme}://{target}")))
 
 
 @needs_isolated_ray
 @pytest.mark.filterwarnings("ignore")
-def test_ray_gives_the_same_results(run_sweep, monkeypatch):
+def test_ray_sweep_matches_serial_sweep(run_sweep, monkeypatch):
     monkeypatch.undo()  # the paths of Ray's sockets would be too long in `client/`
     assert run_sweep(Workers(2, Backend.RAY)) == run_sweep(Workers())
 
@@ -176,5 +177,5 @@ def test_worker_with_another_version_is_rejected(monkeypatch):
         pickle.loads(sent).run(1)
 
 
-def test_errors_omit_credentials():
+def test_cluster_address_in_errors_omits_credentials():
     assert job.host_and_port("ray://me:secret@head:10001/?token=secret") == "head:10001"

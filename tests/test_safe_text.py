@@ -15,14 +15,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from commands.main import run as run_program
-from commands.messages import say
+from commands.messages import print_stderr
 from kschedctl.safe_text import (
-    gives_commands,
+    escape_workflow_commands,
+    has_ci_commands,
     is_safe_json,
     safe_json,
     safe_text,
     with_safe_text,
-    without_commands,
 )
 
 ROOT = Path(__file__).parents[1]
@@ -45,7 +45,7 @@ HOSTILE = "a\x1b]0;owned\x07\x1b[2J\x9b31m\u202eb\u200bc\u2028d\ufeff\U000e0041\
         pytest.param("\ud800", "\\u{d800}", id="half of a pair"),
     ],
 )
-def test_what_misleads_is_shown(text, shown):
+def test_control_and_bidi_characters_are_escaped(text, shown):
     assert safe_text(text) == shown
 
 
@@ -58,12 +58,12 @@ def test_what_misleads_is_shown(text, shown):
         pytest.param("::ffff:10.0.0.1\n::1", "::ffff:10.0.0.1\n::1", id="addresses"),
     ],
 )
-def test_no_line_begins_as_a_command(text, shown):
-    assert without_commands(text) == shown
+def test_ci_workflow_commands_at_line_start_are_escaped(text, shown):
+    assert escape_workflow_commands(text) == shown
 
 
-def test_a_text_of_several_lines_keeps_them():
-    assert safe_text("a\nb\rc", lines=True) == "a\nb\\u{d}c"
+def test_multi_line_mode_keeps_newlines():
+    assert safe_text("a\nb\rc", keep_newlines=True) == "a\nb\\u{d}c"
 
 
 @given(st.text())
@@ -74,14 +74,14 @@ def test_no_control_or_format_character_is_left(text):
 
 
 @given(st.text())
-def test_json_says_the_same(text):
+def test_escaped_json_decodes_to_original_text(text):
     written = json.dumps({"a": text}, ensure_ascii=False, indent=2)
     assert json.loads(safe_json(written)) == {"a": text}
-    assert safe_text(safe_json(written), lines=True) == safe_json(written)
+    assert safe_text(safe_json(written), keep_newlines=True) == safe_json(written)
     assert not is_safe_json(written) or safe_text(text) == text
 
 
-def test_a_safe_value_is_itself():
+def test_nested_values_are_copied_only_if_they_need_escaping():
     value = {"a": ["b", 1, None]}
     assert with_safe_text(value) is value
     assert with_safe_text({"\x1b": ["\x1b", 1]}) == {"\\u{1b}": ["\\u{1b}", 1]}
@@ -131,23 +131,23 @@ CASES = [
 
 
 @pytest.mark.parametrize("arguments", CASES, ids=" ".join)
-def test_no_writer_passes_it_on(capsys, monkeypatch, inputs, arguments):
+def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inputs, arguments):
     monkeypatch.setenv("COLUMNS", "160")
     with pytest.raises(SystemExit) as end:
         run_program([*arguments, *([] if arguments[0] in ALONE else ["-c", "cluster.json"])])
-    done = capsys.readouterr()
+    result = capsys.readouterr()
     assert end.value.code in (0, 1, 2)
-    assert "internal error" not in done.err
-    for text in (done.out, done.err, *(path.read_text() for path in Path().glob("g.*"))):
-        assert safe_text(text, lines=True) == text
+    assert "internal error" not in result.err
+    for text in (result.out, result.err, *(path.read_text() for path in Path().glob("g.*"))):
+        assert safe_text(text, keep_newlines=True) == text
         assert not any(line.lstrip().startswith("::error::x") for line in text.splitlines())
     match arguments[-1]:
         case "json" | "sarif":
-            json.loads(done.out)
+            json.loads(result.out)
         case "yaml":
-            yaml.safe_load(done.out)
+            yaml.safe_load(result.out)
         case "junit":
-            ElementTree.fromstring(done.out)
+            ElementTree.fromstring(result.out)
 
 
 @pytest.mark.parametrize("columns", ["40", "60", "80", "97"])
@@ -160,19 +160,19 @@ def test_no_writer_passes_it_on(capsys, monkeypatch, inputs, arguments):
         pytest.param(("gate", "scenario.json"), id="gate"),
     ],
 )
-def test_no_line_is_broken_so_that_it_begins_as_a_command(capsys, monkeypatch, tmp_path, arguments, columns):
+def test_line_wrapping_never_creates_a_ci_workflow_command(capsys, monkeypatch, tmp_path, arguments, columns):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", columns)
     write_hostile_inputs(tmp_path, "a b ::error::x c")
     with pytest.raises(SystemExit):
         run_program([*arguments, "-c", "cluster.json"])
-    done = capsys.readouterr()
-    assert "error::x" in done.out
-    assert not re.search(r"^\s*::error", done.out + done.err, re.MULTILINE)
+    result = capsys.readouterr()
+    assert "error::x" in result.out
+    assert not re.search(r"^\s*::error", result.out + result.err, re.MULTILINE)
 
 
-def test_a_message_is_safe_and_one_line(capsys):
-    say("one\x1b\n::error::two", "error")
+def test_error_message_is_escaped_onto_one_line(capsys):
+    print_stderr("one\x1b\n::error::two", "error")
     assert capsys.readouterr().err == "error: one\\u{1b}\\u{a}::error::two\n"
 
 
@@ -185,27 +185,27 @@ def test_a_message_is_safe_and_one_line(capsys):
         pytest.param("a \\##[group]b c", id="a command behind a backslash"),
     ],
 )
-def test_data_keeps_what_it_says(capsys, monkeypatch, tmp_path, text):
+def test_json_and_yaml_output_preserve_hostile_strings_safely(capsys, monkeypatch, tmp_path, text):
     monkeypatch.chdir(tmp_path)
     write_hostile_inputs(tmp_path, text)
-    found = []
+    result = []
     for output, read in (("json", json.loads), ("yaml", yaml.safe_load)):
         with pytest.raises(SystemExit):
             run_program(["explain", "pod.json", "-c", "cluster.json", "-o", output])
         out = capsys.readouterr().out
-        assert not gives_commands(out)
-        found.append(read(out))
-    assert found[0] == found[1]
-    assert any(text in str(value) for value in _texts(found[0]))
+        assert not has_ci_commands(out)
+        result.append(read(out))
+    assert result[0] == result[1]
+    assert any(text in str(value) for value in _texts(result[0]))
 
 
 def _texts(value):
     if isinstance(value, dict):
         value = list(value.values())
-    return [text for one in value for text in _texts(one)] if isinstance(value, list) else [value]
+    return [text for item in value for text in _texts(item)] if isinstance(value, list) else [value]
 
 
-def test_every_message_goes_through_one_place():
+def test_only_designated_modules_write_to_stderr():
     """Everything that a command prints to stderr must be escaped."""
     writers = {"commands/messages.py", "commands/main.py", "commands/streams.py"}
     paths = sorted((ROOT / "commands").glob("*.py"))
@@ -217,13 +217,13 @@ def test_every_message_goes_through_one_place():
             assert not re.search(r"\berr=True", text), path.name
 
 
-def test_the_arguments_of_the_command_line_are_no_way_round(tmp_path):
-    done = subprocess.run(
+def test_command_line_arguments_are_escaped_in_errors(tmp_path):
+    result = subprocess.run(
         [sys.executable, "-m", "kschedctl", "explain", "\x1b[2J.yaml", "-c", "\u202e.yaml"],
         capture_output=True,
         text=True,
         cwd=ROOT,
         check=False,
     )
-    assert done.returncode == 2
-    assert safe_text(done.stderr, lines=True) == done.stderr
+    assert result.returncode == 2
+    assert safe_text(result.stderr, keep_newlines=True) == result.stderr

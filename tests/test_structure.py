@@ -30,16 +30,16 @@ def short(path):
     return path.relative_to(ROOT).as_posix()
 
 
-def test_imports_go_one_way():
+def test_imports_respect_layer_contracts():
     from importlinter.cli import lint_imports
 
     assert lint_imports(config_filename=str(ROOT / ".importlinter"), no_cache=True) == 0
 
 
-def test_modules_import_in_no_circle():
-    """Type-only imports count too, except the one from `cluster.counts` to `cluster.state`."""
+def test_there_are_no_import_cycles():
+    """Type-only imports count too, except the one from `cluster.pod_counts` to `cluster.state`."""
     imports = build_graph("kschedctl", cache_dir=None)
-    imports.remove_import(importer="kschedctl.cluster.counts", imported="kschedctl.cluster.state")
+    imports.remove_import(importer="kschedctl.cluster.pod_counts", imported="kschedctl.cluster.state")
     modules = imports.modules - {"kschedctl"}  # it imports the questions lazily
     sorter = TopologicalSorter({m: imports.find_modules_directly_imported_by(m) & modules for m in modules})
     sorter.prepare()  # raises CycleError, which lists the cycle
@@ -55,11 +55,11 @@ def test_architecture_lists_the_enforced_layers():
     assert named == [*layers, {"commands"}]
 
 
-def test_every_module_says_what_it_is_for():
+def test_every_module_has_a_docstring():
     assert [short(path) for path in SOURCES if not ast.get_docstring(syntax_tree(path))] == []
 
 
-def test_a_public_class_name_stands_for_one_thing():
+def test_public_class_names_are_unique():
     """NodeAffinity is exempt because Kubernetes uses the name for both an API type and a plugin."""
     places = defaultdict(list)
     for path in SOURCES:
@@ -92,22 +92,22 @@ def uses_of_the_process(tree):
                 yield name
 
 
-def test_the_engine_is_a_library():
+def test_library_does_not_print_exit_or_read_environment():
     paths = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
     assert [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))] == []
 
 
-def test_readme_begins_with_the_main_job_and_then_the_tests():
+def test_readme_shows_explain_command_then_test_command():
     main_job, tests = COMMANDS
     assert "kschedctl explain" in main_job
     assert tests == "bash .ci/run"
 
 
-def test_the_first_command_of_readme_answers():
+def test_first_readme_command_runs_successfully():
     """Run the command that follows the setup steps, using this environment's kschedctl."""
     command = shlex.split(COMMANDS[0].rsplit("&&", 1)[1])
     program = shutil.which("kschedctl", path=str(Path(sys.executable).parent))
     assert program, "the project is not installed in this environment"
-    done = subprocess.run([program, *command[1:]], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
-    assert "shop/web-5 can be scheduled on worker-5" in done.stdout
+    result = subprocess.run([program, *command[1:]], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert "shop/web-5 can be scheduled on worker-5" in result.stdout

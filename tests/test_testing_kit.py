@@ -42,7 +42,7 @@ def by_number(self, state, rows):
     return Verdicts.reject(np.arange(len(rows)) == 0, Code.UNSCHEDULABLE, "node(s) came first")
 
 
-class Forgets:
+class FlakyFilter:
     """Returns a different result on each call."""
 
     def __init__(self):
@@ -55,7 +55,7 @@ class Forgets:
         )
 
 
-FORGETS = Forgets()
+FLAKY_FILTER = FlakyFilter()
 
 
 def scores(*values):
@@ -93,7 +93,7 @@ def pods_of_app(pod, cluster):
             id="nobody calls it",
         ),
         pytest.param(
-            plugin(P.FILTER, filter=lambda self, *args: FORGETS(*args)),
+            plugin(P.FILTER, filter=lambda self, *args: FLAKY_FILTER(*args)),
             "filter returns a different result when called again",
             id="forgetful",
         ),
@@ -154,14 +154,14 @@ def pods_of_app(pod, cluster):
         ),
     ],
 )
-def test_what_breaks_the_contract_is_told(made, problem):
+def test_check_plugin_reports_contract_violations(made, problem):
     with pytest.raises(AssertionError) as caught:
         check_plugin(made)
     assert str(caught.value).startswith("plugin Mine breaks the contract:\n- ")
     assert problem in str(caught.value)
 
 
-def test_what_keeps_to_it_passes():
+def test_check_plugin_accepts_valid_plugin():
     check_plugin(
         plugin(
             P.FILTER,
@@ -178,11 +178,11 @@ def test_what_keeps_to_it_passes():
 @pytest.mark.parametrize(
     "name", ["NodeResourcesFit", "InterPodAffinity", "PodTopologySpread", "TaintToleration", "NodePorts"]
 )
-def test_what_kube_scheduler_has_passes(name):
+def test_check_plugin_accepts_in_tree_plugins(name):
     check_plugin(IN_TREE[name])
 
 
-def test_a_plugin_is_tried():
+def test_try_plugin_returns_node_rejections_and_scores():
     made = plugin(
         P.FILTER,
         P.SCORE,
@@ -199,6 +199,6 @@ def test_a_plugin_is_tried():
     )
 
 
-def test_a_pod_that_is_not_valid():
+def test_try_plugin_rejects_invalid_pod():
     with pytest.raises(ValueError, match="the pod is not valid"):
         try_plugin(plugin(P.FILTER, filter=by_rows), [node("a")], pod("A"))

@@ -12,19 +12,19 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import adds_nodes
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.observer import SILENT, Observer
-from kschedctl.questions.ask import PodQuestion
-from kschedctl.questions.explain import explain_question
-from kschedctl.questions.preempt import preempt_question
+from kschedctl.questions.explain import explain_request
+from kschedctl.questions.pod_selection import PodEvaluationRequest
+from kschedctl.questions.preempt import evaluate_preemption
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.github import github_pieces
 from kschedctl.writers.junit import junit_pieces
 from kschedctl.writers.sarif import sarif_pieces
@@ -92,29 +92,29 @@ def gate(
     return kschedctl.gate(files, load, options or SchedulingOptions(), stdin=stdin, observer=observer)
 
 
-def github_text(reports: Sequence[Gate], look: Look) -> str:
+def github_text(reports: Sequence[Gate], look: DisplayOptions) -> str:
     """Return GitHub workflow commands as one string."""
     return "".join(github_pieces(reports, look))
 
 
-def junit_text(reports: Sequence[Gate], look: Look) -> str:
+def junit_text(reports: Sequence[Gate], look: DisplayOptions) -> str:
     """Return JUnit XML as one string."""
     return "".join(junit_pieces(reports, look))
 
 
-def sarif_text(reports: Sequence[Gate], look: Look) -> str:
+def sarif_text(reports: Sequence[Gate], look: DisplayOptions) -> str:
     """Return SARIF as one string."""
     return "".join(sarif_pieces(reports, look))
 
 
-def explain_asked(asked: PodQuestion) -> Explanation:
-    """Call `explain_question`, whose parameter has another name."""
-    return explain_question(asked)
+def explain_asked(asked: PodEvaluationRequest) -> Explanation:
+    """Call `explain_request`, whose parameter has another name."""
+    return explain_request(asked)
 
 
-def preempt_asked(asked: PodQuestion) -> Preemption:
-    """Call `preempt_question`, whose parameter has another name."""
-    return preempt_question(asked)
+def preempt_asked(asked: PodEvaluationRequest) -> Preemption:
+    """Call `evaluate_preemption`, whose parameter has another name."""
+    return evaluate_preemption(asked)
 
 
 class Left(Protocol):
@@ -149,8 +149,8 @@ def left_to_others(groups: Sequence[Left]) -> list[str]:
 
 
 def head_after(
-    cluster: Cluster, head: ReportHead, found: SimulationResult, changes: Sequence[Change] = ()
-) -> ReportHead:
+    cluster: Cluster, head: ReportHeader, found: SimulationResult, changes: Sequence[Change] = ()
+) -> ReportHeader:
     """Add the caveats of a finished simulation to a report's header."""
     effects = Effects(preempts=bool(found.evictions), new_nodes=adds_nodes(changes))
     return with_caveats_of_run(head, cluster, found, effects)

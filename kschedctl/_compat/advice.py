@@ -7,40 +7,42 @@ import shlex
 from collections.abc import Iterator
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.commands import PodHome
-from kschedctl.advice.json_patch import Operation, document_of, patched, put, remove
-from kschedctl.advice.measure import Measure, PodPatch
-from kschedctl.advice.obstacles.claim_parts import mounting, place_of
+from kschedctl.advice.fix_commands import PatchTarget
+from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_generators.pvc_helpers import claim_name_patch, volume_index
+from kschedctl.advice.fix_step import FixStep, PodPatch
+from kschedctl.advice.json_patch import Operation, apply_patch, remove_op, replace_op, to_document
 from kschedctl.advice.search import Suggestion
-from kschedctl.advice.situation import Situation
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.claims import ClaimUse, claim_uses
 from kschedctl.volumes.cluster_storage import ClusterStorage
 
 
-def as_empty_dir(situation: Situation, use: ClaimUse) -> Iterator[Measure]:
+def as_empty_dir(situation: FixContext, use: ClaimUse) -> Iterator[FixStep]:
     """Replace one volume with an emptyDir."""
-    yield as_empty_dirs((place_of(situation, use),), situation)
+    yield as_empty_dirs((volume_index(situation, use),), situation)
 
 
-def as_empty_dirs(places: tuple[int, ...], situation: Situation) -> Measure:
+def as_empty_dirs(places: tuple[int, ...], situation: FixContext) -> FixStep:
     """Replace the volumes at the given indexes with emptyDirs."""
     names = {index: situation.pod.spec.volumes[index].name for index in places}
-    patch = PodPatch(tuple(put({"name": names[i], "emptyDir": {}}, "spec", "volumes", i) for i in places))
+    patch = PodPatch(
+        tuple(replace_op({"name": names[i], "emptyDir": {}}, "spec", "volumes", i) for i in places)
+    )
     text = f"Use an emptyDir for volume {' and '.join(names.values())}"
-    return Measure("new-claim", text, (patch,), size=1.5 * len(names), topic="emptyDir")
+    return FixStep("new-claim", text, (patch,), cost_factor=1.5 * len(names), dedup_key="emptyDir")
 
 
 def echoing(made: PersistentVolumeClaim) -> str:
     """Return the command that prints a PVC's manifest."""
-    return f"echo {shlex.quote(json.dumps(patched(document_of(made), [remove('status')])))}"
+    return f"echo {shlex.quote(json.dumps(apply_patch(to_document(made), [remove_op('status')])))}"
 
 
-def free_claims(situation: Situation, use: ClaimUse, catalog: StorageCatalog) -> Iterator[Measure]:
+def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:
     """Yield up to two fixes that mount an unused PVC from the same namespace."""
     mounted = {other.key for other in claim_uses(situation.pod)}
-    users = ClusterStorage.of(situation.cluster).users
+    users = ClusterStorage.of(situation.cluster).volume_users
     unused = [
         claim.name
         for key, claim in sorted(catalog.claims.items())
@@ -51,10 +53,10 @@ def free_claims(situation: Situation, use: ClaimUse, catalog: StorageCatalog) ->
     ]
     for name in unused[:2]:
         text, topic = f"Mount PVC {name} instead of {use.key.name}", f"another claim for {use.volume}"
-        yield Measure("new-claim", text, (mounting(situation, use, name),), topic=topic)
+        yield FixStep("new-claim", text, (claim_name_patch(situation, use, name),), dedup_key=topic)
 
 
-def pod_commands(self: PodHome, suggestion: Suggestion) -> Iterator[str]:
+def pod_commands(self: PatchTarget, suggestion: Suggestion) -> Iterator[str]:
     """Yield the commands that apply a fix to every target."""
     for target in self.targets:
         operations: list[Operation] = [op for patch in self.patches(suggestion, target) or () for op in patch]

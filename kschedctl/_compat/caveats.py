@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.findings import unread_kinds
 from kschedctl.findings.checks import (
     cluster_input,
@@ -37,14 +37,14 @@ from kschedctl.questions import prepared
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.options import SimulationOptions
 from kschedctl.questions.scheduler import scheduler_of
-from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.explain.nodes import node_reports
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.sources.completeness import left_out_note
-from kschedctl.volumes.attached_elsewhere import ClaimUsers
-from kschedctl.whatif.changes.change_text import text_of
-from kschedctl.whatif.manifests import Release
+from kschedctl.sources.completeness import skipped_directories_note
+from kschedctl.volumes.multi_attach import ClaimUsers
+from kschedctl.whatif.changes.change_text import describe_change
+from kschedctl.whatif.manifests import ManifestSet
 
 OTHER_VERSION, REFUSED_BY_QUOTA, NOWHERE, REFUSED = "other-version", "quota-exceeded", "Nowhere", "Refused"
 JUDGED_ALONE = frozenset({"pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated"})
@@ -65,7 +65,7 @@ def _first(findings: Iterable[Finding | None]) -> Caveat | None:
 
 
 def _of_release(check: Callable[[Any], Iterable[Finding]], **fields: Any) -> list[Caveat]:
-    return _all(check(_part(release=Release(**fields))))
+    return _all(check(_part(release=ManifestSet(**fields))))
 
 
 def pod_caveats(
@@ -80,7 +80,7 @@ def kinds_caveats(self: Cluster, decision: Any) -> list[Caveat]:
 
 
 def refusal_caveats(self: Cluster, pod: Any) -> list[Caveat]:
-    return self.caveats(SinglePod(self.input, pod, Invalid(()), node_reports, with_groups=True))
+    return self.caveats(SinglePod(self.input, pod, AdmissionRejection(()), node_reports, with_groups=True))
 
 
 def scheduler_caveats(self: Cluster, pods: Any) -> list[Caveat]:
@@ -93,10 +93,10 @@ def version_caveats(self: Cluster, pods: Any, *, preempts: bool = False, rejecte
     return [*(caveat for caveat in caveats if caveat.code == "feature-not-simulated"), *assumed]
 
 
-def head_of(cluster: Cluster, release: Release | None = None) -> Any:
+def head_of(cluster: Cluster, release: ManifestSet | None = None) -> Any:
     head = prepared.head_of(cluster)
     return replace(
-        head, cluster=cluster.checked(head.cluster, AppliedRelease(cluster.input, release or Release()))
+        head, cluster=cluster.checked(head.cluster, AppliedRelease(cluster.input, release or ManifestSet()))
     )
 
 
@@ -108,15 +108,15 @@ def with_caveats_of_pods(
 
 
 def with_caveats_of_run(
-    head: ReportHead, cluster: Cluster, run: Any, effects: Effects, whys: Any = None
-) -> ReportHead:
-    simulation = prepared.PreparedSimulation(cluster, SimulationOptions(), Release())
+    head: ReportHeader, cluster: Cluster, run: Any, effects: Effects, whys: Any = None
+) -> ReportHeader:
+    simulation = prepared.PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
     summary = simulation.checked(SettledCluster(cluster.input, run, further=effects)).cluster
     return replace(head, cluster=with_caveats(summary, *head.cluster.caveats))
 
 
 def caveats_of_run(
-    cluster: Cluster, found: Any, release: Release, question: Any, *, drains: bool = False
+    cluster: Cluster, found: Any, release: ManifestSet, question: Any, *, drains: bool = False
 ) -> tuple[list[Caveat], Mapping[str, str]]:
     simulation = prepared.PreparedSimulation(cluster, question, release)
     settled = simulation.settled(found, Effects(drains=drains))
@@ -132,7 +132,7 @@ def why_unfit(pods: Any, inspected: Any, cluster: Cluster, session: Any) -> str 
 
 
 def texts_of(changes: Any, change_texts: Sequence[str] | None) -> Sequence[str]:
-    return [text_of(change) for change in changes] if change_texts is None else change_texts
+    return [describe_change(change) for change in changes] if change_texts is None else change_texts
 
 
 def caveats_of(
@@ -159,10 +159,10 @@ def candidate_caveats(
     found: Any = None, objects: Any = (), *, manifests: Any = None
 ) -> list[tuple[Caveat, ...]]:
     candidates, cluster = found or manifests, Cluster(objects, scheduler_of())
-    applied = AppliedObjects(cluster.input, Release(candidates.companions), candidates)
+    applied = AppliedObjects(cluster.input, ManifestSet(candidates.other_objects), candidates)
     shared = cluster.caveats(applied)
     return [
-        (*cluster.caveats(AppliedWorkloads(applied, [c.workload or c.pod], c.unknown)), *shared)
+        (*cluster.caveats(AppliedWorkloads(applied, [c.workload or c.pod], c.unknown_fields)), *shared)
         for c in candidates.candidates
     ]
 
@@ -187,21 +187,23 @@ def practical_outcome(answer: Any) -> str:
 
 
 def unread_versions_caveats(skipped: Any) -> list[Caveat]:
-    return _of_release(kinds.unsupported_versions, skipped=skipped)
+    return _of_release(kinds.unsupported_versions, skipped_counts=skipped)
 
 
 def foreign_kinds_caveat(skipped: Any) -> Caveat | None:
-    return next(iter(_of_release(custom_resources.skipped_kinds, skipped=skipped)), None)
+    return next(iter(_of_release(custom_resources.skipped_kinds, skipped_counts=skipped)), None)
 
 
-def custom_pods_caveat(release: Release) -> Caveat | None:
+def custom_pods_caveat(release: ManifestSet) -> Caveat | None:
     return _first(custom_resources.derived_pods(_part(release=release)))
 
 
 def left_out_caveat(directories: Sequence[str], *, of_cluster: bool = False) -> Caveat | None:
     if not directories:
         return None
-    note = left_out_note(directories) if of_cluster else left_out_note(directories, "-R")
+    note = (
+        skipped_directories_note(directories) if of_cluster else skipped_directories_note(directories, "-R")
+    )
     return caveat_of(cluster_input.note_finding(note))
 
 
@@ -235,7 +237,7 @@ def shown_gates_caveats(shown: Any, gates: Any) -> list[Caveat]:
 
 def release_groups_caveats(released: Any, objects: Any, gates: Any) -> list[Caveat]:
     cluster = _part(objects=objects, scheduler=_part(gates=gates), has_version=True)
-    return _all(pod_groups.applied_groups(_part(cluster=cluster, release=Release(tuple(released)))))
+    return _all(pod_groups.applied_groups(_part(cluster=cluster, release=ManifestSet(tuple(released)))))
 
 
 def pod_groups_caveat(pods: Any, gates: Any = None) -> Caveat | None:

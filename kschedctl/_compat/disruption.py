@@ -8,14 +8,14 @@ from contextlib import contextmanager
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop
-from kschedctl.simulation.scheduler.loop import Inspect, Reporting
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
-from kschedctl.whatif.disruption.drain import DrainPlan, drain
-from kschedctl.whatif.disruption.survival import Survival
-from kschedctl.whatif.simulate import Plan, SimulationResult
+from kschedctl.whatif.disruption.drain import DrainSimulation, drain
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.controllers import is_recreated
 
 
@@ -25,25 +25,25 @@ class Losses:
     def __init__(self, session: Session, workload_of: object) -> None:
         self._session = session
 
-    def unplaced_without(self, failed: set[str]) -> tuple[Task, ...]:
+    def unplaced_without(self, failed: set[str]) -> tuple[TrackedPod, ...]:
         """Return the pods that have no node after some nodes fail. The session is left unchanged."""
         with Simulator.attach(self._session).fork() as fork:
-            remove_nodes(fork.world, [node for node in fork.world.nodes if node.name in failed])
+            remove_nodes(fork.api_state, [node for node in fork.api_state.nodes if node.name in failed])
             fork.settle()
-            return tuple(fork.stranded)
+            return tuple(fork.newly_unscheduled)
 
     def cordon(self, nodes: Iterable[str], cordoned: bool = True) -> None:
         """Cordon or uncordon nodes."""
         with self._changing() as fork:
             for name in nodes:
-                Cordon(name, cordoned).apply(fork.world)
+                Cordon(name, cordoned).apply(fork.api_state)
 
-    def empty(self, node: str, inspect: Inspect | None = None) -> list[Task]:
+    def empty(self, node: str, inspect: DecisionInspector | None = None) -> list[TrackedPod]:
         """Evict the pods of a cordoned node that controllers recreate, and return their replacements."""
         with self._changing() as fork:
-            fork.make_loop, fork.reporting = ImmediateLoop, Reporting(inspect)
-            for pod in filter(is_recreated, fork.world.pods_on([node])):
-                fork.world.evict_pod(pod)
+            fork.make_loop, fork.reporting = ImmediateLoop, ReportingOptions(inspect)
+            for pod in filter(is_recreated, fork.api_state.pods_on([node])):
+                fork.api_state.evict_pod(pod)
             fork.settle()
             fork.explain()
         return fork.tasks
@@ -52,9 +52,9 @@ class Losses:
         """Delete nodes and their pods, without replacements."""
         with self._changing() as fork:
             for name in nodes:
-                for pod in fork.world.pods_on([name]):
-                    fork.world.delete_pod(pod)
-                RemoveNode(name).apply(fork.world)
+                for pod in fork.api_state.pods_on([name]):
+                    fork.api_state.delete_pod(pod)
+                RemoveNode(name).apply(fork.api_state)
 
     @contextmanager
     def _changing(self) -> Iterator[Simulator]:
@@ -67,15 +67,15 @@ class Losses:
 class RemovalProof:
     """Drains nodes in turn and deletes them. `plan` is the last drain, and `session` the cluster after it."""
 
-    plan: DrainPlan
+    plan: DrainSimulation
     session: Session
 
     def __init__(
         self,
         loaded: Session,
         options: SchedulingOptions,
-        plan: Plan,
-        survival: Survival,
+        plan: SimulationSpec,
+        survival: FailureTolerance,
         found: SimulationResult | None = None,
     ) -> None:
         self._loaded, self._options, self._plan, self._survival = loaded, options, plan, survival
@@ -87,12 +87,12 @@ class RemovalProof:
         plan = self.plan = drain(
             self._loaded, self._options, nodes, manifests=manifests, changes=changes, one_by_one=True
         )
-        blocked = {pod.node for pod in (*plan.unmanaged, *plan.held)} | {
-            task.running_on for task in plan.returning
+        blocked = {pod.node for pod in (*plan.unmanaged_pods, *plan.pdb_blocked_pods)} | {
+            task.running_on for task in plan.returning_pods
         }
-        for name, left in zip(plan.nodes, plan.left, strict=True):
+        for name, left in zip(plan.nodes, plan.unscheduled_per_batch, strict=True):
             if name in blocked or any(task.name not in self._already_pending for task in left):
                 return name
-        remove_nodes(plan.world, [node for node in plan.world.nodes if node.name in plan.nodes])
+        remove_nodes(plan.api_state, [node for node in plan.api_state.nodes if node.name in plan.nodes])
         self.session = self._loaded.with_objects(plan.simulator.objects(), self._options)
-        return nodes[-1] if any(self._survival.failures(Simulator.attach(self.session))) else None
+        return nodes[-1] if any(self._survival.fatal_failures(Simulator.attach(self.session))) else None

@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from kschedctl.errors import InputError, KschedError, UsageError
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.world import World
 from kschedctl.sources.document import raise_all
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.fleet.catalogue import Catalogue
-from kschedctl.whatif.fleet.removal_search import RemovalSearch
+from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
+from kschedctl.whatif.node_planning.removal_search import RemovalSearch
 
 
-def check_models(catalogue: Catalogue, world: World) -> None:
+def check_models(catalogue: NodeTypeCatalog, world: ApiState) -> None:
     """Check that every node named by a `like` field exists.
 
     Raises:

@@ -8,10 +8,10 @@ from typing import Any, Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.configuration import SchedulerConfiguration, args_validation, decode, load
-from kschedctl.framework.configuration.args import NodeResourcesFitArgs
 from kschedctl.framework.configuration.inconsistencies import inconsistencies as inconsistencies_with
+from kschedctl.framework.configuration.plugin_args import NodeResourcesFitArgs
 from kschedctl.framework.configuration.profile import Profile
 from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.framework.plugin import AnyPlugin
@@ -23,9 +23,9 @@ from kschedctl.framework.versions.default_plugin import DefaultPlugin
 from kschedctl.objects import pod_requests
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.scheduling.policy import Ints
+from kschedctl.scheduling.schedule_one import Scheduler
 
 V1_34: Final = parse_version("1.34")
 V1_36: Final = parse_version("1.36")
@@ -72,7 +72,7 @@ def validate_fit_args(args: NodeResourcesFitArgs, version: Version) -> list[str]
 
 def points_of(version: Version) -> PointsByPlugin:
     """Return the extension points of each in-tree plugin."""
-    return version.points(IN_TREE.points)
+    return version.available_points(IN_TREE.points)
 
 
 def default_plugins(version: Version, gates: FeatureGates) -> tuple[DefaultPlugin, ...]:

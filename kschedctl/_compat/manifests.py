@@ -1,4 +1,4 @@
-"""The first release's functions that took manifests before there was a `Release`."""
+"""The first release's functions that took manifests before there was a `ManifestSet`."""
 
 from __future__ import annotations
 
@@ -7,23 +7,24 @@ from typing import Any
 
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
-from kschedctl.whatif.evaluation.candidates import PodCandidates, candidates_of
-from kschedctl.whatif.manifests import Release, load_release
+from kschedctl.whatif.evaluation.candidates import PodCandidates, candidates_from_manifests
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.manifests import load_manifests as load_release
 from kschedctl.whatif.scenarios import expectations as current
-from kschedctl.whatif.scenarios.checks import ExpectationResult
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, key_of
+from kschedctl.workloads import WorkloadKey, workload_key
 
 
 def load_manifests(paths: Sequence[str], objects: Sequence[TopLevel], **options: Any) -> PodCandidates:
     """Load the pods to evaluate. `options` are those of `load_release`."""
-    return candidates_of(load_release(paths, **options), objects, paths)
+    return candidates_from_manifests(load_release(paths, **options), objects, paths)
 
 
 def check_all(
     expectations: Expectations, found: SimulationResult, manifests: Sequence[WorkloadKey] = ()
 ) -> list[ExpectationResult]:
     """Check expectations, given the keys of the applied objects."""
-    applied = tuple(obj for obj in found.plan.manifests if key_of(obj) in manifests)
-    return current.check_all(expectations, found, Release(applied, (Place(),) * len(applied)))
+    applied = tuple(obj for obj in found.spec.manifests if workload_key(obj) in manifests)
+    return current.check_expectations(expectations, found, ManifestSet(applied, (Place(),) * len(applied)))

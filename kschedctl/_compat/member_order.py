@@ -8,34 +8,34 @@ from kschedctl._compat.members import numbered
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
+from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
 
 
 class MemberOrder:
     """Holds back the replicas of an OrderedReady StatefulSet until those before them are ready."""
 
     def __init__(self, session: Session) -> None:
-        self._session, self._tasks, self._held = session, dict[str, Task](), list[Task]()
+        self._session, self._tasks, self._held = session, dict[str, TrackedPod](), list[TrackedPod]()
 
-    def enter(self, members: Sequence[Task]) -> list[Task]:
+    def enter(self, members: Sequence[TrackedPod]) -> list[TrackedPod]:
         """Add pods, and return those that exist or can be created now."""
         self._tasks |= {task.name: task for task in members}
         self._held += [task for task in members if not task.was_pending and self._blocker(task)]
         return [task for task in members if task not in self._held]
 
-    def placed(self, member: Task) -> list[Task]:
+    def placed(self, member: TrackedPod) -> list[TrackedPod]:
         """Return the replica that can be created now that one is scheduled, if any."""
         held = (task for task in self._held if task.workload == member.workload)
-        first = min(held, key=lambda task: ordinal_of(task.name), default=None)
+        first = min(held, key=lambda task: pod_ordinal(task.name), default=None)
         if first is None or self._blocker(first):
             return []
         self._held.remove(first)
         first.blocked = None
         return [first]
 
-    def lost(self, member: Task) -> None:
+    def lost(self, member: TrackedPod) -> None:
         """Record that a pod has lost its node."""
         self._tasks[member.name] = member
 
@@ -45,7 +45,7 @@ class MemberOrder:
             text = self._blocker(task)
             task.blocked = BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, None, text) if text else None
 
-    def _blocker(self, task: Task) -> str:
+    def _blocker(self, task: TrackedPod) -> str:
         cluster, reference = self._session.cluster, task.pod.metadata.controller
         if reference is None or reference.kind != "StatefulSet":
             return ""
@@ -53,16 +53,16 @@ class MemberOrder:
         if owner is None or not creates_in_order(owner):
             return ""
         unscheduled = (t for t in self._tasks.values() if t.workload == task.workload and not t.placed)
-        unready = {ordinal_of(other.name): other.pod.name for other in unscheduled}
+        unready = {pod_ordinal(other.name): other.pod.name for other in unscheduled}
         for ordinal, record in numbered(self._session, owner.namespace, owner.name):
             pod = record.pod.source
             if (
                 pod
-                and ordinal in ordinals_of(owner)
+                and ordinal in desired_ordinals(owner)
                 and cluster.pods.node[record.id] >= 0
                 and not is_ready(pod)
             ):
                 unready[ordinal] = (
                     f"{pod.name}, which is {'terminating' if pod.is_terminating else 'not ready'}"
                 )
-        return next((unready[first] for first in sorted(unready) if first < ordinal_of(task.name)), "")
+        return next((unready[first] for first in sorted(unready) if first < pod_ordinal(task.name)), "")

@@ -8,23 +8,23 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.meta import TopLevel
-from kschedctl.run.entries import as_written
+from kschedctl.run.timed_changes import to_api_pod
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.simulation.kubelet import Kubelet
-from kschedctl.simulation.placement import decide, run_cycle
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.replacement import replacement_for
+from kschedctl.simulation.scheduling_cycle import decide, run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.task import Deletion, PodOrigin, Task
-from kschedctl.whatif.transaction.answers import PlacementAnswer
-from kschedctl.whatif.transaction.diagnosis import diagnosis_of
+from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, TrackedPod
+from kschedctl.whatif.transaction.diagnosis import diagnosis_from_decision
+from kschedctl.whatif.transaction.results import PlacementAnswer
 from kschedctl.workloads import WorkloadKey, with_generated_claims
-from kschedctl.workloads.controllers import is_daemon
-from kschedctl.workloads.succession import is_replaced_once_gone
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
 
 class QuotaQueue:
@@ -33,14 +33,14 @@ class QuotaQueue:
     def __init__(self, session: Session, loaded: Session) -> None:
         self._ledger = QuotaLedger(session.cluster, loaded.loaded_pods)
         self._charged: set[str] = set()
-        self._held: list[Task] = []
+        self._held: list[TrackedPod] = []
         self._delays: dict[WorkloadKey, str] = {}
         for record in loaded.loaded_pods:
             self._ledger.charge(record.pod, -1)
         for record in session.loaded_pods:
             self.take(record.pod)
 
-    def admits(self, task: Task) -> bool:
+    def admits(self, task: TrackedPod) -> bool:
         """Count a pod and return True, or hold it back."""
         if task.record is None or task.record.full_name in self._charged:
             return True
@@ -58,7 +58,7 @@ class QuotaQueue:
             self._charged.add(pod.full_name)
             self._ledger.charge(pod)
 
-    def gone(self, pod: AdmittedPod) -> list[Task]:
+    def gone(self, pod: AdmittedPod) -> list[TrackedPod]:
         """Stop counting a pod, and return the held pods that fit now."""
         if pod.full_name in self._charged:
             self._charged.remove(pod.full_name)
@@ -66,7 +66,7 @@ class QuotaQueue:
         held, self._held = self._held, []
         return list(filter(self.admits, held))
 
-    def forget(self, task: Task) -> None:
+    def forget(self, task: TrackedPod) -> None:
         """Stop holding a pod."""
         self._held = [held for held in self._held if held is not task]
 
@@ -78,19 +78,19 @@ class QuotaQueue:
 
 
 class Replacing:
-    """Controllers for a `Run` that replace every deleted pod."""
+    """Controllers for a `SchedulerRun` that replace every deleted pod."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
 
     def replacements(self, pod: AdmittedPod, *, gone: bool) -> Iterator[AdmittedPod | TopLevel]:
         """Yield the claims and the pod that are due now that a pod has started terminating, or is gone."""
-        old, cluster = as_written(pod), self._session.cluster
-        if gone != (is_daemon(old) or is_replaced_once_gone(old, cluster.objects.find)):
+        old, cluster = to_api_pod(pod), self._session.cluster
+        if gone != (is_daemon_set_pod(old) or is_replaced_after_termination(old, cluster.objects.find)):
             return
         old = replace(old, metadata=replace(old.metadata, deletion_timestamp=None))
         store = Store([*cluster.nodes_by_addition(), *cluster.objects])
-        if (new := replacement_for(store, Deletion(old, PodOrigin.DISPLACED), gone=gone)) is not None:
+        if (new := replacement_for(store, Deletion(old, PodOrigin.DISPLACED), is_deleted=gone)) is not None:
             new, claims = with_generated_claims(new, store.find)
             yield from claims
             yield self._session.admission.admit_existing(new)
@@ -119,7 +119,7 @@ class PodNames:
         """Record a new pod."""
         ids = self._entered.setdefault(record.full_name, [])
         ids.append(record.id)
-        self._session.cluster.journal.record(partial(ids.remove, record.id), seen=False)
+        self._session.cluster.journal.record(partial(ids.remove, record.id), visible_to_plugins=False)
 
     def leave(self, record: PodRecord) -> None:
         """Record that a pod was removed."""
@@ -131,14 +131,16 @@ class PodNames:
 
     def _toggle(self, ids: set[int]) -> None:
         self.gone ^= ids
-        self._session.cluster.journal.record(partial(self.gone.symmetric_difference_update, ids), seen=False)
+        self._session.cluster.journal.record(
+            partial(self.gone.symmetric_difference_update, ids), visible_to_plugins=False
+        )
 
 
 class Placing:
     """Runs single scheduling cycles in a session. `scope` is an array of node rows, or None for all."""
 
     def __init__(self, session: Session, names: PodNames, kubelet: Kubelet, *, diagnose: bool) -> None:
-        self._scheduler, self._cluster = session.scheduler_asking(every_failure=diagnose), session.cluster
+        self._scheduler, self._cluster = session.scheduler_for(every_failure=diagnose), session.cluster
         self._names, self._kubelet, self._diagnose = names, kubelet, diagnose
 
     def decide(self, record: PodRecord, scope: Any, *, preempt: bool) -> Decision:
@@ -149,7 +151,7 @@ class Placing:
         """Bind a pod, unless it is unschedulable."""
         cluster, name = self._cluster, record.full_name
         if node := record.pod.node_name:
-            if (refusal := self._kubelet.refusal(record, cluster)) is not None:
+            if (refusal := self._kubelet.rejection(record, cluster)) is not None:
                 return PlacementAnswer(name, Outcome.UNSCHEDULABLE, message=str(refusal))
             cluster.assume(record.id, cluster.nodes.row_of[node])
             return PlacementAnswer(name, Outcome.SCHEDULED, node)
@@ -157,7 +159,7 @@ class Placing:
 
         def diagnose(decision: Decision) -> None:
             if self._diagnose and decision.evaluation is not None:
-                diagnoses.append(diagnosis_of(decision, scope))
+                diagnoses.append(diagnosis_from_decision(decision, scope))
 
         mark = cluster.mark()
         result = run_cycle(self._scheduler, cluster, record, scope, preempt=preempt, on_decision=diagnose)
@@ -165,7 +167,9 @@ class Placing:
             message = result.decision.event or result.decision.message
             cluster.undo_to(mark)
             return PlacementAnswer(name, result.decision.outcome, None, message, (), *diagnoses[:1])
-        victims = [cluster.pods.records[pod] for pod in result.preempted.evicted] if result.preempted else []
+        victims = (
+            [cluster.pods.records[pod] for pod in result.preempted.unique_victims] if result.preempted else []
+        )
         for victim in victims:
             self._names.leave(victim)
         self._names.come_back(record)

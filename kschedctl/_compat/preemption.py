@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from msgspec.structs import astuple, replace
 
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.evaluation import cascade as current
 from kschedctl.whatif.evaluation import preemption
+from kschedctl.whatif.evaluation import preemption_cascade as current
 
 
-class ReleasedCascade(current.Cascade, frozen=True):
+class ReleasedCascade(current.PreemptionCascade, frozen=True):
     """A cascade with `cut`, which is false because the simulation always runs to its end."""
 
     cut: bool = False
@@ -20,12 +20,12 @@ class ReleasedCascade(current.Cascade, frozen=True):
 
 def cascade(scheduler: Scheduler, decision: Decision, *, most: int | None = None) -> ReleasedCascade:
     """Follow the victims of a preemption. The result is complete even if there are more than `most`."""
-    return ReleasedCascade(*astuple(current.cascade(_session(scheduler, decision), decision)))
+    return ReleasedCascade(*astuple(current.simulate_cascade(_session(scheduler, decision), decision)))
 
 
-def study(scheduler: Scheduler, decision: Decision) -> preemption.PreemptionStudy:
+def study(scheduler: Scheduler, decision: Decision) -> preemption.PreemptionAnalysis:
     """Analyze a preemption decision."""
-    result = preemption.study(_session(scheduler, decision), decision)
+    result = preemption.analyze_preemption(_session(scheduler, decision), decision)
     return replace(result, cascade=result.cascade and ReleasedCascade(*astuple(result.cascade)))
 
 

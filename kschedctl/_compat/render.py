@@ -9,27 +9,27 @@ from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
 
 from kschedctl.reports.model import ReportObject
-from kschedctl.writers.catalogue import CATALOGUE
-from kschedctl.writers.formats import Format, Look
+from kschedctl.writers.formats import DisplayOptions, Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
 R = TypeVar("R")
-Renderer = Callable[[Sequence[R], Look], str]
+Renderer = Callable[[Sequence[R], DisplayOptions], str]
 Renderers = Mapping[Format, Callable[[], Renderer[R]]]
-Stream = Callable[[Iterable[R], Look], Iterator[str]]
+Stream = Callable[[Iterable[R], DisplayOptions], Iterator[str]]
 Streams = Mapping[Format, Callable[[], Stream[R]]]
 
 
-def _pieces(form: Format, reports: Iterable[ReportObject], look: Look) -> Iterator[str]:
+def _pieces(form: Format, reports: Iterable[ReportObject], look: DisplayOptions) -> Iterator[str]:
     rest = iter(reports)
     if (first := next(rest, None)) is not None:
-        yield from CATALOGUE[type(first).__name__].writers[form]()(chain([first], rest), look)
+        yield from REPORT_KINDS[type(first).__name__].writers[form]()(chain([first], rest), look)
 
 
-def _preempt_pieces(form: Format, answers: Iterable[ReportObject], look: Look) -> Iterator[str]:
+def _preempt_pieces(form: Format, answers: Iterable[ReportObject], look: DisplayOptions) -> Iterator[str]:
     return _pieces(form, answers, look)
 
 
-def _text(form: Format, reports: Sequence[ReportObject], look: Look) -> str:
+def _text(form: Format, reports: Sequence[ReportObject], look: DisplayOptions) -> str:
     return "".join(_pieces(form, reports, look)).removesuffix("\n")
 
 
@@ -37,7 +37,7 @@ def _loaders(kind: str, write: Callable[..., Any]) -> Mapping[Format, Callable[[
     def load(form: Format) -> Any:
         return partial(write, form)
 
-    return {form: partial(load, form) for form in CATALOGUE[kind].writers}
+    return {form: partial(load, form) for form in REPORT_KINDS[kind].writers}
 
 
 _READABLE: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.NAME)

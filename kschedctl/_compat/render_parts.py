@@ -1,6 +1,6 @@
 """The functions of `kschedctl.reports.render` that drew part of a report, on top of document blocks.
 
-Terminal parts are rich renderables for `print_text`. Their layout is that of the current reports.
+Terminal parts are rich renderables for `render_to_string`. Their layout is that of the current reports.
 """
 
 from __future__ import annotations
@@ -15,53 +15,60 @@ from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.document import (
     Block,
-    Concerned,
-    Context,
+    DocumentContext,
     FactList,
     Headline,
-    Reasons,
+    NodeReason,
+    ReasonsForPods,
+    ReasonsTable,
     ReportDocument,
     TextLines,
-    Why,
-    wanted,
+    blocks_for_medium,
 )
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.explain import document as explain
-from kschedctl.reports.explain.background import BackgroundReport
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.overview import Overview
-from kschedctl.reports.medium import UNLIMITED, Medium
+from kschedctl.reports.explain.pending_overview import PendingOverview
+from kschedctl.reports.explain.plugin_context import BackgroundReport
+from kschedctl.reports.output_media import UNLIMITED, OutputMedium
 from kschedctl.reports.simulate import document as simulate
 from kschedctl.reports.simulate.causes import pending_reasons
-from kschedctl.reports.simulate.load import _share, load_blocks
 from kschedctl.reports.simulate.model import EvictedVictim, Load, PendingGroup, Simulation, WorkloadPlacement
+from kschedctl.reports.simulate.utilization_tables import _share_cell, utilization_blocks
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.writers import markdown
-from kschedctl.writers.formats import Format, Look
+from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.terminal import document as terminal
 from kschedctl.writers.terminal import table as terminal_table
-from kschedctl.writers.terminal.flowing import Flowing
+from kschedctl.writers.terminal.wrapped_text import WrappedText
 
 indented = terminal._indented
 
 
-def _terminal(blocks: Iterable[Block], look: Look, wide: bool = False) -> list[Any]:
-    medium, inner = Medium.WIDE if wide else Medium.TABLE, replace(look, width=look.width - 2)
-    parts = (terminal._part(block, inner, medium, set()) for block in wanted(list(blocks), medium))
+def _terminal(blocks: Iterable[Block], look: DisplayOptions, wide: bool = False) -> list[Any]:
+    medium, inner = OutputMedium.WIDE if wide else OutputMedium.TABLE, replace(look, width=look.width - 2)
+    parts = (
+        terminal._render_block(block, inner, medium, set())
+        for block in blocks_for_medium(list(blocks), medium)
+    )
     return [part for part in parts if part is not None]
 
 
-def _one(block: Block, look: Look, wide: bool = False) -> Any:
+def _one(block: Block, look: DisplayOptions, wide: bool = False) -> Any:
     return next(iter(_terminal([block], look, wide)), blank())
 
 
-def _spaced(blocks: Iterable[Block], look: Look, wide: bool = False) -> list[Any]:
+def _spaced(blocks: Iterable[Block], look: DisplayOptions, wide: bool = False) -> list[Any]:
     return [line for part in _terminal(blocks, look, wide) for line in (blank(), indented(part))]
 
 
 def _markdown(blocks: Iterable[Block]) -> list[str]:
-    return [text for block in wanted(list(blocks), Medium.MARKDOWN) for text in markdown._block(block)]
+    return [
+        text
+        for block in blocks_for_medium(list(blocks), OutputMedium.MARKDOWN)
+        for text in markdown._block(block)
+    ]
 
 
 def blank() -> Any:
@@ -76,16 +83,19 @@ def to_ascii(text: str) -> str:
 
 def pairs(rows: Sequence[tuple[str, str]]) -> Any:
     """Draw labels with their texts."""
-    return indented(_one(FactList.of(rows), Look()))
+    return indented(_one(FactList.from_pairs(rows), DisplayOptions()))
 
 
 def left_out(count: int, noun: str) -> list[Any]:
     """Draw a note on omitted rows, if there are any."""
-    return [Flowing(terminal_table.left_out(count, noun), "dim")] if count > 0 else []
+    return [WrappedText(terminal_table.omitted_note(count, noun), "dim")] if count > 0 else []
 
 
 def table_or_lines(
-    titles: Sequence[str], rows: Sequence[Sequence[str]], line: Callable[[Sequence[str]], str], look: Look
+    titles: Sequence[str],
+    rows: Sequence[Sequence[str]],
+    line: Callable[[Sequence[str]], str],
+    look: DisplayOptions,
 ) -> Any:
     """Draw a table, or the `line` of each row if it is too wide."""
     columns = [Column(title, CellKind.NAME) for title in titles]
@@ -102,7 +112,10 @@ def background_parts(
     for report in found:
         shown = replace(report, rows=report.rows[:most_rows], notes=report.notes[:most_notes])
         omitted = len(report.rows) + len(report.notes) - len(shown.rows) - len(shown.notes)
-        parts += [*_spaced([explain._background(shown)], Look()), *left_out(omitted, "line")]
+        parts += [
+            *_spaced([explain._background_section(shown)], DisplayOptions()),
+            *left_out(omitted, "line"),
+        ]
     return parts
 
 
@@ -110,19 +123,25 @@ def problem_lines(report: Explanation) -> list[Any]:
     """Draw why a pod was not evaluated."""
     lines = report.problems or [report.message] * bool(report.message)
     place = f"{report.pod.source}:" if report.problems and report.pod.source else ""
-    return _spaced([TextLines(lines, head=place)], Look()) if lines else []
+    return _spaced([TextLines(lines, heading=place)], DisplayOptions()) if lines else []
 
 
 def stacked(
-    reports: Iterable[Explanation], look: Look, body: Callable[[Explanation, Look], list[Any]]
+    reports: Iterable[Explanation],
+    look: DisplayOptions,
+    body: Callable[[Explanation, DisplayOptions], list[Any]],
 ) -> Iterator[str]:
     """Yield each report's verdict and header, followed by its `body`."""
     for report in reports:
-        head = terminal.table_pieces([replace(explain.document(report, Context(look.now)), blocks=())], look)
-        yield "".join(head) + ("" if look.quiet else f"{terminal.print_text(body(report, look), look)}\n")
+        head = terminal.table_pieces(
+            [replace(explain.document(report, DocumentContext(look.now)), blocks=())], look
+        )
+        yield "".join(head) + (
+            "" if look.quiet else f"{terminal.render_to_string(body(report, look), look)}\n"
+        )
 
 
-def overview_text(overview: Overview, headline: str, form: Format, look: Look) -> str:
+def overview_text(overview: PendingOverview, headline: str, form: Format, look: DisplayOptions) -> str:
     """Render the overview of several pending pods, or nothing for a machine-readable format."""
     write = {
         Format.TABLE: terminal.table_pieces,
@@ -130,74 +149,81 @@ def overview_text(overview: Overview, headline: str, form: Format, look: Look) -
         Format.MARKDOWN: markdown.markdown_pieces,
     }.get(form)
     columns = [Column("reason"), Column("count", CellKind.NUMBER), Column("pods")]
-    rows = [Row([reason.text, reason.pods, reason.who]) for reason in overview.reasons]
+    rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in overview.reasons]
     verdict, blocks = (
         Headline(Tone.NO if rows else Tone.YES, headline),
         [Table(columns, rows)] if rows else [],
     )
-    return "".join(write([ReportDocument(verdict, blocks=blocks, about_all=True)], look)) if write else ""
+    return "".join(write([ReportDocument(verdict, blocks=blocks, is_summary=True)], look)) if write else ""
 
 
-def score_table(report: Explanation, look: Look, *, most: int | None = 5) -> Any:
+def score_table(report: Explanation, look: DisplayOptions, *, most: int | None = 5) -> Any:
     """Draw the scores of the best nodes."""
-    limits = UNLIMITED if most is None else {Medium.TABLE: most}
-    return _one(replace(explain._scores(report, look.registry or IN_TREE), limits=limits), look)
+    limits = UNLIMITED if most is None else {OutputMedium.TABLE: most}
+    return _one(replace(explain._scores_table(report, look.registry or IN_TREE), limits=limits), look)
 
 
-def reason_table(report: Explanation, look: Look) -> Any:
+def reason_table(report: Explanation, look: DisplayOptions) -> Any:
     """Draw why nodes were filtered out."""
     return why_table("reason", report.reasons, look, total=report.cluster.nodes)
 
 
 def why_table(
-    title: str, reasons: Sequence[Why], look: Look, *, wide: bool = False, total: int | None = None
+    title: str,
+    reasons: Sequence[NodeReason],
+    look: DisplayOptions,
+    *,
+    wide: bool = False,
+    total: int | None = None,
 ) -> Any:
     """Draw reasons with their nodes."""
-    return _one(Reasons.plain(title, reasons, total), look, wide)
+    return _one(ReasonsTable.single_group(title, reasons, total), look, wide)
 
 
 class ReasonSection(Struct, frozen=True):
     """Reasons under a title, which is a function of the available width."""
 
     title: Callable[[int | None], str]
-    reasons: Sequence[Why]
+    reasons: Sequence[NodeReason]
     message: str
 
 
-def sectioned_why_table(title: str, sections: Sequence[ReasonSection], look: Look, *, wide: bool) -> Any:
+def sectioned_why_table(
+    title: str, sections: Sequence[ReasonSection], look: DisplayOptions, *, wide: bool
+) -> Any:
     """Draw several groups of reasons."""
-    groups = [Concerned(s.title(None), s.title(look.width // 2), s.reasons, s.message) for s in sections]
-    return _one(Reasons(title, groups), look, wide)
+    groups = [ReasonsForPods(s.title(None), s.title(look.width // 2), s.reasons, s.message) for s in sections]
+    return _one(ReasonsTable(title, groups), look, wide)
 
 
 def verdict_line(report: Simulation) -> Any:
     """Draw a simulation's verdict."""
-    return terminal._verdict(simulate.document(report, Context()))
+    return terminal._verdict(simulate.document(report, DocumentContext()))
 
 
-def workload_table(workloads: Sequence[WorkloadPlacement], look: Look, *, wide: bool) -> Any:
+def workload_table(workloads: Sequence[WorkloadPlacement], look: DisplayOptions, *, wide: bool) -> Any:
     """Draw pods by workload."""
-    return _one(simulate._workloads(workloads, ()), look, wide)
+    return _one(simulate._workloads_table(workloads, ()), look, wide)
 
 
-def pending_parts(groups: Sequence[PendingGroup], look: Look, *, wide: bool) -> list[Any]:
+def pending_parts(groups: Sequence[PendingGroup], look: DisplayOptions, *, wide: bool) -> list[Any]:
     """Draw pending pods with their reasons."""
     return _spaced(pending_reasons(groups), look, wide)
 
 
-def eviction_table(evictions: Sequence[EvictedVictim], look: Look, *, wide: bool) -> Any:
+def eviction_table(evictions: Sequence[EvictedVictim], look: DisplayOptions, *, wide: bool) -> Any:
     """Draw the preempted pods."""
-    return _one(simulate._evictions(evictions), look, wide)
+    return _one(simulate._evictions_table(evictions), look, wide)
 
 
-def load_parts(report: Simulation | Drain | Capacity, look: Look, *, wide: bool) -> list[Any]:
+def load_parts(report: Simulation | Drain | Capacity, look: DisplayOptions, *, wide: bool) -> list[Any]:
     """Draw the utilization."""
-    return _spaced(load_blocks(report), look, wide)
+    return _spaced(utilization_blocks(report), look, wide)
 
 
-def bar(load: Load | None, look: Look) -> str:
+def bar(load: Load | None, look: DisplayOptions) -> str:
     """Draw a utilization bar."""
-    return terminal_table.bar(_share(load), look)
+    return terminal_table.bar(_share_cell(load), look)
 
 
 def table(
@@ -210,25 +236,25 @@ def table(
     kinds = [
         CellKind.NUMBER if side == "right" else CellKind.TEXT for side in align or ["left"] * len(columns)
     ]
-    titles = [Column(title, kind, verbatim=True) for title, kind in zip(columns, kinds, strict=True)]
+    titles = [Column(title, kind, keep_title_case=True) for title, kind in zip(columns, kinds, strict=True)]
     return markdown._table(
-        Table(titles, [Row(r, chosen=i == strong) for i, r in enumerate(rows)], limits=UNLIMITED)
+        Table(titles, [Row(r, is_highlighted=i == strong) for i, r in enumerate(rows)], limits=UNLIMITED)
     )
 
 
 def notes(rows: Sequence[tuple[str, str]]) -> str:
     """Return labels with their texts in Markdown."""
-    return "\n".join(_markdown([FactList.of(rows)]))
+    return "\n".join(_markdown([FactList.from_pairs(rows)]))
 
 
 def small(text: str) -> str:
     """Return a Markdown footnote."""
-    return f"_{markdown.escaped(text)}_"
+    return f"_{markdown.escape_markdown(text)}_"
 
 
 def change_blocks(changes: Sequence[str]) -> list[str]:
     """Return the applied changes in Markdown."""
-    return [f"After {markdown.escaped('; '.join(changes))}."] if changes else []
+    return [f"After {markdown.escape_markdown('; '.join(changes))}."] if changes else []
 
 
 def pending_block(group: PendingGroup) -> str:
@@ -236,9 +262,9 @@ def pending_block(group: PendingGroup) -> str:
     return "\n\n".join(_markdown(pending_reasons([group])))
 
 
-def reason_list(reasons: Sequence[Why]) -> str:
+def reason_list(reasons: Sequence[NodeReason]) -> str:
     """Return reasons with their nodes in Markdown."""
-    return "\n\n".join(_markdown([Reasons.plain("reason", reasons)]))
+    return "\n\n".join(_markdown([ReasonsTable.single_group("reason", reasons)]))
 
 
 def eviction_blocks(evictions: Sequence[EvictedVictim]) -> list[str]:
@@ -248,4 +274,4 @@ def eviction_blocks(evictions: Sequence[EvictedVictim]) -> list[str]:
 
 def load_table(report: Simulation | Drain | Capacity) -> str:
     """Return the utilization in Markdown."""
-    return "\n\n".join(_markdown(load_blocks(report)))
+    return "\n\n".join(_markdown(utilization_blocks(report)))

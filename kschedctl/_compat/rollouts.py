@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from kschedctl._compat.runners import Runner
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads import Workload
 from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.daemon_set_update import replaces_on_delete
+from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
-from kschedctl.workloads.stateful_set_update import is_replaced
+from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
+from kschedctl.workloads.stateful_set_update import is_deleted_by_update
 
 
 class OldPod(Struct, frozen=True):
@@ -27,7 +27,7 @@ class OldPod(Struct, frozen=True):
     node: str
     bound: bool = True
     ready: bool = True
-    anew: Task | None = None
+    anew: TrackedPod | None = None
 
 
 def old_pods(runner: Runner, pods: Iterable[Pod]) -> list[OldPod]:
@@ -63,32 +63,32 @@ def take_away(runner: Runner, pods: Iterable[OldPod]) -> None:
             runner.withdraw(pod.anew)
 
 
-def stuck_text(tasks: Iterable[Task]) -> str:
+def stuck_text(tasks: Iterable[TrackedPod]) -> str:
     """Name the first pod without a node and its reason, or return an empty string."""
-    return next((f"{task.name}: {task.why}" for task in tasks if not task.placed), "")
+    return next((f"{task.name}: {task.unbound_reason}" for task in tasks if not task.placed), "")
 
 
 def takes_away_pending(workload: Workload, pod: Pod) -> bool:
     """Return whether a rollout deletes an old pending pod instead of waiting for it."""
     if isinstance(workload, StatefulSet):
-        return not creates_in_order(workload) and is_replaced(workload, ordinal_of(pod.name))
-    return not (isinstance(workload, DaemonSet) and replaces_on_delete(workload))
+        return not creates_in_order(workload) and is_deleted_by_update(workload, pod_ordinal(pod.name))
+    return not (isinstance(workload, DaemonSet) and uses_on_delete_strategy(workload))
 
 
 def in_turn(
-    workload: StatefulSet, new: Sequence[Task], old: Sequence[OldPod]
-) -> list[tuple[OldPod, Task | None]]:
+    workload: StatefulSet, new: Sequence[TrackedPod], old: Sequence[OldPod]
+) -> list[tuple[OldPod, TrackedPod | None]]:
     """Return the surplus replicas, then the updated ones with their new pods, each from the highest ordinal."""
     tasks = {task.pod.name: task for task in new}
-    pods = sorted(old, key=lambda pod: -ordinal_of(pod.name))
-    surplus = [(pod, None) for pod in pods if ordinal_of(pod.name) not in ordinals_of(workload)]
+    pods = sorted(old, key=lambda pod: -pod_ordinal(pod.name))
+    surplus = [(pod, None) for pod in pods if pod_ordinal(pod.name) not in desired_ordinals(workload)]
     return [*surplus, *((pod, tasks[pod.name]) for pod in pods if pod.name in tasks)]
 
 
-def replaced(workload: Workload, new: Sequence[Task], old: Sequence[OldPod]) -> list[OldPod]:
+def replaced(workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod]) -> list[OldPod]:
     """Return the old pods that would not be recreated from the old template during a rollout."""
     if isinstance(workload, StatefulSet):
         return [pod for pod, _ in in_turn(workload, new, old)]
     if isinstance(workload, Deployment):
         return list(old) if workload.spec.strategy and workload.spec.strategy.type == "Recreate" else []
-    return [] if isinstance(workload, DaemonSet) and replaces_on_delete(workload) else list(old)
+    return [] if isinstance(workload, DaemonSet) and uses_on_delete_strategy(workload) else list(old)

@@ -12,23 +12,23 @@ from operator import attrgetter
 
 from msgspec import Struct
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.rollout import WorkloadRollout
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop, SinglePassLoop
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
-from kschedctl.simulation.scheduler.loop import Inspect, Reporting, SchedulerLoop
-from kschedctl.simulation.scheduler.replay import Replay, ReplayLoop
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions, SchedulerLoop
+from kschedctl.simulation.scheduler.replay import ReplayLoop, ReplaySettings
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator, _arrival_order
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.task import Deletion, Eviction, PodOrigin, Task
-from kschedctl.simulation.world import Shutdown, World
+from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, PreemptedPod, TrackedPod
 from kschedctl.workloads import WorkloadKey
 
 
@@ -37,37 +37,40 @@ class Runner:
 
     quotas: object = None
     tasks = property(attrgetter("_simulator.tasks"))
-    evictions = property(attrgetter("_simulator.world.evictions"))
+    evictions = property(attrgetter("_simulator.api_state.evictions"))
     passes = property(attrgetter("_simulator.loop.passes"))
     story = property(attrgetter("_simulator.loop.events"))
     group_messages = property(attrgetter("_simulator.loop.group_messages"))
     hints_taken = property(attrgetter("_simulator.loop.hints_taken"))
     seconds = property(attrgetter("_simulator.loop.seconds"))
-    _shutdown = Shutdown.GRACEFUL
+    _shutdown = ShutdownMode.GRACEFUL
 
     def __init__(
-        self, session: Session, loop: Callable[[Informer, Reporting], SchedulerLoop], reporting: Reporting
+        self,
+        session: Session,
+        loop: Callable[[Informer, ReportingOptions], SchedulerLoop],
+        reporting: ReportingOptions,
     ) -> None:
         self.session, self._simulator = session, Simulator.attach(session)
         self._simulator.make_loop, self._simulator.reporting = loop, reporting
         self._deletions: dict[int, Deletion] = {}
 
     @property
-    def unplaced(self) -> list[Task]:
+    def unplaced(self) -> list[TrackedPod]:
         """The pods without a node. Those that were not created come last."""
         return sorted((task for task in self.tasks if not task.placed), key=lambda task: bool(task.waits_for))
 
-    def submit(self, tasks: Iterable[Task]) -> None:
+    def submit(self, tasks: Iterable[TrackedPod]) -> None:
         """Add pods to the queue. Those that admission rejected are only recorded."""
-        world = self._simulator.world
+        world = self._simulator.api_state
         for task in tasks:
-            task.key, world.tasks[task] = pod_key(task.pod), None
+            task.key, world.tracked_pods[task] = pod_key(task.pod), None
             if task.record is not None:
                 world._write(Pod, task.key, task.pod)
-                world.task_of[task.key] = task
+                world.tracked_by_key[task.key] = task
                 world.watch.created.append(task)
                 if task.record.id >= len(self.session.loaded_pods):
-                    world.requested[task.key] = False
+                    world.uncreated_pods[task.key] = False
 
     def settle(self) -> None:
         """Schedule until nothing changes."""
@@ -85,7 +88,9 @@ class Runner:
     def retire(self, pods: Iterable[int]) -> None:
         """Keep pods from being recreated if they are preempted."""
         records = self.session.cluster.pods.records
-        self._simulator.world.retiring.update((records[pod].namespace, records[pod].name) for pod in pods)
+        self._simulator.api_state.outdated_pods.update(
+            (records[pod].namespace, records[pod].name) for pod in pods
+        )
 
     def take_off(self, pod: int) -> None:
         """Delete a pod without a replacement."""
@@ -95,13 +100,13 @@ class Runner:
         """Evict a pod, and let its controller replace it."""
         self._delete(pod, PodOrigin.DISPLACED)
 
-    def withdraw(self, task: Task) -> None:
+    def withdraw(self, task: TrackedPod) -> None:
         """Delete a submitted pod without a replacement."""
         if task.record is not None:
             self.take_off(task.record.id)
-        self._simulator.world.tasks.pop(task, None)
+        self._simulator.api_state.tracked_pods.pop(task, None)
 
-    def successor(self, pod: int) -> Task | None:
+    def successor(self, pod: int) -> TrackedPod | None:
         """Return the replacement of an evicted or preempted pod, if any."""
         deletion = self._deletions.get(pod) or next(
             (e.deletion for e in self.evictions if e.record.id == pod), None
@@ -109,7 +114,7 @@ class Runner:
         return deletion.replacement if deletion else None
 
     def _delete(self, pod: int, origin: PodOrigin | None) -> None:
-        world, record = self._simulator.world, self.session.cluster.pods.records[pod]
+        world, record = self._simulator.api_state, self.session.cluster.pods.records[pod]
         if (stored := world.find(Pod, record.name, record.namespace)) is not None:
             self._deletions[pod] = world.evict_pod(stored, self._shutdown, origin)
             self._simulator.informer.sync()
@@ -118,7 +123,7 @@ class Runner:
 class ImmediateRunner(Runner):
     """A runner in which evicted pods are removed at once."""
 
-    _shutdown = Shutdown.IMMEDIATE
+    _shutdown = ShutdownMode.IMMEDIATE
 
     def __init__(
         self,
@@ -127,22 +132,22 @@ class ImmediateRunner(Runner):
         *,
         single_pass: bool = False,
         recreate_victims: bool = True,
-        inspect: Inspect | None = None,
+        inspect: DecisionInspector | None = None,
         inspect_all: bool = False,
         observer: Observer = SILENT,
     ) -> None:
         loop = SinglePassLoop if single_pass else ImmediateLoop
-        super().__init__(session, loop, Reporting(inspect, inspect_all, observer=observer))
+        super().__init__(session, loop, ReportingOptions(inspect, inspect_all, observer=observer))
         self._recreate_victims = recreate_victims
 
     def settle(self) -> None:
         """Schedule until nothing changes, and record why pods are pending."""
-        world = self._simulator.world
-        retiring = set(world.retiring)
+        world = self._simulator.api_state
+        retiring = set(world.outdated_pods)
         if not self._recreate_victims:
             self.retire(range(len(self.session.cluster.pods.records)))
         super().settle()
-        world.retiring = world.retiring if self._recreate_victims else retiring
+        world.outdated_pods = world.outdated_pods if self._recreate_victims else retiring
         self.finish()
 
 
@@ -157,7 +162,7 @@ class InFlight(Runner):
         session: Session,
         workload_of: object,
         *,
-        inspect: Inspect | None = None,
+        inspect: DecisionInspector | None = None,
         inspect_all: bool = False,
         observer: Observer = SILENT,
         began: float | None = None,
@@ -166,7 +171,7 @@ class InFlight(Runner):
         tells: bool = False,
     ) -> None:
         class Loop(InFlightLoop):
-            def __init__(self, informer: Informer, reporting: Reporting) -> None:
+            def __init__(self, informer: Informer, reporting: ReportingOptions) -> None:
                 super().__init__(
                     informer, reporting, None if began is None else datetime.fromtimestamp(int(began), UTC)
                 )
@@ -176,7 +181,7 @@ class InFlight(Runner):
                 if rested is not None:
                     rested()
 
-        super().__init__(session, Loop, Reporting(inspect, inspect_all, tells, observer))
+        super().__init__(session, Loop, ReportingOptions(inspect, inspect_all, tells, observer))
 
 
 class ReplayRunner(InFlight):
@@ -188,19 +193,22 @@ class ReplayRunner(InFlight):
         self,
         session: Session,
         workload_of: object,
-        replay: Replay,
+        replay: ReplaySettings,
         *,
-        inspect: Inspect | None = None,
+        inspect: DecisionInspector | None = None,
         inspect_all: bool = False,
         observer: Observer = SILENT,
         tells: bool = False,
     ) -> None:
         Runner.__init__(
-            self, session, partial(ReplayLoop, replay), Reporting(inspect, inspect_all, tells, observer)
+            self,
+            session,
+            partial(ReplayLoop, replay),
+            ReportingOptions(inspect, inspect_all, tells, observer),
         )
 
 
-def run(world: World, runner: Runner) -> list[WorkloadRollout]:
+def run(world: ApiState, runner: Runner) -> list[WorkloadRollout]:
     """Settle a changed world with a new runner on a session of `world.objects`, and return its rollouts."""
     session, watch = runner.session, world.watch
     simulator = Simulator(world, session)
@@ -208,7 +216,7 @@ def run(world: World, runner: Runner) -> list[WorkloadRollout]:
     runner._simulator = simulator
     # The session was built from the changed objects, including the pods that are only requested.
     terminating, watch.objects, watch.pods, watch.terminating = watch.terminating, {}, [], {}
-    existing = [r for r in session.loaded_pods if (r.namespace, r.name) not in world.requested]
+    existing = [r for r in session.loaded_pods if (r.namespace, r.name) not in world.uncreated_pods]
     session.quotas = QuotaLedger(session.cluster, existing)
     for pod in filter(None, map(world.pod, terminating)):
         world.evict_pod(pod)
@@ -217,13 +225,13 @@ def run(world: World, runner: Runner) -> list[WorkloadRollout]:
     return [r for c in simulator.controllers if isinstance(c, WorkloadController) for r in c.rollouts]
 
 
-def pending_tasks(session: Session, world: World) -> list[Task]:
+def pending_tasks(session: Session, world: ApiState) -> list[TrackedPod]:
     """Return a task for each pending pod of a session, oldest first."""
     tasks = []
     for record in session.pending():
         if (pod := record.pod.source) is not None and not pod.is_terminating:
-            task = Task(pod, record, world.workload_of(pod), PodOrigin.PENDING)
-            if (requested := world.task_of.get(pod_key(pod))) is not None:
+            task = TrackedPod(pod, record, world.workload_of(pod), PodOrigin.PENDING)
+            if (requested := world.tracked_by_key.get(pod_key(pod))) is not None:
                 task.origin, task.running_on = requested.origin, requested.running_on
             tasks.append(task)
     return sorted(tasks, key=_arrival_order)
@@ -237,15 +245,15 @@ class Created(Struct, frozen=True):
     batch: WorkloadKey | None = None
 
 
-def enter(session: Session, world: World, created: Created) -> Task:
+def enter(session: Session, world: ApiState, created: Created) -> TrackedPod:
     """Admit a pod, and return its task."""
-    record, workload = session.enter_pending(created.pod), world.workload_of(created.pod)
-    if isinstance(record, Invalid):
-        return Task(created.pod, None, workload, created.origin, Outcome.INVALID, message=str(record))
-    return Task(created.pod, record, workload, created.origin)
+    record, workload = session.add_pending_candidate(created.pod), world.workload_of(created.pod)
+    if isinstance(record, AdmissionRejection):
+        return TrackedPod(created.pod, None, workload, created.origin, Outcome.INVALID, message=str(record))
+    return TrackedPod(created.pod, record, workload, created.origin)
 
 
-def without(evictions: Sequence[Eviction], task: Task) -> None:
+def without(evictions: Sequence[PreemptedPod], task: TrackedPod) -> None:
     """Record that a rollout deleted the replacement of a preempted pod."""
     for eviction in evictions:
         if eviction.successor is task:

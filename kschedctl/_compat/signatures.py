@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 OLD_MEMBERS: Final = {
-    "advice.obstacles.written_claims": {"WrittenClaim.told": "label"},
-    "cluster.pods": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
-    "framework.configuration.args": {"PluginArgs.plugin": "framework:plugin_of_args"},
+    "advice.fix_generators.claim_sources": {"ClaimSource.told": "label"},
+    "cluster.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
+    "framework.configuration.plugin_args": {"PluginArgs.plugin": "framework:plugin_of_args"},
     "framework.plugin": {"PluginContext.version": "gates.version"},
     "framework.versions.version": {
         "Version.V1_34": "framework:V1_34",
@@ -24,32 +24,32 @@ OLD_MEMBERS: Final = {
             for name in ("kinds", "pod", "refusal", "scheduler", "version")
         },
     },
-    "run.run": {"Run.start": "members:start"},
-    "scheduling.cycle": {
+    "run.event_loop": {"SchedulerRun.start": "members:start"},
+    "scheduling.schedule_one": {
         "Scheduler.candidate_limits": "_policy.candidate_limits",
         "Scheduler.choose": "framework:choose",
         "Scheduler.sampling_target": "_policy.target",
     },
     "simulation.disruption_budgets": {
-        "Budget.charge": "members:charge",
-        "Budget.credit": "members:credit",
-        "Budget.rule": "members:rule",
+        "PdbState.charge": "members:charge",
+        "PdbState.credit": "members:credit",
+        "PdbState.rule": "members:rule",
         "DisruptionBudgets.lose": "members:lose",
         "DisruptionBudgets.recover": "members:recover",
     },
     "simulation.session": {"Session.numbered": "members:numbered"},
-    "simulation.world": {
-        "World.came_from": "members:came_from",
-        "World.created": "members:created",
-        "World.displace": "evict_pod",
-        "World.is_replaced_once_gone": "members:is_replaced_once_gone",
-        "World.origins": "members:origins",
-        "World.recreate": "members:recreate",
-        "World.renew_volume_claims": "members:renew_volume_claims",
+    "simulation.api_state": {
+        "ApiState.came_from": "members:came_from",
+        "ApiState.created": "members:created",
+        "ApiState.displace": "evict_pod",
+        "ApiState.is_replaced_once_gone": "members:is_replaced_once_gone",
+        "ApiState.origins": "members:origins",
+        "ApiState.recreate": "members:recreate",
+        "ApiState.renew_volume_claims": "members:renew_volume_claims",
     },
-    "whatif.capacity.capacity": {"FillingQuestion.asks": "wanted"},
-    "whatif.disruption.survival": {"Survival.fatal": "members:fatal"},
-    "whatif.evaluation.cascade": {"Evicted.keeps_claims": "members:keeps_claims"},
+    "whatif.capacity.fill_cluster": {"FillRequest.asks": "wanted"},
+    "whatif.disruption.failure_tolerance": {"FailureTolerance.fatal": "members:fatal"},
+    "whatif.evaluation.preemption_cascade": {"CascadeVictim.keeps_claims": "members:keeps_claims"},
     "whatif.scenarios.scenario": {"Scenario.told": "change_texts"},
 }
 """Module -> old member of one of its classes -> an attribute path from the instance, or `module:adapter`."""
@@ -99,7 +99,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
             "validation:admission_context",
         ),
     },
-    "admission.gates": {
+    "admission.feature_gates": {
         "AdmissionGates": (lambda _, kwargs: "pod_level_limits" not in kwargs, "validation:admission_gates")
     },
     "admission.validation.affinity": _validators("affinity"),
@@ -115,7 +115,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "admission.validation.tolerations": _validators("tolerations"),
     "admission.validation.topology_spread": _validators("spread_constraints"),
     "admission.validation.volumes": _validators("volumes"),
-    "advice.commands": {"PodHome.commands": (_lacks(2, "target"), "advice:pod_commands")},
+    "advice.fix_commands": {"PatchTarget.commands": (_lacks(2, "target"), "advice:pod_commands")},
     "framework.configuration.args_validation": {
         "validate_fit_args": (_passes_object_with("facts", 1, "version"), "framework:validate_fit_args")
     },
@@ -135,21 +135,23 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         )
     },
     "framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
-    "live.trouble": {"tls_trouble": _renamed("error", "reason")},
+    "live.errors": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
         name: (_passes("in_place_pod_level"), f"framework:{name}")
         for name in ("pod_requests_with_status", "pod_non_zero_requests")
     },
-    "questions.ask": {"overview_of": _renamed("asked", "question")},
-    "scheduling.cycle": {
+    "questions.pod_selection": {"overview_of": _renamed("asked", "question")},
+    "scheduling.schedule_one": {
         "Scheduler.__init__": (_passes("plugins", 3, (Mapping,)), "framework:init_scheduler")
     },
-    "simulation.world": {"World.create": (_passes_object_with("__iter__", 1, "pods"), "members:create_pods")},
+    "simulation.api_state": {
+        "ApiState.create": (_passes_object_with("__iter__", 1, "pods"), "members:create_pods")
+    },
     "sources.redaction.names": {
         f"{owner}.derived": (_passes("prefix", 3, (str,)), "members:derived")
-        for owner in ("Collected", "Replacements")
+        for owner in ("NameCollector", "NameReplacer")
     },
-    "whatif.fleet.removal_search": {
+    "whatif.node_planning.removal_search": {
         "RemovalSearch.__init__": (
             _passes_object_with("scheduler", 1, "session"),
             "fleet:init_removal_search",

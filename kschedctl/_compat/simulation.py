@@ -10,48 +10,48 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
-from kschedctl.objects.kind_names import kind_named
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
-from kschedctl.parallel import ALONE, Workers
+from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.simulation import replicas
-from kschedctl.simulation.claims import admit_claim
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import remove_nodes
-from kschedctl.simulation.replicas import add_missing, take_superfluous
+from kschedctl.simulation.pvc_binding import sync_unbound_claim
+from kschedctl.simulation.replicas import create_missing_pods, delete_surplus_pods
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.task import PodOrigin, Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit, FatalFailure
 from kschedctl.workloads import Expansion, Workload
-from kschedctl.workloads.daemon_set import daemon_spec, is_eligible
+from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
 
 
-def apply_changes(world: World, changes: Iterable[Change]) -> None:
+def apply_changes(world: ApiState, changes: Iterable[Change]) -> None:
     """Apply changes in order, and reconcile DaemonSet pods."""
     for change in changes:
         change.apply(world)
     follow_nodes(world)
 
 
-def follow_nodes(world: World) -> None:
+def follow_nodes(world: ApiState) -> None:
     """Reconcile DaemonSet pods."""
     DaemonSetController().reconcile(world)
 
 
-def create_deployed(world: World, most: int | None = None) -> None:
+def create_deployed(world: ApiState, most: int | None = None) -> None:
     """Request the pods of applied and scaled workloads."""
-    world.max_equivalent = most
+    world.max_equivalent_pods = most
     WorkloadController().reconcile(world)
 
 
@@ -62,55 +62,59 @@ def fatal_losses(
     at_once: int,
     observer: Observer = SILENT,
     losses: object = None,
-    workers: Workers = ALONE,
+    workers: Workers = IN_PROCESS,
 ) -> Iterator[FatalFailure]:
     """Yield the failures that a cluster does not survive."""
-    survival = Survival(nodes=at_once) if unit is FailureUnit.NODES else Survival(zones=at_once)
-    return survival.failures(Simulator.attach(session), observer, workers)
+    survival = (
+        FailureTolerance(nodes=at_once) if unit is FailureUnit.NODES else FailureTolerance(zones=at_once)
+    )
+    return survival.fatal_failures(Simulator.attach(session), observer, workers)
 
 
-def why_of(task: Task) -> str:
+def why_of(task: TrackedPod) -> str:
     """Return why a pod has no node."""
     return task.waits_for or task.cause
 
 
-def lose_contact(world: World, nodes: list[Node]) -> None:
+def lose_contact(world: ApiState, nodes: list[Node]) -> None:
     """Make nodes unreachable."""
     remove_nodes(world, nodes, FailMode.UNREACHABLE)
 
 
-def delete_pod(world: World, pod: Pod) -> None:
+def delete_pod(world: ApiState, pod: Pod) -> None:
     """Delete a pod and let its controller replace it."""
     Delete(f"{pod.namespace}/pod/{pod.name}").apply(world)
 
 
-def create(world: World, workload: Workload, expansion: Expansion, *, batch: object = None) -> None:
+def create(world: ApiState, workload: Workload, expansion: Expansion, *, batch: object = None) -> None:
     """Request the pods of a workload, and create what they need."""
-    replicas.create(world, workload, expansion)
+    replicas.create_expansion(world, workload, expansion)
 
 
-def put_created(world: World, obj: TopLevel) -> None:
+def put_created(world: ApiState, obj: TopLevel) -> None:
     """Create an object that pods depend on."""
     world.create(obj)
 
 
-def ready_claim(world: World, claim: PersistentVolumeClaim) -> tuple[TopLevel, ...]:
+def ready_claim(world: ApiState, claim: PersistentVolumeClaim) -> tuple[TopLevel, ...]:
     """Return a new PVC after admission, preceded by its volume if that is provisioned immediately."""
-    admitted, volume = admit_claim(world, claim)
+    admitted, volume = sync_unbound_claim(world, claim)
     return (admitted,) if volume is None else (volume, admitted)
 
 
-def settled_objects(world: World, cluster: object) -> list[TopLevel]:
+def settled_objects(world: ApiState, cluster: object) -> list[TopLevel]:
     """Return the objects at the end of a simulation, without unbound pods."""
     world.commit_claims()
     return [
-        obj for obj in world.objects_except(world.requested) if not isinstance(obj, Pod) or obj.spec.node_name
+        obj
+        for obj in world.objects_except(world.uncreated_pods)
+        if not isinstance(obj, Pod) or obj.spec.node_name
     ]
 
 
 def with_new_status(objects: Sequence[TopLevel]) -> list[TopLevel]:
     """Return the objects with each PDB's status computed from its pods."""
-    world = World(objects)
+    world = ApiState(objects)
     for pdb in world.all(PodDisruptionBudget):
         world.put(replace(pdb, status=PodDisruptionBudgetStatus()))
     for budget in DisruptionBudgets(world).all:
@@ -122,7 +126,7 @@ class Simulated(Protocol):
     """The result of a simulation or a drain."""
 
     session: Session
-    tasks: Sequence[Task]
+    tasks: Sequence[TrackedPod]
     group_messages: Mapping[tuple[str, str], str] | None
 
 
@@ -145,11 +149,11 @@ too_few_nodes = partial(too_few, FailureUnit.NODES)
 too_few_zones = partial(too_few, FailureUnit.ZONES)
 
 
-def wants_daemon(world: World, pod: Pod, node: Node) -> bool:
+def wants_daemon(world: ApiState, pod: Pod, node: Node) -> bool:
     """Return whether a pod's DaemonSet targets a node. One that is not in the input is assumed to."""
     owner = pod.metadata.controller
     daemon_set = world.find(DaemonSet, owner.name, pod.namespace) if owner else None
-    return daemon_set is None or is_eligible(daemon_spec(daemon_set), node)
+    return daemon_set is None or should_run_on(daemon_pod_spec(daemon_set), node)
 
 
 def stays(pod: Pod, taint: Taint) -> bool:
@@ -158,15 +162,15 @@ def stays(pod: Pod, taint: Taint) -> bool:
     return taint.effect != "NoExecute" or (first is not None and first.toleration_seconds is None)
 
 
-def place_of_coming_pod(world: World, reference: str) -> int | None:
+def place_of_coming_pod(world: ApiState, reference: str) -> int | None:
     """Return the index of `[NAMESPACE/]pod/NAME` among the new pods in `world.tasks`, or None."""
     namespace, kind, name = ("", "", *reference.split("/"))[-3:]
-    keys = [task.key for task in world.tasks if task.origin in (PodOrigin.NEW, PodOrigin.DAEMON)]
+    keys = [task.key for task in world.tracked_pods if task.origin in (PodOrigin.NEW, PodOrigin.DAEMON)]
     key = (namespace or "default", name)
-    return keys.index(key) if key in keys and kind_named(kind) == kind_named("pod") else None
+    return keys.index(key) if key in keys and find_kind(kind) == find_kind("pod") else None
 
 
-def resize(world: World, workload: Workload) -> None:
+def resize(world: ApiState, workload: Workload) -> None:
     """Delete or request pods to match a workload's replica count."""
-    take_superfluous(world, workload)
-    add_missing(world, workload, None)
+    delete_surplus_pods(world, workload)
+    create_missing_pods(world, workload, None)

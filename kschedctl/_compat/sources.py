@@ -10,8 +10,8 @@ from msgspec import Struct
 from kschedctl.objects.kinds import KINDS, RedactedName
 from kschedctl.objects.meta import KubeObject, TopLevel
 from kschedctl.reports.model import Caveat
-from kschedctl.sources.completeness import narrow_note
-from kschedctl.sources.content import EVERYTHING_BELOW, STDIN, Input
+from kschedctl.sources.completeness import namespace_only_note
+from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input
 from kschedctl.sources.paths import resolve
 from kschedctl.sources.snapshot import Header
 
@@ -35,19 +35,19 @@ class Expanded(Struct, frozen=True):
         """Return self, or raise InputError if there are no files."""
         if self.files:
             return self
-        hint = f"To read subdirectories, pass '{path}{EVERYTHING_BELOW}'." if self.left_out else None
+        hint = f"To read subdirectories, pass '{path}{RECURSIVE_SUFFIX}'." if self.left_out else None
         raise Input(path).error(f"{where} no *.yaml, *.yml or *.json file", hint=hint)
 
 
 def expand(path: str) -> Expanded:
     """List the manifests in a directory. Any other path is returned without being opened."""
-    if path == STDIN or (path and not os.path.isdir(path.removesuffix(EVERYTHING_BELOW))):
+    if path == STDIN or (path and not os.path.isdir(path.removesuffix(RECURSIVE_SUFFIX))):
         return Expanded([path], [])
     resolved = resolve(path, None, is_cluster=False)
-    return Expanded([file.name for file in resolved.files], resolved.left_out)
+    return Expanded([file.name for file in resolved.files], resolved.skipped_directories)
 
 
 def narrow_caveats(objects: Iterable[TopLevel], headers: Sequence[Header]) -> list[Caveat]:
     """Return a caveat if pods appear to have been listed without `-A`. Snapshots record that themselves."""
-    note = None if headers else narrow_note(objects)
+    note = None if headers else namespace_only_note(objects)
     return [] if note is None else [Caveat(code=note.code, message=note.text, may_change_answer=True)]

@@ -10,8 +10,8 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation import affinity as _affinity
 from kschedctl.admission.validation import labels as _labels
 from kschedctl.admission.validation import resource_claims, topology_spread
@@ -19,7 +19,7 @@ from kschedctl.admission.validation import resources as _resources
 from kschedctl.admission.validation import tolerations as _tolerations
 from kschedctl.admission.validation.document import pod_document
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.admission.validation.metadata import validate_own_name, validate_shared_metadata
+from kschedctl.admission.validation.metadata import validate_object_name, validate_shared_metadata
 from kschedctl.admission.validation.pod_spec import validate_pod
 from kschedctl.framework.versions import feature_gates, parse_version
 from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
@@ -29,7 +29,7 @@ from kschedctl.objects.pod import PodResourceClaim, PodSpec
 from kschedctl.objects.pod_volumes import Volume
 
 _VERSION: Final = parse_version("1.36")
-_GATES: Final = AdmissionGates.of(feature_gates(_VERSION).enabled, _VERSION.facts.admission)
+_GATES: Final = AdmissionGates.from_gates(feature_gates(_VERSION).enabled, _VERSION.facts.admission)
 
 
 def admission_gates(
@@ -107,12 +107,12 @@ def not_found(path: str, value: str, detail: str) -> FieldProblem:
 
 def validate_label_key(path: str, key: str) -> Problems:
     """Validate a label key."""
-    return _labels.label_key(Field(path, key), _GATES)
+    return _labels.label_key_errors(Field(path, key), _GATES)
 
 
 def validate_label_values(path: str, values: Sequence[str]) -> Problems:
     """Validate label values."""
-    return (p for value in _field(path, values).items for p in _labels.label_value(value, _GATES))
+    return (p for value in _field(path, values).items for p in _labels.validate_label_value(value, _GATES))
 
 
 def validate_labels(path: str, labels: Mapping[str, str]) -> Problems:
@@ -174,7 +174,7 @@ def validate_spread_constraints(path: str, constraints: Sequence[TopologySpreadC
 def validate_metadata(metadata: ObjectMeta) -> Problems:
     """Validate a pod's metadata."""
     field = _field("metadata", metadata)
-    return chain(validate_own_name(field), validate_shared_metadata(field, _GATES))
+    return chain(validate_object_name(field), validate_shared_metadata(field, _GATES))
 
 
 def validate_pod_spec(spec: PodSpec, gates: AdmissionGates) -> Problems:

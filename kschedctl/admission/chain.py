@@ -23,43 +23,43 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.defaults import default_namespace, default_pod_spec
-from kschedctl.admission.groups import admit_composite_pod_group, admit_pod_group
-from kschedctl.admission.invalid import FieldProblem, Invalid
 from kschedctl.admission.limit_range import apply_limit_ranges, limit_range_problems
 from kschedctl.admission.match_label_keys import has_label_keys, merge_label_keys
+from kschedctl.admission.pod_groups import admit_composite_pod_group, admit_pod_group
 from kschedctl.admission.priority import priority_problems, resolve_priority
+from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
 from kschedctl.admission.runtime_class import apply_runtime_class
 from kschedctl.admission.tolerations import with_default_tolerations
 from kschedctl.admission.validation.document import (
+    manifest_metadata,
+    metadata_document,
+    name_document,
     pod_document,
-    pod_metadata,
-    pod_name,
-    written_metadata,
 )
 from kschedctl.admission.validation.metadata import (
-    annotations_with_meaning,
-    validate_own_name,
+    spec_relevant_annotations,
+    validate_object_name,
     validate_shared_metadata,
 )
 from kschedctl.admission.validation.pod_spec import validate_pod
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.groups import CompositePodGroup, PodGroup
+from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.names import dns_subdomain_problems
+from kschedctl.objects.name_validation import dns_subdomain_problems
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.written import WrittenPodSpec, as_read
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
 
-_MOST_METADATA: Final = 10_000
+_MAX_METADATA_CACHE_SIZE: Final = 10_000
 """The size limit of the metadata validation cache. Every StatefulSet replica has distinct labels."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _encode_json = msgspec.json.Encoder(enc_hook=str).encode
 
 
-class Admission:
+class AdmissionChain:
     """Admits pods, caching the result for equal specs.
 
     Attributes:
@@ -68,60 +68,62 @@ class Admission:
 
     def __init__(self, context: AdmissionContext) -> None:
         self.context = context
-        self._existing: dict[bytes, PodSpec] = {}
-        self._last: tuple[PodSpec, PodSpec] | None = None
-        self._candidates: dict[bytes, PodSpec | tuple[FieldProblem, ...]] = {}
-        self._metadata: dict[tuple[bytes, str], tuple[FieldProblem, ...]] = {}
+        self._existing_specs: dict[bytes, PodSpec] = {}
+        self._last_admitted: tuple[PodSpec, PodSpec] | None = None
+        self._candidate_specs: dict[bytes, PodSpec | tuple[FieldProblem, ...]] = {}
+        self._metadata_cache: dict[tuple[bytes, str], tuple[FieldProblem, ...]] = {}
         self._interned: dict[bytes, PodSpec] = {}
 
     def admit_existing(self, pod: Pod) -> AdmittedPod:
         """Apply the defaults that an existing pod would already have. See the module docstring."""
-        spec = _without_what_differs_in_replicas(as_read(pod.spec))
+        spec = _without_per_replica_fields(without_manifest(pod.spec))
         # Replicas follow each other and share their parts, so comparing is cheaper than encoding.
-        if self._last is not None and self._last[0] == spec:
-            return AdmittedPod(pod.metadata, self._last[1], pod.status, pod.spec.node_name, pod)
-        admitted = self._existing.get(_encode(spec))  # the whole key, unless the spec uses label keys
+        if self._last_admitted is not None and self._last_admitted[0] == spec:
+            return AdmittedPod(pod.metadata, self._last_admitted[1], pod.status, pod.spec.node_name, pod)
+        admitted = self._existing_specs.get(_encode(spec))  # the whole key, unless the spec uses label keys
         if admitted is not None:
-            self._last = spec, admitted
+            self._last_admitted = spec, admitted
         else:
-            key = _class_key(spec, pod)
-            admitted = self._existing.get(key)
+            key = _spec_cache_key(spec, pod)
+            admitted = self._existing_specs.get(key)
             if admitted is None:
-                admitted = self._existing[key] = self._intern(self._admit_existing_spec(spec, pod))
+                admitted = self._existing_specs[key] = self._intern(self._admit_existing_spec(spec, pod))
         return AdmittedPod(pod.metadata, admitted, pod.status, pod.spec.node_name, pod)
 
     def admit_update(self, pod: Pod) -> AdmittedPod:
         """Admit an update to an existing pod, which gets only the API defaults."""
-        spec = self._with_defaults(_without_what_differs_in_replicas(pod.spec))
+        spec = self._with_defaults(_without_per_replica_fields(pod.spec))
         return AdmittedPod(pod.metadata, self._intern(spec), pod.status, pod.spec.node_name, pod)
 
-    def admit_candidate(self, pod: Pod) -> AdmittedPod | Invalid:
+    def admit_candidate(self, pod: Pod) -> AdmittedPod | AdmissionRejection:
         """Admit a new pod, or return every reason why the API server would reject it."""
         key = self._candidate_key(pod)
-        admitted = self._candidates.get(key)
+        admitted = self._candidate_specs.get(key)
         if admitted is None:
-            admitted = self._candidates[key] = self._admit_candidate_spec(pod)
+            admitted = self._candidate_specs[key] = self._admit_candidate_spec(pod)
         problems = self._metadata_problems(pod)
         if isinstance(admitted, tuple):
-            return Invalid((*problems, *admitted))
+            return AdmissionRejection((*problems, *admitted))
         if problems:
-            return Invalid(problems)
+            return AdmissionRejection(problems)
         return AdmittedPod(pod.metadata, admitted, pod.status, pod.spec.node_name, pod)
 
     def _metadata_problems(self, pod: Pod) -> tuple[FieldProblem, ...]:
         """Validate a pod's metadata. Everything but the name is cached across equivalent pods."""
         is_valid_name = not pod.metadata.generate_name and not dns_subdomain_problems(pod.metadata.name)
-        named = () if is_valid_name else tuple(validate_own_name(pod_name(pod.metadata)))
-        shared = replace(pod.metadata, name="", generate_name="", uid="", creation_timestamp=None)
-        written = written_metadata(pod.spec)
-        key = (_encode(shared), _document_key(written) if written else "")
-        rest = self._metadata.get(key)
-        if rest is None:
-            if len(self._metadata) >= _MOST_METADATA:
-                self._metadata.clear()
-            field = pod_metadata(pod.metadata, pod.spec)
-            rest = self._metadata[key] = tuple(validate_shared_metadata(field, self.context.gates))
-        return named + rest
+        name_problems = () if is_valid_name else tuple(validate_object_name(name_document(pod.metadata)))
+        shared_metadata = replace(pod.metadata, name="", generate_name="", uid="", creation_timestamp=None)
+        manifest_fields = manifest_metadata(pod.spec)
+        key = (_encode(shared_metadata), _document_key(manifest_fields) if manifest_fields else "")
+        shared_problems = self._metadata_cache.get(key)
+        if shared_problems is None:
+            if len(self._metadata_cache) >= _MAX_METADATA_CACHE_SIZE:
+                self._metadata_cache.clear()
+            field = metadata_document(pod.metadata, pod.spec)
+            shared_problems = self._metadata_cache[key] = tuple(
+                validate_shared_metadata(field, self.context.gates)
+            )
+        return name_problems + shared_problems
 
     def admit_object(self, obj: TopLevel) -> TopLevel:
         """Apply admission to an existing object other than a node or pod."""
@@ -139,31 +141,31 @@ class Admission:
         spec = self._with_defaults(spec)
         spec = resolve_priority(spec, self.context)
         spec = replace(spec, tolerations=with_default_tolerations(spec.tolerations))
-        return self._with_merged_keys(spec, pod, once=True)
+        return self._with_merged_label_keys(spec, pod, skip_merged=True)
 
     def _admit_candidate_spec(self, pod: Pod) -> PodSpec | tuple[FieldProblem, ...]:
         spec = self._with_defaults(pod.spec)
         if not self.context.gates.bind_mount_options:
             spec = _without_mounts(spec)
-        ranges = self.context.limit_ranges.get(pod.namespace, ())
-        spec = apply_limit_ranges(spec, ranges)
+        limit_ranges = self.context.limit_ranges.get(pod.namespace, ())
+        spec = apply_limit_ranges(spec, limit_ranges)
         problems = priority_problems(spec, self.context)
         spec = resolve_priority(spec, self.context)
         spec = replace(spec, tolerations=with_default_tolerations(spec.tolerations))
-        ran = apply_runtime_class(spec, self.context)
-        if isinstance(ran, FieldProblem):
-            problems.append(ran)
+        with_runtime_class = apply_runtime_class(spec, self.context)
+        if isinstance(with_runtime_class, FieldProblem):
+            problems.append(with_runtime_class)
         else:
-            spec = ran
-        spec = self._with_merged_keys(spec, pod, once=False)
+            spec = with_runtime_class
+        spec = self._with_merged_label_keys(spec, pod, skip_merged=False)
         problems += validate_pod(
             pod_document(pod.metadata, spec, self.context.gates), spec, self.context.gates
         )
         if not problems:
-            problems += limit_range_problems(spec, ranges)
+            problems += limit_range_problems(spec, limit_ranges)
         if problems:
             return tuple(problems)
-        return self._intern(_without_what_differs_in_replicas(as_read(spec)))
+        return self._intern(_without_per_replica_fields(without_manifest(spec)))
 
     def _with_defaults(self, spec: PodSpec) -> PodSpec:
         gates = self.context.gates
@@ -171,9 +173,9 @@ class Admission:
             spec, pod_level_resources=gates.pod_level_resources, pod_level_limits=gates.pod_level_limits
         )
 
-    def _with_merged_keys(self, spec: PodSpec, pod: Pod, *, once: bool) -> PodSpec:
+    def _with_merged_label_keys(self, spec: PodSpec, pod: Pod, *, skip_merged: bool) -> PodSpec:
         spread = self.context.gates.merge_spread_selectors
-        return merge_label_keys(spec, pod.metadata.labels, once=once, spread=spread)
+        return merge_label_keys(spec, pod.metadata.labels, skip_merged=skip_merged, spread=spread)
 
     def _intern(self, spec: PodSpec) -> PodSpec:
         return self._interned.setdefault(_encode(spec), spec)
@@ -181,13 +183,15 @@ class Admission:
     def _candidate_key(self, pod: Pod) -> bytes:
         """Return the cache key for admitting a new pod's spec."""
         spec = pod.spec
-        ephemeral = any(volume.ephemeral is not None for volume in spec.volumes)
-        named = pod.metadata.name if ephemeral else ""
-        annotations = sorted(annotations_with_meaning(pod.metadata.annotations).items())
+        has_ephemeral_volume = any(volume.ephemeral is not None for volume in spec.volumes)
+        pod_name_key = pod.metadata.name if has_ephemeral_volume else ""
+        annotations = sorted(spec_relevant_annotations(pod.metadata.annotations).items())
         document = ""
-        if isinstance(spec, WrittenPodSpec):
+        if isinstance(spec, ManifestPodSpec):
             document = _document_key(spec.written.get("spec"))
-        return _encode((_class_key(as_read(spec), pod), pod.namespace, named, annotations, document))
+        return _encode(
+            (_spec_cache_key(without_manifest(spec), pod), pod.namespace, pod_name_key, annotations, document)
+        )
 
 
 def _document_key(data: object) -> str:
@@ -202,7 +206,7 @@ def _document_key(data: object) -> str:
         return json.dumps(data, default=str)
 
 
-def _class_key(spec: PodSpec, pod: Pod) -> bytes:
+def _spec_cache_key(spec: PodSpec, pod: Pod) -> bytes:
     """Return a cache key made of the spec and, if it uses label keys, the pod's labels."""
     key = _encode(spec)
     if has_label_keys(spec):
@@ -221,7 +225,7 @@ def _without_mounts(spec: PodSpec) -> PodSpec:
     )
 
 
-def _without_what_differs_in_replicas(spec: PodSpec) -> PodSpec:
+def _without_per_replica_fields(spec: PodSpec) -> PodSpec:
     """Drop per-replica fields: node name, hostname, and irrelevant volumes such as uniquely named tokens."""
     volumes = [volume for volume in spec.volumes if volume.has_source]
     if not spec.node_name and not spec.hostname and len(volumes) == len(spec.volumes):

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct, field
 
-from kschedctl.admission.gates import AdmissionGates
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.meta import ObjectMeta
 
@@ -54,15 +54,15 @@ class AdmissionContext(Struct, frozen=True):
         """
         classes = sorted((*SYSTEM_PRIORITY_CLASSES, *priority_classes), key=lambda c: c.name)
         defaults = [c for c in classes if c.global_default]
-        ranges: dict[str, tuple[LimitRange, ...]] = {}
+        ranges_by_namespace: dict[str, tuple[LimitRange, ...]] = {}
         for limit_range in sorted(limit_ranges, key=lambda r: r.name):
             namespace = limit_range.namespace
-            ranges[namespace] = (*ranges.get(namespace, ()), limit_range)
+            ranges_by_namespace[namespace] = (*ranges_by_namespace.get(namespace, ()), limit_range)
         return cls(
             gates,
             priority_classes={c.name: c for c in classes},
             default_priority_class=min(defaults, key=lambda c: c.value, default=None),
             runtime_classes={c.name: c for c in runtime_classes},
-            limit_ranges=ranges,
+            limit_ranges=ranges_by_namespace,
             missing_classes_refuse=missing_classes_refuse,
         )

@@ -21,7 +21,7 @@ from kschedctl.objects.pod_requests import (
     MEMORY,
     container_totals,
     is_pod_level_resource,
-    quantities,
+    parse_quantities,
 )
 
 DEFAULT_SCHEDULER = "default-scheduler"
@@ -51,8 +51,10 @@ def default_pod_spec(
     )
     if spec.resources is None:
         return spec
-    own = _default_pod_resources(spec, spec.resources, pod_level_limits) if pod_level_resources else None
-    return replace(spec, resources=own)
+    pod_resources = (
+        _default_pod_resources(spec, spec.resources, pod_level_limits) if pod_level_resources else None
+    )
+    return replace(spec, resources=pod_resources)
 
 
 def default_node(node: Node) -> Node:
@@ -93,34 +95,34 @@ def _default_port(port: ContainerPort, host_network: bool) -> ContainerPort:
 
 
 def _default_pod_resources(
-    spec: PodSpec, own: ResourceRequirements, with_limits: bool
+    spec: PodSpec, pod_resources: ResourceRequirements, with_limits: bool
 ) -> ResourceRequirements:
     """Default pod-level requests and limits from the containers' values."""
-    requests, limits = own.requests, own.limits
+    requests, limits = pod_resources.requests, pod_resources.limits
     if requests or limits:
-        totals = container_totals(spec, lambda container: quantities(container.resources.limits))
-        pages = {
+        totals = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+        hugepages = {
             name: str(quantity)
             for name, quantity in totals.items()
             if name.startswith(HUGEPAGES_PREFIX) and name not in requests
         }
-        limits = with_defaults(limits, pages)
+        limits = with_defaults(limits, hugepages)
     if limits or (with_limits and requests):
         requests = with_defaults(requests, _aggregated_requests(spec))
         supported: ResourceList = {k: v for k, v in limits.items() if is_pod_level_resource(k)}
         requests = with_defaults(requests, supported)
     if with_limits:
         limits = with_defaults(limits, _aggregated_limits(spec, requests))
-    return replace(own, requests=requests, limits=limits)
+    return replace(pod_resources, requests=requests, limits=limits)
 
 
 def _aggregated_limits(spec: PodSpec, requests: ResourceList) -> dict[str, RawQuantity]:
     """Return pod-level limits for requested resources that every container limits, never below the request."""
     containers = (*spec.containers, *spec.init_containers)
-    totals = container_totals(spec, lambda container: quantities(container.resources.limits))
-    wanted = quantities(requests)
+    totals = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+    requested = parse_quantities(requests)
     return {
-        name: str(max(wanted[name], totals[name]))
+        name: str(max(requested[name], totals[name]))
         for name in requests
         if name in totals
         and is_pod_level_resource(name)
@@ -130,5 +132,5 @@ def _aggregated_limits(spec: PodSpec, requests: ResourceList) -> dict[str, RawQu
 
 def _aggregated_requests(spec: PodSpec) -> dict[str, RawQuantity]:
     """Return the containers' total cpu and memory requests."""
-    totals = container_totals(spec, lambda container: quantities(container.resources.requests))
+    totals = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
     return {name: str(totals[name]) for name in (CPU, MEMORY) if name in totals}

@@ -8,13 +8,13 @@ from decimal import Decimal
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import with_defaults
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import Resources, container_totals, quantities
-from kschedctl.objects.quantity import ZERO, parse
+from kschedctl.objects.pod_requests import Resources, container_totals, parse_quantities
+from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 
 
@@ -25,8 +25,8 @@ def apply_limit_ranges(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Pod
         limits, requests = _item_defaults(item)
         spec = replace(
             spec,
-            containers=tuple(_filled(c, limits, requests) for c in spec.containers),
-            init_containers=tuple(_filled(c, limits, requests) for c in spec.init_containers),
+            containers=tuple(_with_default_resources(c, limits, requests) for c in spec.containers),
+            init_containers=tuple(_with_default_resources(c, limits, requests) for c in spec.init_containers),
         )
     return spec
 
@@ -38,60 +38,67 @@ def _item_defaults(item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
     return limits, requests
 
 
-def _filled(container: Container, limits: ResourceList, requests: ResourceList) -> Container:
-    own = container.resources
+def _with_default_resources(container: Container, limits: ResourceList, requests: ResourceList) -> Container:
+    current = container.resources
     resources = replace(
-        own, limits=with_defaults(own.limits, limits), requests=with_defaults(own.requests, requests)
+        current,
+        limits=with_defaults(current.limits, limits),
+        requests=with_defaults(current.requests, requests),
     )
     return replace(container, resources=resources)
 
 
 def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> list[FieldProblem]:
     """Check a defaulted pod against LimitRange minimums and maximums, with the API server's messages."""
-    found: list[str] = []
+    violations: list[str] = []
     for item in (item for r in limit_ranges for item in r.spec.limits):
         if item.type == "Container":
             for container in (*spec.containers, *spec.init_containers):
                 resources = container.resources
-                found += _violations(item, quantities(resources.requests), quantities(resources.limits))
+                violations += _violations(
+                    item, parse_quantities(resources.requests), parse_quantities(resources.limits)
+                )
         elif item.type == "Pod":
-            requests, limits = container_totals(spec, _requests), container_totals(spec, _limits)
+            requests, limits = (
+                container_totals(spec, _container_requests),
+                container_totals(spec, _container_limits),
+            )
             if spec.resources is not None:
-                requests |= quantities(spec.resources.requests)
-                limits |= quantities(spec.resources.limits)
-            found += _violations(item, requests, limits)
-    return [FieldProblem("", f"forbidden: {text}") for text in dict.fromkeys(found)]
+                requests |= parse_quantities(spec.resources.requests)
+                limits |= parse_quantities(spec.resources.limits)
+            violations += _violations(item, requests, limits)
+    return [FieldProblem("", f"forbidden: {text}") for text in dict.fromkeys(violations)]
 
 
-def claim_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:
+def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:
     """Return the API server's message if a new PVC is too small or too large, and otherwise ""."""
     for item in (
         item for r in limit_ranges for item in r.spec.limits if item.type == "PersistentVolumeClaim"
     ):
-        for name, size in quantities(claim.spec.resources.requests).items():
-            if name in item.min and size < parse(item.min[name]):
+        for name, size in parse_quantities(claim.spec.resources.requests).items():
+            if name in item.min and size < parse_quantity(item.min[name]):
                 return f"minimum {name} usage per {item.type} is {item.min[name]}, but request is {size}"
-            if name in item.max and size > parse(item.max[name]):
+            if name in item.max and size > parse_quantity(item.max[name]):
                 return f"maximum {name} usage per {item.type} is {item.max[name]}, but request is {size}"
     return ""
 
 
 def _violations(item: LimitRangeItem, requests: Resources, limits: Resources) -> Iterator[str]:
     for name, raw in item.min.items():
-        text, least = f"minimum {name} usage per {item.type} is {raw}", parse(raw)
+        text, minimum = f"minimum {name} usage per {item.type} is {raw}", parse_quantity(raw)
         if name not in requests:
             yield f"{text}.  No request is specified"
-        elif requests[name] < least:
+        elif requests[name] < minimum:
             yield f"{text}, but request is {requests[name]}"
-        elif name in limits and limits[name] < least:
+        elif name in limits and limits[name] < minimum:
             yield f"{text}, but limit is {limits[name]}"
     for name, raw in item.max.items():
-        text, most = f"maximum {name} usage per {item.type} is {raw}", parse(raw)
+        text, maximum = f"maximum {name} usage per {item.type} is {raw}", parse_quantity(raw)
         if name not in limits:
             yield f"{text}.  No limit is specified"
-        elif limits[name] > most:
+        elif limits[name] > maximum:
             yield f"{text}, but limit is {limits[name]}"
-        elif name in requests and requests[name] > most:
+        elif name in requests and requests[name] > maximum:
             yield f"{text}, but request is {requests[name]}"
     for name, raw in item.max_limit_request_ratio.items():
         text = f"{name} max limit to request ratio per {item.type} is {raw}"
@@ -99,13 +106,13 @@ def _violations(item: LimitRangeItem, requests: Resources, limits: Resources) ->
         if not request or not limit:
             missing = "limit" if request else "request"
             yield f"{text}, but no {missing} is specified or {missing} is 0"
-        elif limit * 10**9 > request * parse(raw).nano:
+        elif limit * 10**9 > request * parse_quantity(raw).nano:
             yield f"{text}, but provided ratio is {Decimal(limit) / request:.6f}"
 
 
-def _requests(container: Container) -> Resources:
-    return quantities(container.resources.requests)
+def _container_requests(container: Container) -> Resources:
+    return parse_quantities(container.resources.requests)
 
 
-def _limits(container: Container) -> Resources:
-    return quantities(container.resources.limits)
+def _container_limits(container: Container) -> Resources:
+    return parse_quantities(container.resources.limits)

@@ -17,57 +17,62 @@ def has_label_keys(spec: PodSpec) -> bool:
         return True
     if spec.affinity is None:
         return False
-    sides = (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity)
+    affinities = (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity)
     return any(
         term.match_label_keys or term.mismatch_label_keys
-        for side in sides
-        if side is not None
-        for term in (*side.required, *(weighted.pod_affinity_term for weighted in side.preferred))
+        for affinity in affinities
+        if affinity is not None
+        for term in (*affinity.required, *(weighted.pod_affinity_term for weighted in affinity.preferred))
     )
 
 
-def merge_label_keys(spec: PodSpec, labels: Mapping[str, str], *, once: bool, spread: bool = True) -> PodSpec:
+def merge_label_keys(
+    spec: PodSpec, labels: Mapping[str, str], *, skip_merged: bool, spread: bool = True
+) -> PodSpec:
     """Add a selector requirement for each listed key that the pod has as a label.
 
     Args:
         spec: The pod's spec.
         labels: The pod's labels.
-        once: Skip keys that were merged at creation, even if the pod's labels have since changed.
+        skip_merged: Skip keys that were merged at creation, even if the pod's labels have since changed.
         spread: Merge the keys of topology spread constraints as well as those of affinity terms.
     """
     if not has_label_keys(spec):
         return spec
     constraints = spec.topology_spread_constraints
     if spread:
-        constraints = tuple(_merge_constraint(c, labels, once) for c in constraints)
-    affinity = spec.affinity and _merge_affinity(spec.affinity, labels, once)
+        constraints = tuple(_merge_constraint(c, labels, skip_merged) for c in constraints)
+    affinity = spec.affinity and _merge_affinity(spec.affinity, labels, skip_merged)
     return replace(spec, topology_spread_constraints=constraints, affinity=affinity)
 
 
 def _merge_constraint(
-    constraint: TopologySpreadConstraint, labels: Mapping[str, str], once: bool
+    constraint: TopologySpreadConstraint, labels: Mapping[str, str], skip_merged: bool
 ) -> TopologySpreadConstraint:
     selector = constraint.label_selector
     if selector is None:
         return constraint
-    added = _requirements("In", constraint.match_label_keys, labels, selector if once else None)
-    return replace(constraint, label_selector=_extended(selector, added))
+    added = _label_requirements("In", constraint.match_label_keys, labels, selector if skip_merged else None)
+    return replace(constraint, label_selector=_with_requirements(selector, added))
 
 
-def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], once: bool) -> Affinity:
+def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: bool) -> Affinity:
     return replace(
         affinity,
-        pod_affinity=affinity.pod_affinity and _merge_side(affinity.pod_affinity, labels, once),
+        pod_affinity=affinity.pod_affinity
+        and _merge_pod_affinity(affinity.pod_affinity, labels, skip_merged),
         pod_anti_affinity=affinity.pod_anti_affinity
-        and _merge_side(affinity.pod_anti_affinity, labels, once),
+        and _merge_pod_affinity(affinity.pod_anti_affinity, labels, skip_merged),
     )
 
 
-def _merge_side(side: PodAffinity, labels: Mapping[str, str], once: bool) -> PodAffinity:
-    required = tuple(_merge_term(term, labels, once) for term in side.required)
+def _merge_pod_affinity(
+    pod_affinity: PodAffinity, labels: Mapping[str, str], skip_merged: bool
+) -> PodAffinity:
+    required = tuple(_merge_term(term, labels, skip_merged) for term in pod_affinity.required)
     preferred = tuple(
-        replace(weighted, pod_affinity_term=_merge_term(weighted.pod_affinity_term, labels, once))
-        for weighted in side.preferred
+        replace(weighted, pod_affinity_term=_merge_term(weighted.pod_affinity_term, labels, skip_merged))
+        for weighted in pod_affinity.preferred
     )
     return PodAffinity(
         required_during_scheduling_ignored_during_execution=required,
@@ -75,31 +80,31 @@ def _merge_side(side: PodAffinity, labels: Mapping[str, str], once: bool) -> Pod
     )
 
 
-def _merge_term(term: PodAffinityTerm, labels: Mapping[str, str], once: bool) -> PodAffinityTerm:
+def _merge_term(term: PodAffinityTerm, labels: Mapping[str, str], skip_merged: bool) -> PodAffinityTerm:
     selector = term.label_selector
     if selector is None:
         return term
-    merged = selector if once else None
-    added = _requirements("In", term.match_label_keys, labels, merged)
-    added += _requirements("NotIn", term.mismatch_label_keys, labels, merged)
-    return replace(term, label_selector=_extended(selector, added))
+    merged = selector if skip_merged else None
+    added = _label_requirements("In", term.match_label_keys, labels, merged)
+    added += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged)
+    return replace(term, label_selector=_with_requirements(selector, added))
 
 
-def _requirements(
+def _label_requirements(
     operator: str, keys: Sequence[str], labels: Mapping[str, str], merged: LabelSelector | None
 ) -> list[LabelSelectorRequirement]:
     """Build a requirement from the pod's value for each key, skipping keys already in `merged`."""
-    done = set[str]()
+    merged_keys = set[str]()
     if merged is not None:
-        done = {e.key for e in merged.match_expressions if e.operator == operator}
+        merged_keys = {e.key for e in merged.match_expressions if e.operator == operator}
     return [
         LabelSelectorRequirement(key=key, operator=operator, values=(labels[key],))
         for key in keys
-        if key in labels and key not in done
+        if key in labels and key not in merged_keys
     ]
 
 
-def _extended(selector: LabelSelector, added: Sequence[LabelSelectorRequirement]) -> LabelSelector:
+def _with_requirements(selector: LabelSelector, added: Sequence[LabelSelectorRequirement]) -> LabelSelector:
     if not added:
         return selector
     return replace(selector, match_expressions=(*selector.match_expressions, *added))

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kschedctl.admission.quota import shortage
+from kschedctl.admission.quota import first_exceeded_entry
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.quantity import ZERO, Quantity, parse
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 
-_ONE: Final = parse("1")
+_SINGLE_OBJECT: Final = parse_quantity("1")
 _CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 
 
@@ -28,7 +28,7 @@ class ObjectUsage:
         self._used: dict[str, Quantity] = {}
         for obj in loaded:
             self.put(type(obj), obj.name, obj)
-        self._initial = dict(self._used)
+        self._initial_usage = dict(self._used)
 
     def get(self, kind: type[TopLevel], name: str) -> TopLevel | None:
         """Return a counted object, or None."""
@@ -36,45 +36,52 @@ class ObjectUsage:
 
     def put(self, kind: type[TopLevel], name: str, obj: TopLevel | None) -> None:
         """Count a new or updated object, or with None stop counting a deleted one."""
-        _add(self._used, obj, self.get(kind, name))
+        _add_usage_delta(self._used, obj, self.get(kind, name))
         self._objects[kind, name] = obj
 
-    def rejection(self, quotas: Iterable[ResourceQuota], objects: Sequence[TopLevel]) -> str:
+    def exceeded_quota_message(self, quotas: Iterable[ResourceQuota], objects: Sequence[TopLevel]) -> str:
         """Describe the quota that creating or updating the objects would exceed. Return "" if there is none."""
         added: dict[str, Quantity] = {}
         for obj in objects:
-            _add(added, obj, self.get(type(obj), obj.name))
+            _add_usage_delta(added, obj, self.get(type(obj), obj.name))
         for quota in quotas:
             if quota.spec.scopes or quota.spec.scope_selector:
                 continue
-            used = {name: self._used.get(name, ZERO) + self._unseen(quota, name) for name in quota.spec.hard}
-            if short := shortage(quota, used, {name: max(added.get(name, ZERO), ZERO) for name in used}):
-                amounts = f"{short.used} of {short.allowed} used, {short.wanted} requested"
-                if not self._unseen(quota, short.name).is_zero:
+            used = {
+                name: self._used.get(name, ZERO) + self._usage_outside_input(quota, name)
+                for name in quota.spec.hard
+            }
+            if exceeded := first_exceeded_entry(
+                quota, used, {name: max(added.get(name, ZERO), ZERO) for name in used}
+            ):
+                amounts = f"{exceeded.used} of {exceeded.hard} used, {exceeded.requested} requested"
+                if not self._usage_outside_input(quota, exceeded.name).is_zero:
                     amounts += "; its status counts objects that are not in the input"
-                return f"ResourceQuota {quota.full_name} ({short.name}: {amounts})"
+                return f"ResourceQuota {quota.full_name} ({exceeded.name}: {amounts})"
         return ""
 
-    def _unseen(self, quota: ResourceQuota, name: str) -> Quantity:
-        return max(ZERO, parse(quota.status.used.get(name, "0")) - self._initial.get(name, ZERO))
+    def _usage_outside_input(self, quota: ResourceQuota, name: str) -> Quantity:
+        return max(
+            ZERO, parse_quantity(quota.status.used.get(name, "0")) - self._initial_usage.get(name, ZERO)
+        )
 
 
-def _add(total: dict[str, Quantity], new: TopLevel | None, old: TopLevel | None) -> None:
-    for name, amount in _usage(new).items():
+def _add_usage_delta(total: dict[str, Quantity], new: TopLevel | None, old: TopLevel | None) -> None:
+    for name, amount in _object_usage(new).items():
         total[name] = total.get(name, ZERO) + amount
-    for name, amount in _usage(old).items():
+    for name, amount in _object_usage(old).items():
         total[name] = total.get(name, ZERO) - amount
 
 
-def _usage(obj: TopLevel | None) -> dict[str, Quantity]:
+def _object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
     """Follow upstream's object count and PVC evaluators."""
-    if obj is None or (kind := BY_TYPE.get(type(obj))) is None or not kind.namespaced:
+    if obj is None or (kind := KIND_BY_TYPE.get(type(obj))) is None or not kind.namespaced:
         return {}
     if kind.group:
-        return {f"count/{kind.plural}.{kind.group}": _ONE}
-    usage = {kind.plural: _ONE}
+        return {f"count/{kind.plural}.{kind.group}": _SINGLE_OBJECT}
+    usage = {kind.plural: _SINGLE_OBJECT}
     if isinstance(obj, PersistentVolumeClaim):
-        usage["requests.storage"] = parse(obj.spec.resources.requests.get("storage", "0"))
+        usage["requests.storage"] = parse_quantity(obj.spec.resources.requests.get("storage", "0"))
         if name := obj.metadata.annotations.get(_CLASS_ANNOTATION, obj.spec.storage_class_name):
             usage |= {f"{name}.storageclass.storage.k8s.io/{entry}": used for entry, used in usage.items()}
-    return usage | {f"count/{kind.plural}": _ONE}
+    return usage | {f"count/{kind.plural}": _SINGLE_OBJECT}

@@ -9,12 +9,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.phrases import missing_text
+from kschedctl.objects.phrases import missing_object_hint
 from kschedctl.objects.pod import PodSpec
 
-DEFAULT_POLICY = "PreemptLowerPriority"
+DEFAULT_PREEMPTION_POLICY = "PreemptLowerPriority"
 
 
 def resolve_priority(spec: PodSpec, context: AdmissionContext) -> PodSpec:
@@ -23,12 +23,16 @@ def resolve_priority(spec: PodSpec, context: AdmissionContext) -> PodSpec:
     if priority_class is None and not spec.priority_class_name and spec.priority is None:
         priority_class = context.default_priority_class
     if priority_class is None:
-        return replace(spec, priority=spec.priority or 0, preemption_policy=_stated(spec, DEFAULT_POLICY))
+        return replace(
+            spec,
+            priority=spec.priority or 0,
+            preemption_policy=_policy_or_default(spec, DEFAULT_PREEMPTION_POLICY),
+        )
     return replace(
         spec,
         priority_class_name=priority_class.name,
         priority=spec.priority if spec.priority is not None else priority_class.value,
-        preemption_policy=_stated(spec, _policy(priority_class)),
+        preemption_policy=_policy_or_default(spec, _class_preemption_policy(priority_class)),
     )
 
 
@@ -42,28 +46,30 @@ def priority_problems(spec: PodSpec, context: AdmissionContext) -> list[FieldPro
         return []
     if priority_class is None:
         text = f"no PriorityClass with name {name} was found"
-        return [FieldProblem("spec.priorityClassName", text, missing_text("PriorityClass", name))]
+        return [FieldProblem("spec.priorityClassName", text, missing_object_hint("PriorityClass", name))]
     problems = []
     if spec.priority is not None and spec.priority != priority_class.value:
-        text = _conflict(f"the integer value of priority ({spec.priority})", str(priority_class.value))
+        text = _conflict_message(
+            f"the integer value of priority ({spec.priority})", str(priority_class.value)
+        )
         problems.append(FieldProblem("spec.priority", text))
-    policy = _policy(priority_class)
+    policy = _class_preemption_policy(priority_class)
     if spec.preemption_policy is not None and spec.preemption_policy != policy:
-        text = _conflict(f"the string value of PreemptionPolicy ({spec.preemption_policy})", policy)
+        text = _conflict_message(f"the string value of PreemptionPolicy ({spec.preemption_policy})", policy)
         problems.append(FieldProblem("spec.preemptionPolicy", text))
     return problems
 
 
-def _stated(spec: PodSpec, default: str) -> str:
+def _policy_or_default(spec: PodSpec, default: str) -> str:
     """Return the spec's policy or the default. An empty string is kept so that validation rejects it."""
     return default if spec.preemption_policy is None else spec.preemption_policy
 
 
-def _policy(priority_class: PriorityClass) -> str:
-    return priority_class.preemption_policy or DEFAULT_POLICY
+def _class_preemption_policy(priority_class: PriorityClass) -> str:
+    return priority_class.preemption_policy or DEFAULT_PREEMPTION_POLICY
 
 
-def _conflict(stated: str, computed: str) -> str:
+def _conflict_message(stated: str, computed: str) -> str:
     return (
         f"{stated} must not be provided in pod spec; priority admission controller computed {computed} "
         "from the given PriorityClass name"

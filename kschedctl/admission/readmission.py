@@ -8,19 +8,19 @@ from msgspec.structs import replace
 
 from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES, AdmissionContext
 from kschedctl.admission.defaults import default_pod_spec
-from kschedctl.admission.invalid import FieldProblem, Invalid
 from kschedctl.admission.limit_range import apply_limit_ranges, limit_range_problems
 from kschedctl.admission.priority import priority_problems
+from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
 from kschedctl.admission.validation.field import Field
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import quantities
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.quantity import parse_quantity
 
 
-def readmit(pod: Pod, template: PodSpec | None, context: AdmissionContext) -> Pod | Invalid:
+def readmit(pod: Pod, template: PodSpec | None, context: AdmissionContext) -> Pod | AdmissionRejection:
     """Update or reject a copied pod. The template, if known, shows which of its values were defaults."""
     spec, problems = pod.spec, list[FieldProblem]()
     if priority_problems(spec, context) and _lists_all_priority_classes(context):
@@ -29,13 +29,13 @@ def readmit(pod: Pod, template: PodSpec | None, context: AdmissionContext) -> Po
         problems += priority_problems(spec, context)
     if ranges := context.limit_ranges.get(pod.namespace):
         # A value above today's default may come from a webhook, so it is lowered only if it would be rejected.
-        for lower in (False, True):
-            spec = _with_current_defaults(spec, template, ranges, lower=lower)
+        for allow_lowering in (False, True):
+            spec = _with_current_defaults(spec, template, ranges, allow_lowering=allow_lowering)
             if not (violations := list(_requests_above_limits(spec)) or limit_range_problems(spec, ranges)):
                 break
         problems += violations
     if problems:
-        return Invalid(tuple(problems))
+        return AdmissionRejection(tuple(problems))
     return pod if spec is pod.spec else replace(pod, spec=spec)
 
 
@@ -45,28 +45,37 @@ def _lists_all_priority_classes(context: AdmissionContext) -> bool:
 
 
 def _with_current_defaults(
-    spec: PodSpec, template: PodSpec | None, ranges: Sequence[LimitRange], *, lower: bool
+    spec: PodSpec, template: PodSpec | None, ranges: Sequence[LimitRange], *, allow_lowering: bool
 ) -> PodSpec:
     spec = apply_limit_ranges(default_pod_spec(spec), ranges)
     if template is None:
         return spec
     template = default_pod_spec(template)
-    stated, filled = (
+    explicit_resources, defaulted_resources = (
         {c.name: c.resources for c in (*source.containers, *source.init_containers)}
         for source in (template, apply_limit_ranges(template, ranges))
     )
 
-    def merged(own: ResourceList, explicit: ResourceList, current: ResourceList) -> ResourceList:
+    def merged(existing: ResourceList, explicit: ResourceList, current: ResourceList) -> ResourceList:
         defaults = {name: value for name, value in current.items() if name not in explicit}
-        return {**own, **{n: value for n, value in defaults.items() if lower or parse(value) > parse(own[n])}}
+        return {
+            **existing,
+            **{
+                n: value
+                for n, value in defaults.items()
+                if allow_lowering or parse_quantity(value) > parse_quantity(existing[n])
+            },
+        }
 
     def updated(container: Container) -> Container:
-        if (name := container.name) not in stated:
+        if (name := container.name) not in explicit_resources:
             return container
-        own = container.resources
-        requests = merged(own.requests, stated[name].requests, filled[name].requests)
-        limits = merged(own.limits, stated[name].limits, filled[name].limits)
-        return replace(container, resources=replace(own, requests=requests, limits=limits))
+        existing = container.resources
+        requests = merged(
+            existing.requests, explicit_resources[name].requests, defaulted_resources[name].requests
+        )
+        limits = merged(existing.limits, explicit_resources[name].limits, defaulted_resources[name].limits)
+        return replace(container, resources=replace(existing, requests=requests, limits=limits))
 
     containers, init = (tuple(map(updated, group)) for group in (spec.containers, spec.init_containers))
     return replace(spec, containers=containers, init_containers=init)
@@ -75,8 +84,8 @@ def _with_current_defaults(
 def _requests_above_limits(spec: PodSpec) -> Iterator[FieldProblem]:
     for path, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
         for index, container in enumerate(containers):
-            limits = quantities(container.resources.limits)
-            for name, request in quantities(container.resources.requests).items():
+            limits = parse_quantities(container.resources.limits)
+            for name, request in parse_quantities(container.resources.requests).items():
                 if name in limits and request > limits[name]:
                     field = Field(f"spec.{path}[{index}].resources.requests", str(request))
                     yield field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")

@@ -5,12 +5,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.tolerations import merge_tolerations
 from kschedctl.objects.core import RuntimeClass
-from kschedctl.objects.phrases import missing_text
+from kschedctl.objects.phrases import missing_object_hint
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import quantities
+from kschedctl.objects.pod_requests import parse_quantities
 
 _PATH = "spec.runtimeClassName"
 
@@ -28,13 +28,13 @@ def apply_runtime_class(spec: PodSpec, context: AdmissionContext) -> PodSpec | F
         return spec
     if runtime_class is None:
         text = f'pod rejected: RuntimeClass "{name}" not found'
-        return FieldProblem(_PATH, text, missing_text("RuntimeClass", name))
+        return FieldProblem(_PATH, text, missing_object_hint("RuntimeClass", name))
     problem = _overhead_problem(spec, runtime_class)
     if problem is not None:
         return FieldProblem("spec.overhead", f"pod rejected: {problem}")
     if runtime_class.overhead is not None:
         spec = replace(spec, overhead=runtime_class.overhead.pod_fixed)
-    return _placed(spec, runtime_class)
+    return _with_scheduling_constraints(spec, runtime_class)
 
 
 def _overhead_problem(spec: PodSpec, runtime_class: RuntimeClass) -> str | None:
@@ -42,12 +42,12 @@ def _overhead_problem(spec: PodSpec, runtime_class: RuntimeClass) -> str | None:
         return None
     if runtime_class.overhead is None:
         return "Pod Overhead set without corresponding RuntimeClass defined Overhead"
-    if quantities(spec.overhead) != quantities(runtime_class.overhead.pod_fixed):
+    if parse_quantities(spec.overhead) != parse_quantities(runtime_class.overhead.pod_fixed):
         return "Pod's Overhead doesn't match RuntimeClass's defined Overhead"
     return None
 
 
-def _placed(spec: PodSpec, runtime_class: RuntimeClass) -> PodSpec | FieldProblem:
+def _with_scheduling_constraints(spec: PodSpec, runtime_class: RuntimeClass) -> PodSpec | FieldProblem:
     scheduling = runtime_class.scheduling
     if scheduling is None:
         return spec

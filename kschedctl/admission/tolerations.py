@@ -9,9 +9,9 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 
-_SECONDS = 300
+_DEFAULT_TOLERATION_SECONDS = 300
 _NO_EXECUTE = "NoExecute"
-_KEYS = (NOT_READY_TAINT, UNREACHABLE_TAINT)
+_DEFAULT_TOLERATED_KEYS = (NOT_READY_TAINT, UNREACHABLE_TAINT)
 
 
 def with_default_tolerations(tolerations: Sequence[Toleration]) -> tuple[Toleration, ...]:
@@ -22,8 +22,10 @@ def with_default_tolerations(tolerations: Sequence[Toleration]) -> tuple[Tolerat
     """
     covered = {t.key for t in tolerations if t.effect in ("", _NO_EXECUTE)}
     added = [
-        Toleration(key=key, operator="Exists", effect=_NO_EXECUTE, toleration_seconds=_SECONDS)
-        for key in _KEYS
+        Toleration(
+            key=key, operator="Exists", effect=_NO_EXECUTE, toleration_seconds=_DEFAULT_TOLERATION_SECONDS
+        )
+        for key in _DEFAULT_TOLERATED_KEYS
         if key not in covered and "" not in covered
     ]
     return (*tolerations, *added)
@@ -42,33 +44,37 @@ def extended_resource_tolerations(spec: PodSpec) -> list[Toleration]:
 
 def merge_tolerations(first: Sequence[Toleration], second: Sequence[Toleration]) -> tuple[Toleration, ...]:
     """Concatenate two lists, dropping tolerations that another one covers."""
-    every = (*first, *second)
+    combined = (*first, *second)
     kept: list[Toleration] = []
-    for i, toleration in enumerate(every):
-        if any(_covers(other, toleration) for other in kept):
+    for i, toleration in enumerate(combined):
+        if any(_is_superset(other, toleration) for other in kept):
             continue
-        if any(later != toleration and _covers(later, toleration) for later in every[i + 1 :]):
+        if any(later != toleration and _is_superset(later, toleration) for later in combined[i + 1 :]):
             continue
         kept.append(toleration)
     return tuple(kept)
 
 
-def _covers(wide: Toleration, narrow: Toleration) -> bool:
-    """Return whether everything that `narrow` tolerates is tolerated by `wide` too."""
-    if wide == narrow:
+def _is_superset(superset: Toleration, subset: Toleration) -> bool:
+    """Return whether everything that `subset` tolerates is tolerated by `superset` too."""
+    if superset == subset:
         return True
-    if wide.key != narrow.key and not (wide.key == "" and wide.operator == "Exists"):
+    if superset.key != subset.key and not (superset.key == "" and superset.operator == "Exists"):
         return False
-    if wide.effect not in ("", narrow.effect):
+    if superset.effect not in ("", subset.effect):
         return False
-    if wide.effect == _NO_EXECUTE and not _lasts(wide, narrow):
+    if superset.effect == _NO_EXECUTE and not _lasts_as_long(superset, subset):
         return False
-    if wide.operator == "Exists":
+    if superset.operator == "Exists":
         return True
-    return wide.operator in ("", "Equal") and narrow.operator in ("", "Equal") and wide.value == narrow.value
+    return (
+        superset.operator in ("", "Equal")
+        and subset.operator in ("", "Equal")
+        and superset.value == subset.value
+    )
 
 
-def _lasts(wide: Toleration, narrow: Toleration) -> bool:
-    if wide.toleration_seconds is None:
+def _lasts_as_long(superset: Toleration, subset: Toleration) -> bool:
+    if superset.toleration_seconds is None:
         return True
-    return narrow.toleration_seconds is not None and wide.toleration_seconds >= narrow.toleration_seconds
+    return subset.toleration_seconds is not None and superset.toleration_seconds >= subset.toleration_seconds

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import Any, Final
 
-from kschedctl.advice.measure import Measures
+from kschedctl.advice.fix_step import FixSteps
 from kschedctl.errors import UsageError
 
 COSTS: Final[Mapping[str, float]] = {
@@ -57,13 +57,13 @@ COSTS: Final[Mapping[str, float]] = {
 """
 
 
-def cost_of(changes: Measures, costs: Mapping[str, float] = COSTS) -> float:
+def fix_cost(steps: FixSteps, costs: Mapping[str, float] = COSTS) -> float:
     """Return the cost of a combination of changes."""
-    parts = sum(costs[change.kind] * change.size for change in changes)
-    return round(parts + len(changes) - 1, 2)
+    total_cost = sum(costs[step.kind] * step.cost_factor for step in steps)
+    return round(total_cost + len(steps) - 1, 2)
 
 
-def costs_of(data: Any, origin: str) -> Mapping[str, float]:
+def parse_costs(data: Any, origin: str) -> Mapping[str, float]:
     """Override the default costs with the contents of the file `origin`. Raise UsageError if they are invalid."""
     if not isinstance(data, Mapping):
         raise UsageError(f"{origin}: expected a mapping from fix kinds to costs")
@@ -77,23 +77,23 @@ def costs_of(data: Any, origin: str) -> Mapping[str, float]:
     return {**COSTS, **data}
 
 
-def cheapest_first(parts: Sequence[Sequence[Measures]], costs: Mapping[str, float]) -> Iterator[Measures]:
+def cheapest_first(parts: Sequence[Sequence[FixSteps]], costs: Mapping[str, float]) -> Iterator[FixSteps]:
     """Lazily yield every combination of one entry from each part, cheapest first."""
     if not all(parts):
         return
-    priced = [sorted(((cost_of(changes, costs), at) for at, changes in enumerate(part))) for part in parts]
+    priced = [sorted(((fix_cost(steps, costs), index) for index, steps in enumerate(part))) for part in parts]
     start = (0,) * len(parts)
     heap = [(sum(prices[0][0] for prices in priced), start)]
     seen = {start}
     while heap:
-        total, places = heappop(heap)
+        total, positions = heappop(heap)
         yield tuple(
-            change
-            for part, prices, place in zip(parts, priced, places, strict=True)
-            for change in part[prices[place][1]]
+            step
+            for part, prices, position in zip(parts, priced, positions, strict=True)
+            for step in part[prices[position][1]]
         )
-        for i, place in enumerate(places):
-            after = (*places[:i], place + 1, *places[i + 1 :])
-            if place + 1 < len(priced[i]) and after not in seen:
-                seen.add(after)
-                heappush(heap, (total - priced[i][place][0] + priced[i][place + 1][0], after))
+        for i, position in enumerate(positions):
+            next_positions = (*positions[:i], position + 1, *positions[i + 1 :])
+            if position + 1 < len(priced[i]) and next_positions not in seen:
+                seen.add(next_positions)
+                heappush(heap, (total - priced[i][position][0] + priced[i][position + 1][0], next_positions))

@@ -7,17 +7,17 @@ from collections.abc import Collection
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.advice.proof import Proof, Prover
 from kschedctl.advice.risk import Risk
+from kschedctl.advice.verifier import FixVerifier, Verification
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.replacement import running_pod
-from kschedctl.simulation.world import World
 
 _MAX_MOVES = 2
-_PROTECTED = {
+_DO_NOT_EVICT_ANNOTATIONS = {
     ("karpenter.sh/do-not-disrupt", "true"),
     ("cluster-autoscaler.kubernetes.io/safe-to-evict", "false"),
 }
@@ -31,37 +31,41 @@ def bound_pods(cluster: ClusterState, namespaces: Collection[str]) -> list[Pod]:
     return [running_pod(table.records[i].pod, names[table.node[i]]) for i in ids]
 
 
-def eviction_risk(prover: Prover, proof: Proof) -> Risk | None:
+def eviction_risk(verifier: FixVerifier, verification: Verification) -> Risk | None:
     """Rate the evictions of a fix. Return None if they violate a PDB or only swap one replica for another."""
-    targets = dict.fromkeys(proof.victims) | {move.pod: move.target for move in proof.moves}
+    targets = dict.fromkeys(verification.victims) | {
+        move.pod: move.target_node for move in verification.evicted_pods
+    }
     if not targets:
         return Risk.SAFE
-    cluster = prover.session.cluster
+    cluster = verifier.session.cluster
     pods = bound_pods(cluster, {name.partition("/")[0] for name in targets})
     evicted = [pod for pod in pods if pod.full_name in targets and not pod.is_terminating]
-    world = World([*cluster.objects, *pods])
-    stranded = {world.workload_of(pod) for pod in evicted if targets[pod.full_name] is None}
-    if world.workload_of(prover.pod) in stranded or _violates_pdb(world, evicted):
+    api_state = ApiState([*cluster.objects, *pods])
+    stranded_workloads = {api_state.workload_of(pod) for pod in evicted if targets[pod.full_name] is None}
+    if api_state.workload_of(verifier.pod) in stranded_workloads or _violates_pdb(api_state, evicted):
         return None
-    serving = {
+    owners_still_serving = {
         pod.metadata.owner_references for pod in pods if pod.full_name not in targets and is_healthy(pod)
     }
     if (
-        stranded
+        stranded_workloads
         or len(evicted) > _MAX_MOVES
-        or not all(_is_stateless(pod) and pod.metadata.owner_references in serving for pod in evicted)
+        or not all(
+            _is_stateless(pod) and pod.metadata.owner_references in owners_still_serving for pod in evicted
+        )
     ):
         return Risk.DISRUPTIVE
     return Risk.TRADE_OFF if evicted else Risk.SAFE
 
 
-def _violates_pdb(world: World, evicted: list[Pod]) -> bool:
+def _violates_pdb(api_state: ApiState, evicted: list[Pod]) -> bool:
     """Check the reported statuses, and also recomputed ones, because a simulation may have outdated them."""
-    if any(map(DisruptionBudgets(world).request_eviction, evicted)):
+    if any(map(DisruptionBudgets(api_state).request_eviction, evicted)):
         return True
-    for pdb in world.all(PodDisruptionBudget):
-        world.put(replace(pdb, status=PodDisruptionBudgetStatus()))
-    return any(map(DisruptionBudgets(world).request_eviction, evicted))
+    for pdb in api_state.all(PodDisruptionBudget):
+        api_state.put(replace(pdb, status=PodDisruptionBudgetStatus()))
+    return any(map(DisruptionBudgets(api_state).request_eviction, evicted))
 
 
 def _is_stateless(pod: Pod) -> bool:
@@ -70,5 +74,5 @@ def _is_stateless(pod: Pod) -> bool:
     return (
         replicated
         and pod.namespace != "kube-system"
-        and _PROTECTED.isdisjoint(pod.metadata.annotations.items())
+        and _DO_NOT_EVICT_ANNOTATIONS.isdisjoint(pod.metadata.annotations.items())
     )

@@ -9,10 +9,10 @@ from typing import Any
 
 import msgspec
 
+from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import KubeObject
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.written import as_read
 
 Operation = Mapping[str, Any]
 """A mapping with `op`, `path` and, except for `remove`, `value`."""
@@ -23,53 +23,55 @@ def pointer(*tokens: str | int) -> str:
     return "".join(f"/{str(token).replace('~', '~0').replace('/', '~1')}" for token in tokens)
 
 
-def add(value: Any, *tokens: str | int) -> Operation:
+def add_op(value: Any, *tokens: str | int) -> Operation:
     """Return an `add` operation."""
     return {"op": "add", "path": pointer(*tokens), "value": value}
 
 
-def put(value: Any, *tokens: str | int) -> Operation:
+def replace_op(value: Any, *tokens: str | int) -> Operation:
     """Return a `replace` operation."""
     return {"op": "replace", "path": pointer(*tokens), "value": value}
 
 
-def in_words(operation: Operation) -> str:
+def describe_operation(operation: Operation) -> str:
     """Describe an operation, as in `remove spec.nodeSelector.disk`."""
-    *parents, last = tokens_of(operation["path"])
-    end = operation["op"] == "add" and last == "-"
-    tokens = parents if end else (*parents, last)
-    place = "".join(f".{token}" if token.isidentifier() else f"[{token}]" for token in tokens).lstrip(".")
+    *parents, last = split_pointer(operation["path"])
+    is_append = operation["op"] == "add" and last == "-"
+    tokens = parents if is_append else (*parents, last)
+    field_path = "".join(f".{token}" if token.isidentifier() else f"[{token}]" for token in tokens).lstrip(
+        "."
+    )
     if operation["op"] == "remove":
-        return f"remove {place}"
+        return f"remove {field_path}"
     value = json.dumps(operation["value"])
-    return f"{place}: append {value}" if end else f"{place}: {value}"
+    return f"{field_path}: append {value}" if is_append else f"{field_path}: {value}"
 
 
-def remove(*tokens: str | int) -> Operation:
+def remove_op(*tokens: str | int) -> Operation:
     """Return a `remove` operation."""
     return {"op": "remove", "path": pointer(*tokens)}
 
 
-def place_removed(operation: Operation) -> int:
+def removed_index(operation: Operation) -> int:
     """Return the list index that an operation removes, or -1."""
     last = operation["path"].rpartition("/")[2]
     return int(last) if operation["op"] == "remove" and last.isdecimal() else -1
 
 
-def add_within(data: Any, value: Any, *tokens: str | int) -> Operation:
+def add_with_parents(data: Any, value: Any, *tokens: str | int) -> Operation:
     """Return an `add` operation that also creates the parents missing from `data`."""
-    at = data
+    parent = data
     for depth, token in enumerate(tokens[:-1]):
-        inner = at[token] if isinstance(token, int) else at.get(token)
-        if inner is None:
-            return add(_nested(value, tokens[depth + 1 :]), *tokens[: depth + 1])
-        at = inner
-    return add(value, *tokens)
+        child = parent[token] if isinstance(token, int) else parent.get(token)
+        if child is None:
+            return add_op(_nested(value, tokens[depth + 1 :]), *tokens[: depth + 1])
+        parent = child
+    return add_op(value, *tokens)
 
 
 def add_labels(obj: KubeObject, labels: Mapping[str, str]) -> tuple[Operation, ...]:
     """Return the operations that set some labels of an object."""
-    return tuple(fitted(document_of(obj), add(dict(labels), "metadata", "labels")))
+    return tuple(merge_add(to_document(obj), add_op(dict(labels), "metadata", "labels")))
 
 
 def _nested(value: Any, tokens: Sequence[str | int]) -> Any:
@@ -78,22 +80,22 @@ def _nested(value: Any, tokens: Sequence[str | int]) -> Any:
     return value
 
 
-def fitted(data: Any, operation: Operation) -> Iterator[Operation]:
+def merge_add(data: Any, operation: Operation) -> Iterator[Operation]:
     """Rewrite an `add` of an object or list that now exists so that it merges instead."""
     value, path = operation.get("value"), operation["path"]
-    existing = _at(data, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
+    existing = _value_at(data, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
     if isinstance(value, list) and isinstance(existing, list):
         yield from ({"op": "add", "path": f"{path}/-", "value": entry} for entry in value)
     elif isinstance(value, dict) and isinstance(existing, dict):
-        for key, inner in value.items():
-            yield from fitted(data, {"op": "add", "path": path + pointer(key), "value": inner})
+        for key, child in value.items():
+            yield from merge_add(data, {"op": "add", "path": path + pointer(key), "value": child})
     else:
         yield operation
 
 
-def _at(data: Any, path: str) -> Any:
+def _value_at(data: Any, path: str) -> Any:
     """Return the value at a path, or None."""
-    for token in tokens_of(path):
+    for token in split_pointer(path):
         try:
             data = data[int(token)] if isinstance(data, list) else data[token]
         except (LookupError, ValueError):
@@ -101,39 +103,39 @@ def _at(data: Any, path: str) -> Any:
     return data
 
 
-def tokens_of(path: str) -> list[str]:
+def split_pointer(path: str) -> list[str]:
     """Split and unescape a JSON pointer."""
     return [token.replace("~1", "/").replace("~0", "~") for token in path.split("/")[1:]]
 
 
-def patched(data: Any, operations: Iterable[Operation]) -> Any:
+def apply_patch(data: Any, operations: Iterable[Operation]) -> Any:
     """Return a patched copy. Raise LookupError if a path does not exist."""
     result = deepcopy(data)
     for operation in operations:
-        do(result, operation)
+        apply_operation(result, operation)
     return result
 
 
-def do(data: Any, operation: Operation) -> None:
+def apply_operation(data: Any, operation: Operation) -> None:
     """Apply an operation in place. Raise LookupError if its path does not exist."""
-    *parents, last = tokens_of(operation["path"])
-    at = data
+    *parents, last = split_pointer(operation["path"])
+    parent = data
     for token in parents:
-        at = at[int(token)] if isinstance(at, list) else at[token]
+        parent = parent[int(token)] if isinstance(parent, list) else parent[token]
     if operation["op"] == "remove":
-        del at[int(last) if isinstance(at, list) else last]
-    elif not isinstance(at, list):
-        at[last] = deepcopy(operation["value"])
+        del parent[int(last) if isinstance(parent, list) else last]
+    elif not isinstance(parent, list):
+        parent[last] = deepcopy(operation["value"])
     elif operation["op"] == "replace":
-        at[int(last)] = deepcopy(operation["value"])
+        parent[int(last)] = deepcopy(operation["value"])
     else:
-        at.insert(len(at) if last == "-" else int(last), deepcopy(operation["value"]))
+        parent.insert(len(parent) if last == "-" else int(last), deepcopy(operation["value"]))
 
 
-def document_of(obj: KubeObject) -> Any:
+def to_document(obj: KubeObject) -> Any:
     """Return an object's scheduling fields as JSON-like data, keeping list order."""
     if isinstance(obj, Pod):
-        obj = msgspec.structs.replace(obj, spec=as_read(obj.spec))
+        obj = msgspec.structs.replace(obj, spec=without_manifest(obj.spec))
     data = msgspec.json.decode(msgspec.json.encode(obj))
     if isinstance(obj, (Pod, Node)):
         data.setdefault("spec", {})  # the real object always has a spec, which a patch must not replace

@@ -8,8 +8,8 @@ import shlex
 from collections.abc import Sequence
 from urllib.parse import quote
 
+from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.json_patch import Operation
-from kschedctl.advice.measure import Reference
 
 
 def kubectl(*arguments: str | Reference) -> str:
@@ -34,7 +34,7 @@ def patch_file(file: str, operations: Sequence[Operation]) -> str:
     return kubectl("patch", "--local", "-f", file, "--type=json", "-p", json.dumps(operations), "-o", "yaml")
 
 
-def piped(document: object, *arguments: str) -> str:
+def with_stdin(document: object, *arguments: str) -> str:
     """Pass a document to kubectl on standard input."""
     return f"printf %s {shlex.quote(json.dumps(document))} | {kubectl(*arguments, '-f', '-')}"
 
@@ -65,4 +65,4 @@ def evict(pod: Reference) -> str:
     """Evict a pod through the Eviction API, which enforces PDBs."""
     path = f"/api/v1/namespaces/{quote(pod.namespace, '')}/pods/{quote(pod.name, '')}/eviction"
     body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}}
-    return after_backup(pod, piped(body, "create", "--raw", path))
+    return after_backup(pod, with_stdin(body, "create", "--raw", path))

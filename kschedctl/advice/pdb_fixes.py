@@ -8,20 +8,20 @@ from typing import Final
 import msgspec
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.commands import source_of
-from kschedctl.advice.guard import best_effort
-from kschedctl.advice.json_patch import Operation, add, document_of, patched, remove
-from kschedctl.advice.measure import Measure, ObjectPatch, Reference
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.fix_commands import deployment_source
+from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
+from kschedctl.advice.json_patch import Operation, add_op, apply_patch, remove_op, to_document
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.autoscaling import HorizontalPodAutoscaler, ScaledObject
-from kschedctl.objects.int_or_percent import scaled as scaled_value
+from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import DrainOptions, NodeDrainer
-from kschedctl.simulation.disruption_budgets import Budget
+from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.simulation.replicas import scale
-from kschedctl.simulation.world import World
-from kschedctl.whatif.disruption.drain import DrainPlan
-from kschedctl.workloads import key_of, replicas_of
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.workloads import replica_count, workload_key
 from kschedctl.workloads.replica_bounds import bounds_by_target
 
 _MAX_PDBS: Final = 5
@@ -39,13 +39,13 @@ class PdbFix(msgspec.Struct, frozen=True):
     """
 
     pdb: str
-    change: Measure
+    change: FixStep
     target: Reference
     nodes: Sequence[str]
     managed_by: str
 
 
-class _Candidate(msgspec.Struct, frozen=True):
+class _CandidateFix(msgspec.Struct, frozen=True):
     """A patch of `obj`, and the Deployment and replica count that it results in, if any."""
 
     kind: str
@@ -53,64 +53,80 @@ class _Candidate(msgspec.Struct, frozen=True):
     obj: TopLevel
     operations: Sequence[Operation]
     note: str = ""
-    scaled: tuple[Deployment, int] | None = None
+    scale_target: tuple[Deployment, int] | None = None
 
 
 @best_effort
-def pdb_fixes(plan: DrainPlan, options: DrainOptions) -> list[PdbFix]:
+def pdb_fixes(drain_result: DrainSimulation, options: DrainOptions) -> list[PdbFix]:
     """Return fixes for each PDB that blocks the drain: at most one for ready pods, and one for unready pods."""
-    world, fixes = plan.simulator.world, []
-    unschedulable = {task.workload for task in plan.unscheduled}  # their PDBs are not the cause
-    pods = [held for held in plan.held if len(held.waited_for) == 1 and held.workload not in unschedulable]
-    blocked = {held.waited_for[0].name: held for held in pods}
-    for held in list(blocked.values())[:_MAX_PDBS]:
-        budget = held.waited_for[0]
-        workload = world.ownership.workload(world.ownership.scaled_by(held.pod))
-        for candidates in _alternatives(world, budget, workload):
+    api_state, fixes = drain_result.simulator.api_state, []
+    unschedulable = {
+        tracked_pod.workload for tracked_pod in drain_result.unscheduled
+    }  # their PDBs are not the cause
+    pods = [
+        blocked_pod
+        for blocked_pod in drain_result.pdb_blocked_pods
+        if len(blocked_pod.blocking_pdbs) == 1 and blocked_pod.workload not in unschedulable
+    ]
+    blocked = {blocked_pod.blocking_pdbs[0].name: blocked_pod for blocked_pod in pods}
+    for blocked_pod in list(blocked.values())[:_MAX_PDBS]:
+        pdb_state = blocked_pod.blocking_pdbs[0]
+        workload = api_state.ownership.workload(api_state.ownership.scale_owner(blocked_pod.pod))
+        for candidates in _candidate_fix_lists(api_state, pdb_state, workload):
             for candidate in candidates:
-                if nodes := _replacement_nodes(plan, options, budget, candidate):
-                    fixes.append(_verified(candidate, budget, nodes))
+                if nodes := _replacement_nodes(drain_result, options, pdb_state, candidate):
+                    fixes.append(_verified(candidate, pdb_state, nodes))
                     break
     return fixes
 
 
-def _alternatives(world: World, budget: Budget, workload: TopLevel | None) -> list[list[_Candidate]]:
+def _candidate_fix_lists(
+    api_state: ApiState, pdb_state: PdbState, workload: TopLevel | None
+) -> list[list[_CandidateFix]]:
     """Return lists of candidates. The first verified one of each list is suggested."""
-    if budget.needs_scale and not budget.expected:
-        return [list(_absolute_rule(world, budget))]
-    pdb, relaxed, scaled = budget.source, [], []
+    if pdb_state.needs_scale and not pdb_state.expected_pods:
+        return [list(_absolute_min_available_fixes(api_state, pdb_state))]
+    pdb, relax_fixes, scale_fixes = pdb_state.source, [], []
     if isinstance(workload, Deployment) and not _is_singleton(workload):
-        scaled = list(_scaled_up(world, workload, max(1, budget.desired - budget.healthy + 1)))
-    if budget.desired >= budget.expected > 1:
-        operations = [] if pdb.spec.min_available is None else [remove("spec", "minAvailable")]
-        text = (
-            f"Change PDB {budget.name} to maxUnavailable: 1{' instead of minAvailable' if operations else ''}"
+        scale_fixes = list(
+            _scale_up_fixes(api_state, workload, max(1, pdb_state.desired_healthy - pdb_state.healthy + 1))
         )
-        relaxed = [_Candidate("pdb", text, pdb, [*operations, add(1, "spec", "maxUnavailable")])]
-    if budget.healthy >= budget.expected:
-        return [[*scaled, *relaxed]]
-    text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {budget.name}"
+    if pdb_state.desired_healthy >= pdb_state.expected_pods > 1:
+        operations = [] if pdb.spec.min_available is None else [remove_op("spec", "minAvailable")]
+        text = f"Change PDB {pdb_state.name} to maxUnavailable: 1{' instead of minAvailable' if operations else ''}"
+        relax_fixes = [_CandidateFix("pdb", text, pdb, [*operations, add_op(1, "spec", "maxUnavailable")])]
+    if pdb_state.healthy >= pdb_state.expected_pods:
+        return [[*scale_fixes, *relax_fixes]]
+    text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {pdb_state.name}"
     note = "unready pods can always be evicted, so find out why they are unready; ready pods stay protected"
-    policy = _Candidate("pdb", text, pdb, [add("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note)
+    policy_fix = _CandidateFix(
+        "pdb", text, pdb, [add_op("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note
+    )
     # The policy is the narrower change, but on its own it leaves a PDB that blocks the next drain.
     note = "this also unblocks drains when all pods are ready, with one replica down at a time"
-    return [[policy, *scaled], [msgspec.structs.replace(candidate, note=note) for candidate in relaxed]]
+    return [
+        [policy_fix, *scale_fixes],
+        [msgspec.structs.replace(candidate, note=note) for candidate in relax_fixes],
+    ]
 
 
-def _absolute_rule(world: World, budget: Budget) -> Iterator[_Candidate]:
+def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[_CandidateFix]:
     """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
-    pdb, spec = budget.source, budget.source.spec
-    pods = world.candidates(pdb.namespace, budget.selector).values()
-    count = sum(budget.covers(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
+    pdb, spec = pdb_state.source, pdb_state.source.spec
+    pods = api_state.candidate_pods(pdb.namespace, pdb_state.selector).values()
+    count = sum(pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
     if spec.max_unavailable is None:
-        minimum, operations = scaled_value(spec.min_available or 0, count, up=True), []
+        minimum, operations = scaled_value(spec.min_available or 0, count, round_up=True), []
     else:
-        minimum = count - scaled_value(spec.max_unavailable, count, up=True)
-        operations = [remove("spec", "maxUnavailable")]
+        minimum = count - scaled_value(spec.max_unavailable, count, round_up=True)
+        operations = [remove_op("spec", "maxUnavailable")]
     if 0 < minimum < count:  # 0 would remove the protection
-        text = f"Change PDB {budget.name} to minAvailable: {minimum}{' instead of maxUnavailable' * bool(operations)}"
+        text = (
+            f"Change PDB {pdb_state.name} to minAvailable: "
+            f"{minimum}{' instead of maxUnavailable' * bool(operations)}"
+        )
         note = f"a fixed number suits the current {count} pods, so update it when their count changes"
-        yield _Candidate("pdb", text, pdb, [*operations, add(minimum, "spec", "minAvailable")], note)
+        yield _CandidateFix("pdb", text, pdb, [*operations, add_op(minimum, "spec", "minAvailable")], note)
 
 
 def _is_singleton(deployment: Deployment) -> bool:
@@ -118,46 +134,72 @@ def _is_singleton(deployment: Deployment) -> bool:
     spec = deployment.spec
     recreates = spec.strategy is not None and spec.strategy.type == "Recreate"
     has_data = any(volume.persistent_volume_claim for volume in spec.template.spec.volumes)
-    return has_data or (recreates and replicas_of(deployment) == 1)
+    return has_data or (recreates and replica_count(deployment) == 1)
 
 
-def _scaled_up(world: World, deployment: Deployment, more: int) -> Iterator[_Candidate]:
-    count = (replicas_of(deployment) or 0) + more
-    autoscalers = bounds_by_target([*world.all(HorizontalPodAutoscaler), *world.all(ScaledObject)])
-    bounds, scaled = autoscalers.get(key_of(deployment)), (deployment, count)
+def _scale_up_fixes(
+    api_state: ApiState, deployment: Deployment, extra_replicas: int
+) -> Iterator[_CandidateFix]:
+    count = (replica_count(deployment) or 0) + extra_replicas
+    autoscalers = bounds_by_target([*api_state.all(HorizontalPodAutoscaler), *api_state.all(ScaledObject)])
+    bounds, scaled = autoscalers.get(workload_key(deployment)), (deployment, count)
     if bounds is None:
         text = f"Scale Deployment {deployment.full_name} to {count} replicas"
-        yield _Candidate("scale-up", text, deployment, [add(count, "spec", "replicas")], scaled=scaled)
+        yield _CandidateFix(
+            "scale-up", text, deployment, [add_op(count, "spec", "replicas")], scale_target=scaled
+        )
     elif count <= bounds.maximum and not bounds.paused:  # the autoscaler would undo a change to `replicas`
         field = "minReplicaCount" if isinstance(bounds.source, ScaledObject) else "minReplicas"
         text = f"Raise {field} of {type(bounds.source).__name__} {bounds.source.full_name} to {count}"
-        yield _Candidate("scale-up", text, bounds.source, [add(count, "spec", field)], scaled=scaled)
+        yield _CandidateFix(
+            "scale-up", text, bounds.source, [add_op(count, "spec", field)], scale_target=scaled
+        )
 
 
-def _replacement_nodes(plan: DrainPlan, options: DrainOptions, budget: Budget, fix: _Candidate) -> list[str]:
+def _replacement_nodes(
+    drain_result: DrainSimulation, options: DrainOptions, pdb_state: PdbState, fix: _CandidateFix
+) -> list[str]:
     """Return the nodes of the PDB's replacement pods, or nothing if any pod stays blocked or unscheduled."""
-    with plan.simulator.fork() as fork:
+    with drain_result.simulator.fork() as fork:
         if not isinstance(fix.obj, Deployment):
-            fork.world.put(msgspec.convert(patched(document_of(fix.obj), fix.operations), type(fix.obj)))
-        if fix.scaled is not None:
-            scale(fork.world, *fix.scaled)
+            fork.api_state.put(
+                msgspec.convert(apply_patch(to_document(fix.obj), fix.operations), type(fix.obj))
+            )
+        if fix.scale_target is not None:
+            scale(fork.api_state, *fix.scale_target)
         fork.settle()
-        drainer = NodeDrainer(fork.world, plan.nodes, options)
+        drainer = NodeDrainer(fork.api_state, drain_result.nodes, options)
         fork.settle(drainer)
-        tasks = [drained.task for drained in drainer.pods if drained.goes and budget.covers(drained.pod)]
-        nodes = [task.node for task in tasks if task and task.node and task.node not in plan.nodes]
-        return [] if fork.stranded or fork.world.evictions or len(nodes) < len(tasks) else sorted(set(nodes))
+        tracked_pods = [
+            drained.task
+            for drained in drainer.pods
+            if drained.is_evictable and pdb_state.selects(drained.pod)
+        ]
+        nodes = [
+            tracked_pod.node
+            for tracked_pod in tracked_pods
+            if tracked_pod and tracked_pod.node and tracked_pod.node not in drain_result.nodes
+        ]
+        return (
+            []
+            if fork.newly_unscheduled or fork.api_state.evictions or len(nodes) < len(tracked_pods)
+            else sorted(set(nodes))
+        )
 
 
-def _verified(fix: _Candidate, budget: Budget, nodes: list[str]) -> PdbFix:
+def _verified(fix: _CandidateFix, budget: PdbState, nodes: list[str]) -> PdbFix:
     target, owner = (
         Reference(type(fix.obj).__name__, fix.obj.namespace, fix.obj.name),
         fix.obj.metadata.controller,
     )
     command = "" if owner else kubectl.patch(target, fix.operations)
-    change = Measure(
+    change = FixStep(
         fix.kind, fix.text, (ObjectPatch(target, tuple(fix.operations)),), command=command, note=fix.note
     )
     return PdbFix(
-        budget.name, change, target, nodes, f"{owner.kind} {owner.name}" if owner else source_of(fix.obj)
+        budget.name,
+        change,
+        target,
+        nodes,
+        f"{owner.kind} {owner.name}" if owner else deployment_source(fix.obj),
     )

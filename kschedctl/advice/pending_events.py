@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import KschedError
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.evaluation.equal_pods import equal_pods
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 
 def simulated_messages(
@@ -21,9 +21,11 @@ def simulated_messages(
     messages: dict[str, str] = {}
     try:
         session = start_session(SchedulingOptions(preemption=False))
-        for group in equal_pods(session, [pod for pod in session.pending() if pod.full_name in pods]):
-            with judging(session, group[0], ()) as decision:
-                message = "" if isinstance(decision, Invalid) else decision.event
+        for group in group_equivalent_pods(
+            session, [pod for pod in session.pending() if pod.full_name in pods]
+        ):
+            with evaluate_pod(session, group[0], ()) as decision:
+                message = "" if isinstance(decision, AdmissionRejection) else decision.event
             messages |= {pod.full_name: message for pod in group}
     except KschedError:
         return None  # `snapshot info` also describes inputs that cannot be simulated

@@ -18,7 +18,7 @@ class Risk(IntEnum):
         return self.name.lower().replace("_", "-")
 
 
-EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
+RISK_BY_KIND: Final[Mapping[str, tuple[Risk, str]]] = {
     "wait": (Risk.SAFE, "no change is needed"),
     "autoscale": (
         Risk.SAFE,
@@ -65,9 +65,9 @@ EFFECTS: Final[Mapping[str, tuple[Risk, str]]] = {
     "new-claim": (Risk.DISRUPTIVE, "the pod starts without its data"),
     "data-loss": (Risk.DISRUPTIVE, "its data is lost"),
 }
-"""A `Measure` can override both values. The consequence of an eviction comes from its simulation."""
+"""A `FixStep` can override both values. The consequence of an eviction comes from its simulation."""
 
 
-def risk_of_cut(before: int, after: int) -> Risk:
+def risk_of_reduction(before: int, after: int) -> Risk:
     """Rate the reduction of a request. Cutting more than 25% is disruptive."""
     return Risk.TRADE_OFF if 4 * after >= 3 * before else Risk.DISRUPTIVE

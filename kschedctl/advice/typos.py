@@ -6,22 +6,22 @@ import re
 from collections.abc import Collection
 from difflib import get_close_matches
 
-_IDENTIFYING = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
+_DISTINGUISHING_PARTS = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
 
 
-def intended(name: str, known: Collection[str]) -> str | None:
+def closest_name(name: str, known_names: Collection[str]) -> str | None:
     """Return the only known name that an unknown one resembles.
 
     Names that differ in a number, a model or a one-letter part (`data-1`, `m5.large`, `team-a`) are different
     things rather than typos.
     """
-    if name in known:
+    if name in known_names:
         return None
-    parts = _IDENTIFYING.findall(name.lower())
+    parts = _DISTINGUISHING_PARTS.findall(name.lower())
     similar = {
         other.lower(): other
-        for other in sorted(known)
-        if abs(len(other) - len(name)) <= 1 and _IDENTIFYING.findall(other.lower()) == parts
+        for other in sorted(known_names)
+        if abs(len(other) - len(name)) <= 1 and _DISTINGUISHING_PARTS.findall(other.lower()) == parts
     }
     matches = get_close_matches(name.lower(), similar, 2, 0.8)
     return similar.get(name.lower()) or (similar[matches[0]] if len(matches) == 1 else None)

@@ -18,10 +18,10 @@ class AutoscalerName(StrEnum):
     CLUSTER_AUTOSCALER = "Cluster Autoscaler"
 
 
-def pool_title(autoscaler: str, pool: str, *, several: bool = False) -> str:
+def pool_title(autoscaler: str, pool: str, *, plural: bool = False) -> str:
     """Return `NodePool NAME` or `node group NAME`, or the autoscaler's name if there is no pool."""
     kind = "NodePool" if autoscaler == AutoscalerName.KARPENTER else "node group"
-    return f"{kind}{'s' if several else ''} {pool}" if pool else str(autoscaler)
+    return f"{kind}{'s' if plural else ''} {pool}" if pool else str(autoscaler)
 
 
 class NewNode(Struct, frozen=True, kw_only=True):
@@ -36,7 +36,7 @@ class NewNode(Struct, frozen=True, kw_only=True):
         zone: Its zone, if known.
         capacity_type: `on-demand` or `spot`, if known.
         price: Its hourly price, if known.
-        like: A node of the loaded cluster whose static pods, CSI drivers and devices it also has.
+        like_node: A node of the loaded cluster whose static pods, CSI drivers and devices it also has.
         objects: Objects to create under the node's name, such as its CSINode.
     """
 
@@ -48,11 +48,11 @@ class NewNode(Struct, frozen=True, kw_only=True):
     zone: str = ""
     capacity_type: str = ""
     price: float | None = None
-    like: str = ""
+    like_node: str = ""
     objects: tuple[TopLevel, ...] = ()
 
 
-class NoNodeCode(StrEnum):
+class NoScaleUpCode(StrEnum):
     """Why a pool adds no node for a pod."""
 
     LIMIT = "limit"
@@ -83,7 +83,7 @@ class PoolLimit(Struct, frozen=True):
     cluster_wide: bool = False
 
 
-class NoNodeReason(Struct, frozen=True):
+class NoScaleUpReason(Struct, frozen=True):
     """Why one pool adds no node for a pod.
 
     Attributes:
@@ -97,7 +97,7 @@ class NoNodeReason(Struct, frozen=True):
 
     autoscaler: AutoscalerName
     pool: str
-    code: NoNodeCode
+    code: NoScaleUpCode
     message: str
     limits: tuple[PoolLimit, ...] = ()
     event: str = ""
@@ -117,11 +117,11 @@ class ScaleUp(Struct):
     """
 
     nodes: list[NewNode] = field(default_factory=list)
-    reasons: dict[tuple[str, str], tuple[NoNodeReason, ...]] = field(default_factory=dict)
+    reasons: dict[tuple[str, str], tuple[NoScaleUpReason, ...]] = field(default_factory=dict)
     unmodeled: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
-    def assume(self, unmodeled: Iterable[str], notes: Iterable[str] = ()) -> None:
+    def add_assumptions(self, unmodeled: Iterable[str], notes: Iterable[str] = ()) -> None:
         """Add assumptions and notes without duplicates. This works in place, because forks share `unmodeled`."""
         self.unmodeled[:] = dict.fromkeys([*self.unmodeled, *unmodeled])
         self.notes[:] = dict.fromkeys([*self.notes, *notes])

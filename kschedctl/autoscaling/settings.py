@@ -11,8 +11,8 @@ from msgspec import Struct
 from kschedctl.objects.meta import TopLevel
 
 if TYPE_CHECKING:
-    from kschedctl.autoscaling.cluster_autoscaler.files import NodeGroupFile
-    from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
+    from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
+    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 else:  # help() evaluates field annotations, and the readers are slow to import
     InstanceTypeFile = NodeGroupFile = object
 
@@ -41,7 +41,7 @@ class LoadedCluster:
         return value
 
 
-class Autoscaling(Struct, frozen=True):
+class AutoscalingSettings(Struct, frozen=True):
     """Whether and how node autoscalers act. It passes from a `Cluster` to its sessions, worlds and forks.
 
     Attributes:
@@ -62,7 +62,7 @@ class Autoscaling(Struct, frozen=True):
     pool_limits: Mapping[str, Mapping[str, str]] = {}
     failed_domains: frozenset[tuple[str, str]] = frozenset()
 
-    def has_failed(self, labels: Mapping[str, str]) -> bool:
+    def is_in_failed_domain(self, labels: Mapping[str, str]) -> bool:
         """Return whether a node with these labels would be in a failed domain, where none can be added."""
         return any(labels.get(key) == value for key, value in self.failed_domains)
 
@@ -73,7 +73,7 @@ def read_instance_types(
     """Read an instance type file if `source` is a path, and otherwise return `source`."""
     if not isinstance(source, str | Path):
         return source
-    from kschedctl.autoscaling.instance_types.files import load_instance_types
+    from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 
     return load_instance_types(str(source), stdin)
 
@@ -84,6 +84,6 @@ def read_node_groups(
     """Read a node group file if `source` is a path, and otherwise return `source`."""
     if not isinstance(source, str | Path):
         return source
-    from kschedctl.autoscaling.cluster_autoscaler.files import load_node_groups
+    from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import load_node_groups
 
     return load_node_groups(str(source), stdin)

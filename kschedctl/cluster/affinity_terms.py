@@ -16,7 +16,7 @@ class AffinityTerm(Struct, frozen=True, cache_hash=True):
 
     Attributes:
         selector: The pod label selector.
-        key: The topology key.
+        topology_key: The topology key.
         namespaces: Namespace names. Defaults to the pod's own if the term has no namespaces or
             namespaceSelector.
         namespace_selector: The namespace label selector. Matches nothing if unset.
@@ -24,15 +24,15 @@ class AffinityTerm(Struct, frozen=True, cache_hash=True):
     """
 
     selector: Selector
-    key: str
+    topology_key: str
     namespaces: frozenset[str]
     namespace_selector: Selector
     weight: int = 0
 
     def matches(self, namespace: str, namespace_labels: Mapping[str, str], labels: Mapping[str, str]) -> bool:
         """Return whether the term selects a pod with this namespace and these labels."""
-        here = namespace in self.namespaces or self.namespace_selector.matches(namespace_labels)
-        return here and self.selector.matches(labels)
+        namespace_matches = namespace in self.namespaces or self.namespace_selector.matches(namespace_labels)
+        return namespace_matches and self.selector.matches(labels)
 
 
 class AffinityTerms(Struct, frozen=True):
@@ -50,50 +50,54 @@ class AffinityTerms(Struct, frozen=True):
 NO_TERMS = AffinityTerms()
 
 
-def affinity_terms(spec: PodSpec, namespace: str) -> AffinityTerms:
+def parse_affinity_terms(spec: PodSpec, namespace: str) -> AffinityTerms:
     """Parse the affinity terms of a pod in `namespace`."""
     affinity = spec.affinity
     if affinity is None or (affinity.pod_affinity is None and affinity.pod_anti_affinity is None):
         return NO_TERMS
     errors: list[str] = []
-    wanted, unwanted = affinity.pod_affinity, affinity.pod_anti_affinity
+    pod_affinity, anti_affinity = affinity.pod_affinity, affinity.pod_anti_affinity
     return AffinityTerms(
-        required=_list("requiredAffinityTerms", wanted.required if wanted else (), namespace, errors),
-        required_anti=_list(
-            "requiredAntiAffinityTerms", unwanted.required if unwanted else (), namespace, errors
+        required=_parse_terms(
+            "requiredAffinityTerms", pod_affinity.required if pod_affinity else (), namespace, errors
         ),
-        preferred=_list("preferredAffinityTerms", wanted.preferred if wanted else (), namespace, errors),
-        preferred_anti=_list(
-            "preferredAntiAffinityTerms", unwanted.preferred if unwanted else (), namespace, errors
+        required_anti=_parse_terms(
+            "requiredAntiAffinityTerms", anti_affinity.required if anti_affinity else (), namespace, errors
+        ),
+        preferred=_parse_terms(
+            "preferredAffinityTerms", pod_affinity.preferred if pod_affinity else (), namespace, errors
+        ),
+        preferred_anti=_parse_terms(
+            "preferredAntiAffinityTerms", anti_affinity.preferred if anti_affinity else (), namespace, errors
         ),
         errors=tuple(errors),
         has_affinity=True,
     )
 
 
-def _list(
-    name: str,
+def _parse_terms(
+    list_name: str,
     terms: Sequence[PodAffinityTerm] | Sequence[WeightedPodAffinityTerm],
     namespace: str,
     errors: list[str],
 ) -> tuple[AffinityTerm, ...]:
     try:
-        return tuple(_term(term, namespace) for term in terms)
+        return tuple(_parse_term(term, namespace) for term in terms)
     except SelectorError as error:
-        errors.append(f"{name}: {error}")
+        errors.append(f"{list_name}: {error}")
         return ()
 
 
-def _term(written: PodAffinityTerm | WeightedPodAffinityTerm, namespace: str) -> AffinityTerm:
-    if isinstance(written, WeightedPodAffinityTerm):
-        term, weight = written.pod_affinity_term, written.weight
+def _parse_term(api_term: PodAffinityTerm | WeightedPodAffinityTerm, namespace: str) -> AffinityTerm:
+    if isinstance(api_term, WeightedPodAffinityTerm):
+        term, weight = api_term.pod_affinity_term, api_term.weight
     else:
-        term, weight = written, 0
-    own = not term.namespaces and term.namespace_selector is None
+        term, weight = api_term, 0
+    uses_own_namespace = not term.namespaces and term.namespace_selector is None
     return AffinityTerm(
         selector=parse_label_selector(term.label_selector),
-        key=term.topology_key,
-        namespaces=frozenset((namespace,) if own else term.namespaces),
+        topology_key=term.topology_key,
+        namespaces=frozenset((namespace,) if uses_own_namespace else term.namespaces),
         namespace_selector=parse_label_selector(term.namespace_selector),
         weight=weight,
     )

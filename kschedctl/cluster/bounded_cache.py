@@ -14,51 +14,51 @@ K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 
 MIB: Final = 1 << 20
-_ENTRY: Final = 2048
+_ENTRY_OVERHEAD_BYTES: Final = 2048
 """Approximate overhead of an entry in bytes, excluding its arrays."""
 
 
-_WITHOUT_ARRAYS: Final = frozenset((str, int, bool, float, type(None)))
+_SCALAR_TYPES: Final = frozenset((str, int, bool, float, type(None)))
 """Types to skip when looking for arrays. There can be one such value per node, as with label values."""
-_MANY: Final = 64
+_LARGE_COLLECTION_SIZE: Final = 64
 
 
 class BoundedCache(Generic[K, V]):
-    """An LRU cache of at most `most` bytes. The newest entry is kept even if it exceeds the limit."""
+    """An LRU cache of at most `max_bytes` bytes. The newest entry is kept even if it exceeds the limit."""
 
-    def __init__(self, most: int) -> None:
-        self._most = most
-        self._kept: OrderedDict[K, tuple[V, int]] = OrderedDict()
+    def __init__(self, max_bytes: int) -> None:
+        self._max_bytes = max_bytes
+        self._entries: OrderedDict[K, tuple[V, int]] = OrderedDict()
         self.nbytes = 0
 
     def __len__(self) -> int:
-        return len(self._kept)
+        return len(self._entries)
 
     def __contains__(self, key: K) -> bool:
-        return key in self._kept
+        return key in self._entries
 
     def get(self, key: K) -> V | None:
         """Return the cached value and mark it as recently used, or return None."""
-        found = self._kept.get(key)
-        if found is None:
+        entry = self._entries.get(key)
+        if entry is None:
             return None
-        self._kept.move_to_end(key)
-        return found[0]
+        self._entries.move_to_end(key)
+        return entry[0]
 
     def put(self, key: K, value: V, nbytes: int) -> None:
         """Add or replace an entry whose arrays occupy `nbytes`."""
-        self._drop(self._kept.pop(key, None))
-        self._kept[key] = (value, nbytes + _ENTRY)
-        self.nbytes += nbytes + _ENTRY
-        while self.nbytes > self._most and len(self._kept) > 1:
-            self._drop(self._kept.popitem(last=False)[1])
+        self._subtract_size(self._entries.pop(key, None))
+        self._entries[key] = (value, nbytes + _ENTRY_OVERHEAD_BYTES)
+        self.nbytes += nbytes + _ENTRY_OVERHEAD_BYTES
+        while self.nbytes > self._max_bytes and len(self._entries) > 1:
+            self._subtract_size(self._entries.popitem(last=False)[1])
 
     def clear(self) -> None:
         """Remove all entries."""
-        self._kept.clear()
+        self._entries.clear()
         self.nbytes = 0
 
-    def _drop(self, entry: tuple[V, int] | None) -> None:
+    def _subtract_size(self, entry: tuple[V, int] | None) -> None:
         if entry is not None:
             self.nbytes -= entry[1]
 
@@ -69,27 +69,27 @@ def array_bytes(*values: Any) -> int:
     An array shared by several cache entries counts toward each of them, so a cache may evict early but never
     late.
     """
-    total, met, left = 0, set[int](), list(values)
-    while left:
-        value = left.pop()
-        if id(value) in met:
+    total, visited_ids, stack = 0, set[int](), list(values)
+    while stack:
+        value = stack.pop()
+        if id(value) in visited_ids:
             continue
-        met.add(id(value))
+        visited_ids.add(id(value))
         if isinstance(value, np.ndarray):
             total += value.nbytes
         elif isinstance(value, (tuple, list)):
-            left += _with_arrays(value)
+            stack += _non_scalar_values(value)
         elif isinstance(value, Mapping):
-            left += _with_arrays(value.values())
+            stack += _non_scalar_values(value.values())
         elif isinstance(value, Struct):
-            left += structs.astuple(value)
+            stack += structs.astuple(value)
         elif is_dataclass(value):
-            left += (getattr(value, each.name) for each in fields(value))
+            stack += (getattr(value, field.name) for field in fields(value))
     return total
 
 
-def _with_arrays(values: Collection[Any]) -> list[Any]:
+def _non_scalar_values(values: Collection[Any]) -> list[Any]:
     """Return the values that may contain arrays. A large collection is assumed to hold a single type."""
-    if len(values) > _MANY and next(iter(values)).__class__ in _WITHOUT_ARRAYS:
+    if len(values) > _LARGE_COLLECTION_SIZE and next(iter(values)).__class__ in _SCALAR_TYPES:
         return []
-    return [each for each in values if each.__class__ not in _WITHOUT_ARRAYS]
+    return [value for value in values if value.__class__ not in _SCALAR_TYPES]

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from operator import attrgetter
 
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.defaults import default_node
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.cluster.pod_classes import PodClasses
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -19,10 +19,10 @@ from kschedctl.sources.content import paused_gc
 
 def build_cluster(
     objects: Sequence[TopLevel],
-    admission: Admission,
+    admission: AdmissionChain,
     classes: PodClasses | None = None,
-    known: Mapping[int, PodRecord] | None = None,
-    schedulers: Collection[str] | None = None,
+    known_records: Mapping[int, PodRecord] | None = None,
+    scheduler_names: Collection[str] | None = None,
     *,
     gated_are_nominated: bool = False,
 ) -> ClusterState:
@@ -36,13 +36,13 @@ def build_cluster(
         objects: All objects in the cluster.
         admission: Applies defaults to the objects.
         classes: Pod classes to reuse from a similar cluster.
-        known: That cluster's records by `id(pod)`. They must come from the same admission, and that cluster
+        known_records: That cluster's records by `id(pod)`. They must come from the same admission, and that cluster
             must keep the pods alive.
-        schedulers: The `schedulerName`s whose pods are queued, or None for all.
+        scheduler_names: The `schedulerName`s whose pods are queued, or None for all.
         gated_are_nominated: Whether to honor the nomination of a pod with scheduling gates.
     """
-    known = known or {}
-    nodes, pods, others = [], [], []
+    known_records = known_records or {}
+    nodes, pods, other_objects = [], [], []
     for obj in objects:
         if isinstance(obj, Pod):
             if not obj.is_terminal:
@@ -50,15 +50,15 @@ def build_cluster(
         elif isinstance(obj, Node):
             nodes.append(obj)
         else:
-            others.append(obj)
+            other_objects.append(obj)
     nodes.sort(key=attrgetter("name"))
     pods.sort(key=attrgetter("full_name"))
     with paused_gc():
         return ClusterState(
             [default_node(node) for node in nodes],
-            [known.get(id(pod)) or admission.admit_existing(pod) for pod in pods],
-            ObjectStore(map(admission.admit_object, others)),
+            [known_records.get(id(pod)) or admission.admit_existing(pod) for pod in pods],
+            ObjectStore(map(admission.admit_object, other_objects)),
             classes,
-            schedulers,
+            scheduler_names,
             gated_are_nominated=gated_are_nominated,
         )

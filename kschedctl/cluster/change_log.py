@@ -7,12 +7,12 @@ from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 
 T = TypeVar("T")
 
-_LEAST: Final = 64
-_PER_NODE: Final = 4
+_MIN_RETAINED_MOVES: Final = 64
+_RETAINED_MOVES_PER_NODE: Final = 4
 """Above this many changes per node, recomputing all rows is cheaper than replaying the log."""
 
 
@@ -31,63 +31,63 @@ class ChangeLog(Generic[T]):
     The log is bounded, so its memory use does not grow with the number of trials.
 
     Args:
-        most: The number of changes guaranteed to be retained. A reader that is further behind should
+        min_retained: The number of changes guaranteed to be retained. A reader that is further behind should
             recompute, which is cheaper at that point.
     """
 
-    def __init__(self, most: int) -> None:
-        self._most = most
-        self._kept: list[T] = []
-        self._dropped = 0
+    def __init__(self, min_retained: int) -> None:
+        self._min_retained = min_retained
+        self._entries: list[T] = []
+        self._dropped_count = 0
         self.end = 0
         """The total number of changes ever recorded."""
 
     def append(self, change: T) -> None:
         """Record a change."""
-        self._kept.append(change)
+        self._entries.append(change)
         self.end += 1
-        if len(self._kept) > 2 * self._most:
-            self._forget()
+        if len(self._entries) > 2 * self._min_retained:
+            self._drop_oldest()
 
     def extend(self, changes: Iterable[T]) -> None:
         """Record several changes."""
-        self._kept += changes
-        self.end = self._dropped + len(self._kept)
-        if len(self._kept) > 2 * self._most:
-            self._forget()
+        self._entries += changes
+        self.end = self._dropped_count + len(self._entries)
+        if len(self._entries) > 2 * self._min_retained:
+            self._drop_oldest()
 
     def invalidate(self) -> None:
         """Make every reader recompute."""
         self.end += 1
-        self._kept, self._dropped = [], self.end
+        self._entries, self._dropped_count = [], self.end
 
-    def _forget(self) -> None:
-        dropped = len(self._kept) - self._most
-        del self._kept[:dropped]
-        self._dropped += dropped
+    def _drop_oldest(self) -> None:
+        dropped = len(self._entries) - self._min_retained
+        del self._entries[:dropped]
+        self._dropped_count += dropped
 
-    def since(self, seen: int) -> Sequence[T] | None:
-        """Return the changes after the first `seen`, or None if some have been discarded."""
-        return self._kept[seen - self._dropped :] if seen >= self._dropped else None
+    def since(self, position: int) -> Sequence[T] | None:
+        """Return the changes after the first `position`, or None if some have been discarded."""
+        return self._entries[position - self._dropped_count :] if position >= self._dropped_count else None
 
-    def follow(self) -> Follower[T]:
+    def cursor(self) -> LogCursor[T]:
         """Return a cursor at the end of the log."""
-        return Follower(self, self.end)
+        return LogCursor(self, self.end)
 
 
-class Follower(Struct, Generic[T]):
-    """A cursor that has consumed the first `seen` changes of `log`."""
+class LogCursor(Struct, Generic[T]):
+    """A cursor that has consumed the first `position` changes of `log`."""
 
     log: ChangeLog[T]
-    seen: int
+    position: int
 
-    def news(self) -> Sequence[T] | None:
+    def read_new(self) -> Sequence[T] | None:
         """Consume the changes since the last call. None means that some were discarded: recompute everything."""
-        found = self.log.since(self.seen)
-        self.seen = self.log.end
-        return found
+        changes = self.log.since(self.position)
+        self.position = self.log.end
+        return changes
 
 
-def pod_moves(nodes: int) -> ChangeLog[PodMove]:
+def new_pod_move_log(node_count: int) -> ChangeLog[PodMove]:
     """Create a log of pod moves sized for this number of nodes."""
-    return ChangeLog(max(_LEAST, _PER_NODE * nodes))
+    return ChangeLog(max(_MIN_RETAINED_MOVES, _RETAINED_MOVES_PER_NODE * node_count))

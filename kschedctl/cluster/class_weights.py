@@ -25,12 +25,12 @@ class ClassWeights:
         self._columns: Ints | None = None
 
     @classmethod
-    def of(cls, dense: Ints) -> ClassWeights:
+    def from_dense(cls, dense: Ints) -> ClassWeights:
         """Convert an int64 (C,) array."""
         indexes = np.flatnonzero(dense)
         return cls(dict(zip(indexes.tolist(), dense[indexes].tolist(), strict=True)), len(dense))
 
-    def dense(self) -> Ints:
+    def to_dense(self) -> Ints:
         """Return a new int64 (C,) array."""
         if self._columns is None or self._columns.shape[1] < len(self.amounts):
             self._columns = np.array([list(self.amounts), list(self.amounts.values())], np.int64)
@@ -39,10 +39,10 @@ class ClassWeights:
         return dense
 
     def __array__(self, dtype: npt.DTypeLike | None = None, copy: bool | None = None) -> Ints:
-        return self.dense()
+        return self.to_dense()
 
     def __getitem__(self, classes: Ints) -> Ints:
-        return self.dense()[classes]
+        return self.to_dense()[classes]
 
     def __len__(self) -> int:
         return self.size

@@ -8,7 +8,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.objects.go import int64_of
+from kschedctl.objects.go_semantics import float_to_int64
 from kschedctl.objects.node import ContainerImage, Node
 
 Ints = npt.NDArray[np.int64]
@@ -21,33 +21,41 @@ class ImageSpread(Struct, frozen=True):
     Attributes:
         rows: int64 (k,), those nodes in the order they were added.
         sizes: int64 (k,), the size in bytes that each node reports.
-        kept: The size first reported by a node that has since been removed, if any.
-        known_counts: int64 (k,), the image's node count as recorded in the scheduler's snapshot of each node.
+        retained_size: The size first reported by a node that has since been removed, if any.
+        snapshot_node_counts: int64 (k,), the image's node count as recorded in the scheduler's snapshot of each node.
             None means k for all.
     """
 
     rows: Ints
     sizes: Ints
-    kept: int | None = None
-    known_counts: Ints | None = None
+    retained_size: int | None = None
+    snapshot_node_counts: Ints | None = None
 
     @property
     def size(self) -> int:
         """The size in bytes from the first node that reported the image. Later reports are ignored."""
-        return int(self.sizes[0]) if self.kept is None else self.kept
+        return int(self.sizes[0]) if self.retained_size is None else self.retained_size
 
-    def spread_size(self, nodes: int) -> int | Ints:
+    def scaled_size(self, node_count: int) -> int | Ints:
         """Return the size scaled by the fraction of nodes that have the image, for each of `rows`."""
-        if self.known_counts is None:
-            return int64_of(self.size * (len(self.rows) / nodes))
+        if self.snapshot_node_counts is None:
+            return float_to_int64(self.size * (len(self.rows) / node_count))
         return np.array(
-            [int64_of(self.size * (count / nodes)) for count in self.known_counts.tolist()], np.int64
+            [
+                float_to_int64(self.size * (count / node_count))
+                for count in self.snapshot_node_counts.tolist()
+            ],
+            np.int64,
         )
 
-    def among(self, nodes: Mask) -> ImageSpread | None:
-        """Restrict the spread to `nodes`, bool (N,). Return None if none of them has the image."""
-        held = nodes[self.rows]
-        return ImageSpread(self.rows[held], self.sizes[held], self.size) if held.any() else None
+    def restricted_to(self, node_mask: Mask) -> ImageSpread | None:
+        """Restrict the spread to `node_mask`, bool (N,). Return None if none of them has the image."""
+        is_selected = node_mask[self.rows]
+        return (
+            ImageSpread(self.rows[is_selected], self.sizes[is_selected], self.size)
+            if is_selected.any()
+            else None
+        )
 
 
 class ImageTable(Mapping[str, ImageSpread]):
@@ -55,27 +63,27 @@ class ImageTable(Mapping[str, ImageSpread]):
 
     Args:
         nodes: The nodes by row.
-        addition: Rows in the order they were added, which decides whose reported size is used.
-        kept: Sizes reported by earlier nodes, by image name.
-        before: A table whose index is reused if only nodes without images have changed.
+        insertion_order: Rows in the order they were added, which decides whose reported size is used.
+        retained_sizes: Sizes reported by earlier nodes, by image name.
+        previous_table: A table whose index is reused if only nodes without images have changed.
     """
 
     def __init__(
         self,
         nodes: Sequence[Node],
-        addition: Sequence[int],
-        kept: Mapping[str, int],
-        before: ImageTable | None = None,
+        insertion_order: Sequence[int],
+        retained_sizes: Mapping[str, int],
+        previous_table: ImageTable | None = None,
     ) -> None:
-        rows = [row for row in addition if nodes[row].status.images]
-        self._rows, self._kept = np.array(rows, np.int64), kept
-        self._lists: list[Sequence[ContainerImage]] = [nodes[row].status.images for row in rows]
+        rows = [row for row in insertion_order if nodes[row].status.images]
+        self._rows, self._retained_sizes = np.array(rows, np.int64), retained_sizes
+        self._image_lists: list[Sequence[ContainerImage]] = [nodes[row].status.images for row in rows]
         self._spreads: dict[str, ImageSpread] = {}
         self._sizes: dict[str, dict[int, int]] = {}
-        if before is not None and before._lists == self._lists:
-            self._sizes = before._sizes
+        if previous_table is not None and previous_table._image_lists == self._image_lists:
+            self._sizes = previous_table._sizes
             return
-        for position, images in enumerate(self._lists):
+        for position, images in enumerate(self._image_lists):
             for image in images:
                 for name in image.names:
                     self._sizes.setdefault(name, {}).setdefault(position, image.size_bytes)
@@ -83,8 +91,8 @@ class ImageTable(Mapping[str, ImageSpread]):
     def __getitem__(self, name: str) -> ImageSpread:
         if name not in self._spreads:
             sizes = self._sizes[name]
-            rows, reported = self._rows[list(sizes)], np.array(list(sizes.values()), np.int64)
-            self._spreads[name] = ImageSpread(rows, reported, self._kept.get(name))
+            rows, reported_sizes = self._rows[list(sizes)], np.array(list(sizes.values()), np.int64)
+            self._spreads[name] = ImageSpread(rows, reported_sizes, self._retained_sizes.get(name))
         return self._spreads[name]
 
     def __iter__(self) -> Iterator[str]:
@@ -95,7 +103,7 @@ class ImageTable(Mapping[str, ImageSpread]):
 
 
 def image_table(
-    nodes: Sequence[Node], addition: Sequence[int], kept: Mapping[str, int]
+    nodes: Sequence[Node], insertion_order: Sequence[int], retained_sizes: Mapping[str, int]
 ) -> dict[str, ImageSpread]:
     """Return all entries of an `ImageTable`."""
-    return dict(ImageTable(nodes, addition, kept or {}))
+    return dict(ImageTable(nodes, insertion_order, retained_sizes or {}))

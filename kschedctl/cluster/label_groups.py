@@ -6,11 +6,11 @@ from collections.abc import Callable, Mapping, Sequence
 
 import numpy as np
 
-from kschedctl.cluster.labels import Ints, Mask, accepted, encode
+from kschedctl.cluster.node_labels import Ints, Mask, encode_label_values, requirement_mask
 from kschedctl.objects.selectors import Selector
 
 
-class LabelledGroups:
+class LabelGroups:
     """Groups of pods with the same namespace and labels.
 
     A label column is built when a selector first uses its key, and extended as groups are added.
@@ -42,18 +42,18 @@ class LabelledGroups:
 
     def matching(self, selector: Selector) -> Mask:
         """Return the groups whose labels match, in any namespace, bool (G,). Do not modify the result."""
-        known = self._masks.get(selector, np.zeros(0, bool))
-        if len(known) < len(self._labels):
-            known = self._masks[selector] = np.append(known, self._match(selector, len(known)))
-        return known
+        mask = self._masks.get(selector, np.zeros(0, bool))
+        if len(mask) < len(self._labels):
+            mask = self._masks[selector] = np.append(mask, self._match(selector, len(mask)))
+        return mask
 
     def matching_in(self, namespace: str, selector: Selector) -> Mask:
         """Return the groups of one namespace whose labels match, bool (G,)."""
         column = self._namespace_codes
         if column.size < len(self._namespaces):
             column.extend(self._namespaces[column.size :])
-        mine: Mask = column.codes == column.code_of.get(namespace, -1)
-        return self.matching(selector) & mine
+        in_namespace: Mask = column.codes == column.code_of.get(namespace, -1)
+        return self.matching(selector) & in_namespace
 
     def in_namespaces(self, accepts: Callable[[str], bool]) -> Mask:
         """Return the groups whose namespace passes `accepts`, bool (G,), calling it once per namespace."""
@@ -63,10 +63,10 @@ class LabelledGroups:
 
     def _match(self, selector: Selector, start: int) -> Mask:
         """Return which groups from `start` on match."""
-        matches = np.full(len(self._labels) - start, not selector.nothing)
+        matches = np.full(len(self._labels) - start, not selector.matches_nothing)
         for requirement in selector.requirements:
             column = self._column(requirement.key)
-            matches &= accepted(requirement, column.codes[start:], column.code_of)
+            matches &= requirement_mask(requirement, column.codes[start:], column.code_of)
         return matches
 
     def _column(self, key: str) -> _GrowingColumn:
@@ -86,6 +86,6 @@ class _GrowingColumn:
     def size(self) -> int:
         return len(self.codes)
 
-    def extend(self, cells: Sequence[str | None]) -> None:
-        if cells:
-            self.codes = np.append(self.codes, encode(cells, self.code_of))
+    def extend(self, values: Sequence[str | None]) -> None:
+        if values:
+            self.codes = np.append(self.codes, encode_label_values(values, self.code_of))

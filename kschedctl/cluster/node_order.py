@@ -16,11 +16,11 @@ _REGION_LABELS = (BETA_REGION, REGION)
 
 def zone_key(labels: Mapping[str, str]) -> ZoneKey:
     """Return a node's `(region, zone)`, or None if it has neither. Beta labels take precedence."""
-    zone, region = _first(labels, _ZONE_LABELS), _first(labels, _REGION_LABELS)
+    zone, region = _first_label_value(labels, _ZONE_LABELS), _first_label_value(labels, _REGION_LABELS)
     return (region, zone) if zone or region else None
 
 
-def _first(labels: Mapping[str, str], names: Sequence[str]) -> str:
+def _first_label_value(labels: Mapping[str, str], names: Sequence[str]) -> str:
     for name in names:
         if name in labels:
             return labels[name]
@@ -41,8 +41,8 @@ def snapshot_order(labels: Sequence[Mapping[str, str]]) -> list[int]:
 
 
 def _round_robin(zones: Collection[Sequence[T]]) -> list[T]:
-    longest = max(map(len, zones), default=0)
-    return [nodes[turn] for turn in range(longest) for nodes in zones if turn < len(nodes)]
+    max_zone_size = max(map(len, zones), default=0)
+    return [nodes[turn] for turn in range(max_zone_size) for nodes in zones if turn < len(nodes)]
 
 
 class NodeTree:
@@ -55,11 +55,11 @@ class NodeTree:
     def __init__(self, nodes: Iterable[tuple[str, Mapping[str, str]]] = ()) -> None:
         """Start with `(name, labels)` pairs in the order the nodes were added."""
         self._zones: dict[ZoneKey, list[str]] = {}
-        self._zone_of: dict[str, ZoneKey] = {}
+        self._zone_by_node: dict[str, ZoneKey] = {}
         self._order: list[str] = []
         for name, labels in nodes:
-            self._put(name, zone_key(labels))
-        self._list()
+            self._add_to_zone(name, zone_key(labels))
+        self._rebuild_order()
 
     @property
     def order(self) -> Sequence[str]:
@@ -68,38 +68,38 @@ class NodeTree:
 
     def add(self, name: str, labels: Mapping[str, str]) -> None:
         """Add a node and rebuild the order."""
-        self._put(name, zone_key(labels))
-        self._list()
+        self._add_to_zone(name, zone_key(labels))
+        self._rebuild_order()
 
-    def update(self, name: str, labels: Mapping[str, str], *, lists: bool = False) -> bool:
+    def update(self, name: str, labels: Mapping[str, str], *, rebuild_order: bool = False) -> bool:
         """Update a node's zone from its labels, and return whether the order was rebuilt.
 
-        Set `lists` if the scheduler has taken no snapshot since a node was last added or removed. The pending
+        Set `rebuild_order` if the scheduler has taken no snapshot since a node was last added or removed. The pending
         rebuild then picks up the zone change too.
         """
         zone = zone_key(labels)
-        if zone == self._zone_of[name]:
+        if zone == self._zone_by_node[name]:
             return False
-        self._take(name)
-        self._put(name, zone)
-        if lists:
-            self._list()
-        return lists
+        self._remove_from_zone(name)
+        self._add_to_zone(name, zone)
+        if rebuild_order:
+            self._rebuild_order()
+        return rebuild_order
 
     def remove(self, name: str) -> None:
         """Remove a node and rebuild the order."""
-        self._take(name)
-        self._list()
+        self._remove_from_zone(name)
+        self._rebuild_order()
 
-    def _put(self, name: str, zone: ZoneKey) -> None:
+    def _add_to_zone(self, name: str, zone: ZoneKey) -> None:
         self._zones.setdefault(zone, []).append(name)
-        self._zone_of[name] = zone
+        self._zone_by_node[name] = zone
 
-    def _take(self, name: str) -> None:
-        zone = self._zone_of.pop(name)
+    def _remove_from_zone(self, name: str) -> None:
+        zone = self._zone_by_node.pop(name)
         self._zones[zone].remove(name)
         if not self._zones[zone]:
             del self._zones[zone]
 
-    def _list(self) -> None:
+    def _rebuild_order(self) -> None:
         self._order = _round_robin(self._zones.values())

@@ -8,9 +8,9 @@ import numpy as np
 import numpy.typing as npt
 
 from kschedctl.cluster.change_log import ChangeLog
-from kschedctl.cluster.journal import Journal
-from kschedctl.cluster.nodes import NodeTable
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.node_table import NodeTable
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.undo_journal import Journal
 
 Ints = npt.NDArray[np.int64]
 
@@ -20,18 +20,18 @@ class Nominations(Mapping[str, list[int]]):
 
     Args:
         journal: Records how to undo changes.
-        most: The number of entries to retain in `changes`.
+        min_retained_changes: The number of entries to retain in `changes`.
 
     Attributes:
         changes: A log of the nodes whose nominations changed, including by undo.
     """
 
-    def __init__(self, journal: Journal, most: int) -> None:
-        self.changes = ChangeLog[str](most)
+    def __init__(self, journal: Journal, min_retained_changes: int) -> None:
+        self.changes = ChangeLog[str](min_retained_changes)
         self._journal = journal
-        self._listed: dict[str, list[int]] = {}
-        self._node_of: dict[int, str] = {}
-        self._by_uid: dict[str, list[str]] = {}
+        self._pods_by_node: dict[str, list[int]] = {}
+        self._node_by_pod: dict[int, str] = {}
+        self._nodes_by_uid: dict[str, list[str]] = {}
         """Nominated nodes by pod UID. There is only one, unless the pod was added again as a new record."""
         self._cleared: set[int] = set()
         self._row_of: Mapping[str, int] | None = None
@@ -39,21 +39,21 @@ class Nominations(Mapping[str, list[int]]):
         self._by_row: tuple[Ints, Ints] = np.zeros(0, np.int64), np.zeros(0, np.int64)
 
     def __getitem__(self, node: str) -> list[int]:
-        return self._listed[node]
+        return self._pods_by_node[node]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._listed)
+        return iter(self._pods_by_node)
 
     def __len__(self) -> int:
-        return len(self._listed)
+        return len(self._pods_by_node)
 
-    def node_of(self, pod: int) -> str:
+    def nominated_node(self, pod: int) -> str:
         """Return the node that a pod is nominated to, or an empty string."""
-        return self._node_of.get(pod, "")
+        return self._node_by_pod.get(pod, "")
 
-    def of_uid(self, uid: str) -> Sequence[str]:
+    def nodes_for_uid(self, uid: str) -> Sequence[str]:
         """Return the nodes to which pods with this uid are nominated."""
-        return self._by_uid.get(uid, ())
+        return self._nodes_by_uid.get(uid, ())
 
     def was_cleared(self, pod: int) -> bool:
         """Return whether the pod's nomination was cleared, regardless of its `status.nominatedNodeName`."""
@@ -66,53 +66,55 @@ class Nominations(Mapping[str, list[int]]):
         """
         if self._row_of is not nodes.row_of:
             row_of = self._row_of = nodes.row_of
-            listed = sorted((row_of[node], pods) for node, pods in self._listed.items() if node in row_of)
-            rows = np.array([row for row, pods in listed for _ in pods], np.int64)
-            self._by_row = rows, np.array([pod for _, pods in listed for pod in pods], np.int64)
+            pods_by_row = sorted(
+                (row_of[node], pods) for node, pods in self._pods_by_node.items() if node in row_of
+            )
+            rows = np.array([row for row, pods in pods_by_row for _ in pods], np.int64)
+            self._by_row = rows, np.array([pod for _, pods in pods_by_row for pod in pods], np.int64)
         return self._by_row
 
-    def enter(self, pod: PodRecord, node: str) -> None:
+    def add_nominated_pod(self, pod: PodRecord, node: str) -> None:
         """Append a pod to a node's nominations."""
-        self._put(pod, node, len(self._listed.get(node, ())))
+        self._insert(pod, node, len(self._pods_by_node.get(node, ())))
 
         def undo() -> None:
-            self._take(pod, node)
+            self._remove(pod, node)
 
         self._journal.record(undo)
 
-    def drop(self, pod: PodRecord) -> None:
+    def delete_nominated_pod_if_exists(self, pod: PodRecord) -> None:
         """Clear a pod's nomination, if it has one."""
-        node = self.node_of(pod.id)
+        node = self.nominated_node(pod.id)
         if not node:
             return
-        place = self._take(pod, node)
+        position = self._remove(pod, node)
         self._cleared.add(pod.id)
 
         def undo() -> None:
-            self._put(pod, node, place)
+            self._insert(pod, node, position)
             self._cleared.discard(pod.id)
 
         self._journal.record(undo)
 
-    def _put(self, pod: PodRecord, node: str, place: int) -> None:
-        self._listed.setdefault(node, []).insert(place, pod.id)
-        self._node_of[pod.id] = node
-        self._by_uid.setdefault(pod.pod.uid, []).append(node)
-        self._changed(node)
+    def _insert(self, pod: PodRecord, node: str, position: int) -> None:
+        self._pods_by_node.setdefault(node, []).insert(position, pod.id)
+        self._node_by_pod[pod.id] = node
+        self._nodes_by_uid.setdefault(pod.pod.uid, []).append(node)
+        self._record_change(node)
 
-    def _take(self, pod: PodRecord, node: str) -> int:
+    def _remove(self, pod: PodRecord, node: str) -> int:
         """Remove a pod from a node's list and return its former index."""
-        listed, alike = self._listed[node], self._by_uid[pod.pod.uid]
-        place = listed.index(pod.id)
-        del listed[place], self._node_of[pod.id]
-        alike.remove(node)
-        if not listed:
-            del self._listed[node]
-        if not alike:
-            del self._by_uid[pod.pod.uid]
-        self._changed(node)
-        return place
+        node_pods, uid_nodes = self._pods_by_node[node], self._nodes_by_uid[pod.pod.uid]
+        position = node_pods.index(pod.id)
+        del node_pods[position], self._node_by_pod[pod.id]
+        uid_nodes.remove(node)
+        if not node_pods:
+            del self._pods_by_node[node]
+        if not uid_nodes:
+            del self._nodes_by_uid[pod.pod.uid]
+        self._record_change(node)
+        return position
 
-    def _changed(self, node: str) -> None:
+    def _record_change(self, node: str) -> None:
         self.changes.append(node)
         self._row_of = None

@@ -7,10 +7,10 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.affinity_terms import AffinityTerms, affinity_terms
-from kschedctl.cluster.demand import Demand
-from kschedctl.cluster.ports import HostPort
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.affinity_terms import AffinityTerms, parse_affinity_terms
+from kschedctl.cluster.host_ports import HostPort
+from kschedctl.cluster.pod_demand import PodDemand
 from kschedctl.objects.meta import OwnerReference
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.quantity import Quantity
@@ -31,7 +31,7 @@ class PodClass(Struct, frozen=True, dict=True):
     template: int
     group: int
     pod: AdmittedPod
-    demand: Demand
+    demand: PodDemand
 
     @property
     def namespace(self) -> str:
@@ -82,4 +82,4 @@ class PodClass(Struct, frozen=True, dict=True):
     @cached_property
     def terms(self) -> AffinityTerms:
         """The inter-pod affinity terms of the pods in this class."""
-        return affinity_terms(self.spec, self.namespace)
+        return parse_affinity_terms(self.spec, self.namespace)

@@ -11,12 +11,12 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.demand import Demand, Demands, resize_key
-from kschedctl.cluster.label_groups import LabelledGroups
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.label_groups import LabelGroups
 from kschedctl.cluster.pod_class import PodClass
-from kschedctl.cluster.resources import ResourceIndex, widened
-from kschedctl.objects.go import INT64_MAX, clamp_int64, wrap_int64
+from kschedctl.cluster.pod_demand import DemandCache, PodDemand, resize_key
+from kschedctl.cluster.resource_index import ResourceIndex, pad_columns
+from kschedctl.objects.go_semantics import INT64_MAX, clamp_int64, wrap_int64
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.selectors import Selector
@@ -27,12 +27,12 @@ Mask = npt.NDArray[np.bool_]
 
 _MAX_LOOP: Final = 64
 """Up to this many classes, a Python loop is faster than array operations."""
-_EACH_CONTAINER: Final = ResizeRules()
+_DEFAULT_RESIZE_RULES: Final = ResizeRules()
 _class_metadata: Final = attrgetter("namespace", "labels", "owner_references")
 _class_status: Final = attrgetter(*(name for name in PodStatus.__struct_fields__ if name != "start_time"))
 
 
-class _Same:
+class _SpecIdentity:
     """A picklable identity key for a spec. Admission interns specs, so equal specs are the same object."""
 
     __slots__ = ("spec",)
@@ -44,7 +44,7 @@ class _Same:
         return id(self.spec)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, _Same) and self.spec is other.spec
+        return isinstance(other, _SpecIdentity) and self.spec is other.spec
 
 
 class PodClasses:
@@ -58,17 +58,17 @@ class PodClasses:
         groups: The distinct `(namespace, labels)` pairs. Label selectors are evaluated once per group.
     """
 
-    def __init__(self, resizes: ResizeRules | None = _EACH_CONTAINER) -> None:
-        """Start empty. Pass `resizes=None` if the InPlacePodVerticalScaling feature gate is disabled."""
-        self.resources = ResourceIndex(saturates=resizes is not None and resizes.saturates)
-        self.groups = LabelledGroups()
-        self._demands = Demands(resizes)
+    def __init__(self, resize_rules: ResizeRules | None = _DEFAULT_RESIZE_RULES) -> None:
+        """Start empty. Pass `resize_rules=None` if the InPlacePodVerticalScaling feature gate is disabled."""
+        self.resources = ResourceIndex(saturates=resize_rules is not None and resize_rules.saturates)
+        self.groups = LabelGroups()
+        self._demands = DemandCache(resize_rules)
         self._classes: list[PodClass] = []
         self._templates: dict[object, int] = {}
         self._by_key: dict[object, PodClass] = {}
-        self._last: tuple[AdmittedPod, PodClass] | None = None
-        self._first_with: dict[Demand, int] = {}
-        self._group_of: dict[object, int] = {}
+        self._last_lookup: tuple[AdmittedPod, PodClass] | None = None
+        self._first_class_by_demand: dict[PodDemand, int] = {}
+        self._group_by_labels: dict[object, int] = {}
         self._requests = np.zeros((0, len(self.resources)), np.int64)
         self._non_zero = np.zeros((0, 2), np.int64)
         self._group: Ints = np.zeros(0, np.int64)
@@ -76,7 +76,7 @@ class PodClasses:
         self._priority: Ints = np.zeros(0, np.int64)
         self._has_ports = np.zeros(0, bool)
         self._min_priority = INT64_MAX
-        self._tabulated = 0
+        self._filled_rows = 0
         """The number of classes in the columns, which have spare rows."""
         self._by_label: dict[str, tuple[int, dict[str | None, list[int]]]] = {}
         """By label key: the number of indexed classes, and their indexes by value."""
@@ -93,31 +93,34 @@ class PodClasses:
         """Return the classes from `index` on, for callers that extend a per-class cache."""
         return self._classes[index:]
 
-    def of(self, pod: AdmittedPod) -> PodClass:
+    def classify(self, pod: AdmittedPod) -> PodClass:
         """Return the pod's class, creating it if needed."""
         # Replicas follow each other, and comparing them is cheaper than building their keys.
-        if self._last is not None and is_equivalent(pod, self._last[0]):
-            return self._last[1]
-        rest = (pod.namespace, _Same(pod.spec), pod.metadata.controller, _status_key(pod))
-        self._last = pod, self._of(self._templates.setdefault(rest, len(self._templates)), pod)
-        return self._last[1]
+        if self._last_lookup is not None and is_equivalent(pod, self._last_lookup[0]):
+            return self._last_lookup[1]
+        template_key = (pod.namespace, _SpecIdentity(pod.spec), pod.metadata.controller, _status_key(pod))
+        self._last_lookup = (
+            pod,
+            self._get_or_create(self._templates.setdefault(template_key, len(self._templates)), pod),
+        )
+        return self._last_lookup[1]
 
-    def relabelled(self, pod_class: PodClass, pod: AdmittedPod) -> PodClass:
+    def classify_relabeled(self, pod_class: PodClass, pod: AdmittedPod) -> PodClass:
         """Return the class of a pod that belonged to `pod_class` before its labels changed."""
-        return self._of(pod_class.template, pod, pod_class)
+        return self._get_or_create(pod_class.template, pod, pod_class)
 
-    def _of(self, template: int, pod: AdmittedPod, like: PodClass | None = None) -> PodClass:
+    def _get_or_create(self, template: int, pod: AdmittedPod, base_class: PodClass | None = None) -> PodClass:
         labels = tuple(sorted(pod.labels.items()))
         key = (template, labels)
         pod_class = self._by_key.get(key)
         if pod_class is None:
-            group = self._group_of.setdefault((pod.namespace, labels), len(self.groups))
+            group = self._group_by_labels.setdefault((pod.namespace, labels), len(self.groups))
             if group == len(self.groups):
                 self.groups.add(pod.namespace, pod.labels)
-            demand = self._demands.of(pod) if like is None else like.demand
+            demand = self._demands.for_pod(pod) if base_class is None else base_class.demand
             pod_class = PodClass(len(self._classes), template, group, pod, demand)
-            if like is not None:
-                vars(pod_class)["terms"] = like.terms
+            if base_class is not None:
+                vars(pod_class)["terms"] = base_class.terms
             self._by_key[key] = pod_class
             self._classes.append(pod_class)
             self._min_priority = min(self._min_priority, pod.priority)
@@ -126,66 +129,66 @@ class PodClasses:
     @property
     def resource_count(self) -> int:
         """The number of columns in `requests`."""
-        self._complete()
+        self._update_columns()
         return len(self.resources.names)
 
     @property
     def requests(self) -> Ints:
         """int64 (C, resources): the effective requests of one pod of each class."""
-        self._complete()
+        self._update_columns()
         if self._requests.shape[1] < len(self.resources.names):
-            self._requests = widened(self._requests, len(self.resources))
-        return self._requests[: self._tabulated]
+            self._requests = pad_columns(self._requests, len(self.resources))
+        return self._requests[: self._filled_rows]
 
     @property
     def non_zero(self) -> Ints:
         """int64 (C, 2): requested cpu in millicores and memory in bytes, with the non-zero defaults applied."""
-        self._complete()
-        return self._non_zero[: self._tabulated]
+        self._update_columns()
+        return self._non_zero[: self._filled_rows]
 
     @property
     def group(self) -> Ints:
         """int64 (C,): index of the label group of each class."""
-        self._complete()
-        return self._group[: self._tabulated]
+        self._update_columns()
+        return self._group[: self._filled_rows]
 
     @property
     def template(self) -> Ints:
         """int64 (C,): index of the template of each class."""
-        self._complete()
-        return self._template[: self._tabulated]
+        self._update_columns()
+        return self._template[: self._filled_rows]
 
     @property
     def priority(self) -> Ints:
         """int64 (C,): priority of each class."""
-        self._complete()
-        return self._priority[: self._tabulated]
+        self._update_columns()
+        return self._priority[: self._filled_rows]
 
     @property
     def has_ports(self) -> Mask:
         """Whether the pods of each class use host ports, bool (C,)."""
-        self._complete()
-        return self._has_ports[: self._tabulated]
+        self._update_columns()
+        return self._has_ports[: self._filled_rows]
 
     @property
     def with_affinity(self) -> list[PodClass]:
         """Classes whose pods have inter-pod affinity or anti-affinity of any kind."""
-        self._complete()
+        self._update_columns()
         return self._with_affinity
 
     @property
     def templates_with_affinity(self) -> int:
         """The number of templates with inter-pod affinity. If it grows, there may be new terms to check."""
-        self._complete()
+        self._update_columns()
         return len(self._templates_with_affinity)
 
     def has_priority_below(self, priority: int) -> bool:
         """Return whether any class has a lower priority."""
         return self._min_priority < priority
 
-    def amounts(self, index: int) -> tuple[Ints, Ints]:
+    def request_vectors(self, index: int) -> tuple[Ints, Ints]:
         """Return one class's rows of `requests` and `non_zero`."""
-        if index >= self._tabulated or self._requests.shape[1] < len(self.resources.names):
+        if index >= self._filled_rows or self._requests.shape[1] < len(self.resources.names):
             return self.requests[index], self.non_zero[index]
         return self._requests[index], self._non_zero[index]
 
@@ -193,12 +196,12 @@ class PodClasses:
         """Return the classes whose group is in a mask bool (G,): bool (C,)."""
         return groups[self.group]
 
-    def selected(self, selector: Selector, namespaces: Container[str], start: int = 0) -> list[int]:
+    def matching_indexes(self, selector: Selector, namespaces: Container[str], start: int = 0) -> list[int]:
         """Return the indexes, from `start` on, of the classes that a selector matches in some namespaces."""
         candidates: range | list[int] = range(start, len(self._classes))
         for requirement in selector.requirements:
             if requirement.operator == "In" and len(requirement.values) == 1 and len(candidates) > 1:
-                labeled = self._labeled(requirement.key, requirement.values[0])
+                labeled = self._indexes_with_label(requirement.key, requirement.values[0])
                 if len(labeled) - (first := bisect_left(labeled, start)) < len(candidates):
                     candidates = labeled[first:]
         if len(candidates) > _MAX_LOOP:
@@ -210,7 +213,7 @@ class PodClasses:
             if (pod := self._classes[index].pod).namespace in namespaces and selector.matches(pod.labels)
         ]
 
-    def _labeled(self, key: str, value: str) -> list[int]:
+    def _indexes_with_label(self, key: str, value: str) -> list[int]:
         indexed, by_value = self._by_label.get(key) or (0, {})
         if indexed < len(self._classes):
             for pod_class in self._classes[indexed:]:
@@ -218,9 +221,9 @@ class PodClasses:
             self._by_label[key] = len(self._classes), by_value
         return by_value.get(value) or []
 
-    def _complete(self) -> None:
+    def _update_columns(self) -> None:
         """Bring the columns up to date."""
-        if self._tabulated == (count := len(self._classes)):
+        if self._filled_rows == (count := len(self._classes)):
             return
         if count > len(self._group):
             for name in ("_requests", "_non_zero", "_group", "_template", "_priority", "_has_ports"):
@@ -228,22 +231,22 @@ class PodClasses:
                 setattr(
                     self, name, np.concatenate([column, np.zeros((count, *column.shape[1:]), column.dtype)])
                 )
-        for pod_class in self.since(self._tabulated):
+        for pod_class in self.since(self._filled_rows):
             index, demand = pod_class.index, pod_class.demand
             if pod_class.terms.has_affinity:
                 self._with_affinity.append(pod_class)
                 self._templates_with_affinity.add(pod_class.template)
-            if (first := self._first_with.setdefault(demand, index)) < index:
+            if (first := self._first_class_by_demand.setdefault(demand, index)) < index:
                 self._requests[index], self._non_zero[index] = self._requests[first], self._non_zero[first]
             else:
                 for name, amount in demand.requests.items():
                     if (resource := self.resources.column(name)) is not None:
-                        self._requests = widened(self._requests, resource + 1)
-                        self._requests[index, resource] = self.resources.cell(amount)
-                self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero)
+                        self._requests = pad_columns(self._requests, resource + 1)
+                        self._requests[index, resource] = self.resources.to_stored_amount(amount)
+                self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero_requests)
             self._group[index], self._template[index] = pod_class.group, pod_class.template
             self._priority[index], self._has_ports[index] = pod_class.priority, bool(demand.ports)
-        self._tabulated = count
+        self._filled_rows = count
 
 
 def is_equivalent(pod: AdmittedPod, other: AdmittedPod) -> bool:
@@ -263,8 +266,8 @@ def saturated_sum(amounts: Ints) -> list[int]:
 def _status_key(pod: AdmittedPod) -> bytes:
     """Encode the resize and ResourceClaim status fields that affect scheduling. Empty for most pods."""
     status, resize = pod.status, resize_key(pod)
-    claims = bool(pod.spec.resource_claims) or status.extended_resource_claim_status is not None
-    if not (resize or claims):
+    has_claims = bool(pod.spec.resource_claims) or status.extended_resource_claim_status is not None
+    if not (resize or has_claims):
         return b""
-    names = (status.resource_claim_statuses, status.extended_resource_claim_status)
-    return msgspec.msgpack.encode((resize, names if claims else None))
+    claim_statuses = (status.resource_claim_statuses, status.extended_resource_claim_status)
+    return msgspec.msgpack.encode((resize, claim_statuses if has_claims else None))

@@ -10,57 +10,64 @@ import numpy.typing as npt
 
 Ints = npt.NDArray[np.int64]
 
-_MOST_LATE: Final = 4096
-_MANY: Final = 64
+_MAX_UNSORTED_PODS: Final = 4096
+_FULL_SCAN_THRESHOLD: Final = 64
 
 
 class PodsByTemplate:
     """Pod ids sorted by template, plus a small index of recently added or changed pods."""
 
     def __init__(self) -> None:
-        self._order: Ints = np.zeros(0, np.int64)
-        self._begins: Ints = np.zeros(1, np.int64)
-        self._indexed = self._late_count = 0
-        self._late: dict[int, set[int]] = {}
+        self._sorted_pods: Ints = np.zeros(0, np.int64)
+        self._template_offsets: Ints = np.zeros(1, np.int64)
+        self._indexed_count = self._unsorted_count = 0
+        self._unsorted_pods: dict[int, set[int]] = {}
         self._changed: list[int] = []
 
-    def change(self, pod: int) -> None:
+    def mark_changed(self, pod: int) -> None:
         """Record that a pod's template changed."""
         self._changed.append(pod)
 
-    def keep(self, pods: int) -> None:
-        """Truncate the index to the first `pods` pods."""
-        self._indexed = min(self._indexed, pods)
+    def truncate(self, pod_count: int) -> None:
+        """Truncate the index to the first `pod_count` pods."""
+        self._indexed_count = min(self._indexed_count, pod_count)
 
-    def of(self, templates: Sequence[int], template: Ints, pod_class: Ints) -> Ints:
+    def candidate_pods(self, templates: Sequence[int], template_by_class: Ints, pod_class: Ints) -> Ints:
         """Return a superset of the pods with these templates, as distinct ids, int64 (k,).
 
         Args:
             templates: The template indices to look up.
-            template: int64 (C,), the template of each class.
+            template_by_class: int64 (C,), the template of each class.
             pod_class: int64 (P,), the class of each pod.
         """
-        if len(templates) > _MANY:
+        if len(templates) > _FULL_SCAN_THRESHOLD:
             return np.arange(len(pod_class))
-        size = len(pod_class)
-        self._late_count += size - self._indexed + len(self._changed)
-        if self._late_count > _MOST_LATE:
-            self._sort(template[pod_class])
-        for pod in (*self._changed, *range(self._indexed, size)):
-            if pod < size:
-                self._late.setdefault(template.item(pod_class.item(pod)), set()).add(pod)
-        self._indexed, self._changed = size, []
+        pod_count = len(pod_class)
+        self._unsorted_count += pod_count - self._indexed_count + len(self._changed)
+        if self._unsorted_count > _MAX_UNSORTED_PODS:
+            self._sort(template_by_class[pod_class])
+        for pod in (*self._changed, *range(self._indexed_count, pod_count)):
+            if pod < pod_count:
+                self._unsorted_pods.setdefault(template_by_class.item(pod_class.item(pod)), set()).add(pod)
+        self._indexed_count, self._changed = pod_count, []
         pods: set[int] = set()
-        for wanted in templates:
-            if wanted < len(self._begins) - 1:
-                begin, end = self._begins[wanted : wanted + 2].tolist()
-                if end - begin > _MANY + size // _MANY:  # one array operation over all pods is faster
-                    return np.arange(size)
-                pods.update(self._order[begin:end].tolist())
-            pods.update(self._late.get(wanted, ()))
-        return np.array([pod for pod in pods if pod < size], np.int64)
+        for template_index in templates:
+            if template_index < len(self._template_offsets) - 1:
+                begin, end = self._template_offsets[template_index : template_index + 2].tolist()
+                if (
+                    end - begin > _FULL_SCAN_THRESHOLD + pod_count // _FULL_SCAN_THRESHOLD
+                ):  # one array operation over all pods is faster
+                    return np.arange(pod_count)
+                pods.update(self._sorted_pods[begin:end].tolist())
+            pods.update(self._unsorted_pods.get(template_index, ()))
+        return np.array([pod for pod in pods if pod < pod_count], np.int64)
 
     def _sort(self, template: Ints) -> None:
-        self._order = np.argsort(template, kind="stable")
-        self._begins = np.append(0, np.cumsum(np.bincount(template)))
-        self._indexed, self._changed, self._late, self._late_count = len(template), [], {}, 0
+        self._sorted_pods = np.argsort(template, kind="stable")
+        self._template_offsets = np.append(0, np.cumsum(np.bincount(template)))
+        self._indexed_count, self._changed, self._unsorted_pods, self._unsorted_count = (
+            len(template),
+            [],
+            {},
+            0,
+        )

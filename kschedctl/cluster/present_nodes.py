@@ -16,29 +16,29 @@ class PresentNodes(Struct, frozen=True, eq=False):
     Attributes:
         mask: bool (N,), the present rows.
         order: int64 (n,), those rows in snapshot order.
-        all: Whether every row is present.
+        has_all_rows: Whether every row is present.
     """
 
     mask: Mask
     order: Ints
-    all: bool
+    has_all_rows: bool
 
     @classmethod
-    def whole(cls, count: int) -> PresentNodes:
+    def all_rows(cls, count: int) -> PresentNodes:
         """Return all of N rows; rows are in snapshot order."""
-        return cls(np.ones(count, bool), np.arange(count), all=True)
+        return cls(np.ones(count, bool), np.arange(count), has_all_rows=True)
 
     @classmethod
-    def those_of(cls, mask: Mask, addition: Ints, zones: Ints) -> PresentNodes:
+    def from_mask(cls, mask: Mask, insertion_order: Ints, zones: Ints) -> PresentNodes:
         """Some of the rows, in the order that a snapshot of these nodes alone would have.
 
         Args:
             mask: bool (N,), the present rows.
-            addition: int64 (N,), rows in order of addition.
+            insertion_order: int64 (N,), rows in order of addition.
             zones: int64 (N,), the zone of each row as a number.
         """
-        rows = addition[mask[addition]]
-        return cls(mask, rows[_round_robin(zones[rows])], all=bool(mask.all()))
+        rows = insertion_order[mask[insertion_order]]
+        return cls(mask, rows[_round_robin(zones[rows])], has_all_rows=bool(mask.all()))
 
     @property
     def count(self) -> int:
@@ -51,9 +51,9 @@ def _round_robin(zones: Ints) -> Ints:
 
     Zones follow in order of first appearance.
     """
-    _, first, zone = np.unique(zones, return_index=True, return_inverse=True)
+    _, first_in_zone, zone = np.unique(zones, return_index=True, return_inverse=True)
     by_zone = np.argsort(zone, kind="stable")
     starts = np.cumsum(np.bincount(zone)) - np.bincount(zone)
-    turn = np.empty(len(zones), np.int64)
-    turn[by_zone] = np.arange(len(zones)) - starts[zone[by_zone]]
-    return np.lexsort((first[zone], turn))
+    position_in_zone = np.empty(len(zones), np.int64)
+    position_in_zone[by_zone] = np.arange(len(zones)) - starts[zone[by_zone]]
+    return np.lexsort((first_in_zone[zone], position_in_zone))

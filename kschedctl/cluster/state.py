@@ -10,38 +10,38 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.change_log import PodMove, pod_moves
-from kschedctl.cluster.counts import PodSums
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.change_log import PodMove, new_pod_move_log
 from kschedctl.cluster.images import ImageSpread
-from kschedctl.cluster.journal import Journal, Mark
-from kschedctl.cluster.nodes import NodeTable
+from kschedctl.cluster.node_table import NodeTable
+from kschedctl.cluster.node_usage import NodeUsage
 from kschedctl.cluster.nominations import Nominations
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.cluster.pod_classes import PodClasses
-from kschedctl.cluster.pods import PodRecord, PodTable
+from kschedctl.cluster.pod_counts import PodCountCache
+from kschedctl.cluster.pod_table import PodRecord, PodTable
 from kschedctl.cluster.present_nodes import PresentNodes
-from kschedctl.cluster.resources import ResourceIndex
-from kschedctl.cluster.store import ObjectStore
-from kschedctl.cluster.usage import Usage
+from kschedctl.cluster.resource_index import ResourceIndex
+from kschedctl.cluster.undo_journal import Journal, Mark
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 
 E = TypeVar("E")
 
 
-class Unlisted(Struct):
+class OverlookedAffinityPods(Struct):
     """Pods whose affinity terms kube-scheduler 1.36 overlooks during a pod group's cycle.
 
     It lists the nodes that have pods with affinity terms at the start of the cycle, and does not update the
     lists as it places group members.
 
     Attributes:
-        terms: Ids of pods with any inter-pod affinity term whose nodes are missing from the list.
-        anti: The same for the list of nodes with required anti-affinity.
+        with_affinity: Ids of pods with any inter-pod affinity term whose nodes are missing from the list.
+        with_required_anti_affinity: The same for the list of nodes with required anti-affinity.
     """
 
-    terms: set[int] = field(default_factory=set)
-    anti: set[int] = field(default_factory=set)
+    with_affinity: set[int] = field(default_factory=set)
+    with_required_anti_affinity: set[int] = field(default_factory=set)
 
 
 class ClusterState:
@@ -60,7 +60,7 @@ class ClusterState:
         counts: Per-node pod counts shared by several plugins.
         nominations: The ids of nominated pods by node name.
         in_flight: Ids of the pods being scheduled together. Their nominations do not reserve capacity.
-        unlisted: Pods whose affinity terms plugins overlook; see `Unlisted`.
+        unlisted: Pods whose affinity terms plugins overlook; see `OverlookedAffinityPods`.
         next_start: Where the next node search begins (upstream `nextStartNodeIndex`).
         copied_labels: Node labels that are copied to a pod when it is bound.
         looked_at: When this state was captured, in nanoseconds since 1970, or None if unknown.
@@ -88,37 +88,37 @@ class ClusterState:
             schedulers: The `schedulerName`s whose pods are queued, or None for all.
             gated_are_nominated: Whether to honor the nomination of a pod with scheduling gates.
         """
-        self._schedulers = schedulers
+        self._scheduler_names = schedulers
         self._gated_are_nominated = gated_are_nominated
         self.pods = PodTable(PodClasses() if classes is None else classes, pods)
         self._resources = self.pods.classes.resources
         self.nodes = NodeTable(nodes, self._resources)
-        self.present = PresentNodes.whole(self.nodes.count)
+        self.present = PresentNodes.all_rows(self.nodes.count)
         self.objects = objects
         self.journal = Journal()
-        self.changes = pod_moves(self.nodes.count)
+        self.changes = new_pod_move_log(self.nodes.count)
         self.nominations = Nominations(self.journal, self.nodes.count)
-        self._place_as_loaded()
+        self._assign_loaded_pods()
         self.in_flight: frozenset[int] = frozenset()
-        self.unlisted = Unlisted()
+        self.unlisted = OverlookedAffinityPods()
         self.next_start = 0
         self.copied_labels: tuple[str, ...] = ()
         self._last_bound: tuple[ObjectMeta, Mapping[str, str], ObjectMeta] | None = None
         self.looked_at: int | None = None
-        self.counts = PodSums(self)
+        self.counts = PodCountCache(self)
         self._extensions: dict[type[object], object] = {}
-        self._on_removal: list[Callable[[PodRecord], None]] = []
-        self.usage = Usage(self.nodes.count, self.pods)
+        self._removal_listeners: list[Callable[[PodRecord], None]] = []
+        self.usage = NodeUsage(self.nodes.count, self.pods)
 
-    def _place_as_loaded(self) -> None:
+    def _assign_loaded_pods(self) -> None:
         """Assign pods by `spec.nodeName`, and nominate pending pods by `status.nominatedNodeName`."""
         row_of = self.nodes.row_of
         self.pods.node[:] = [row_of.get(record.pod.node_name, -1) for record in self.pods.records]
         for record in self.pods.records:
             if record.pod.status.nominated_node_name:
-                self._nominate_as_written(record)
+                self._nominate_from_status(record)
 
-    def _nominate_as_written(self, record: PodRecord) -> None:
+    def _nominate_from_status(self, record: PodRecord) -> None:
         """Record a pod's `status.nominatedNodeName` if kube-scheduler would.
 
         It ignores bound pods, other schedulers' pods and, in some versions, pods with scheduling gates.
@@ -126,11 +126,11 @@ class ClusterState:
         pod = record.pod
         gated = pod.spec.scheduling_gates and not self._gated_are_nominated
         if pod.nominated_node_name and self.queues(record) and not gated and not pod.node_name:
-            self.nominations.enter(record, pod.nominated_node_name)
+            self.nominations.add_nominated_pod(record, pod.nominated_node_name)
 
     def queues(self, pod: PodRecord) -> bool:
         """Return whether a profile of this configuration handles the pod's `schedulerName`."""
-        return self._schedulers is None or pod.pod.spec.scheduler_name in self._schedulers
+        return self._scheduler_names is None or pod.pod.spec.scheduler_name in self._scheduler_names
 
     @property
     def resources(self) -> ResourceIndex:
@@ -142,10 +142,10 @@ class ClusterState:
 
         Its changes are recorded in the journal like all others.
         """
-        found = self._extensions.get(kind)
-        if found is None:
-            found = self._extensions[kind] = make(self)
-        return found  # type: ignore[return-value]
+        instance = self._extensions.get(kind)
+        if instance is None:
+            instance = self._extensions[kind] = make(self)
+        return instance  # type: ignore[return-value]
 
     def known_extension(self, kind: type[E]) -> E | None:
         """Return an extension only if it has already been created."""
@@ -153,7 +153,7 @@ class ClusterState:
 
     def on_removal(self, listener: Callable[[PodRecord], None]) -> None:
         """Register a callback for pods deleted from a node. It must journal its own changes."""
-        self._on_removal.append(listener)
+        self._removal_listeners.append(listener)
 
     def add_pod(self, pod: AdmittedPod) -> PodRecord:
         """Add a pod that is neither assigned nor nominated, and so is invisible to plugins.
@@ -161,13 +161,13 @@ class ClusterState:
         Undo removes its row, so the record is valid only inside the current fork.
         """
         record = self.pods.add(pod)
-        self.journal.record(self.pods.drop_last, seen=False)
+        self.journal.record(self.pods.drop_last, visible_to_plugins=False)
         return record
 
     def add_pending(self, pod: AdmittedPod) -> PodRecord:
         """Add a queued pod and record its nomination, if any."""
         record = self.add_pod(pod)
-        self._nominate_as_written(record)
+        self._nominate_from_status(record)
         return record
 
     def assume(self, pod: int, row: int) -> None:
@@ -177,17 +177,17 @@ class ClusterState:
         """
         assert self.pods.node[pod] < 0, "the pod is already assigned to a node"
         self.drop_nomination(pod)
-        before = self.pods.records[pod]
-        self._copy_labels(before, row)
-        self._place(before, row)
+        record = self.pods.records[pod]
+        self._copy_labels(record, row)
+        self._assign(record, row)
 
-    def _place(self, before: PodRecord, row: int) -> None:
-        pod = before.id
-        busy = self._ports_busy(pod, row)
+    def _assign(self, record: PodRecord, row: int) -> None:
+        pod = record.id
+        ports_in_use = self._ports_in_use(pod, row)
         self.pods.node[pod] = row
         self.usage.add(pod, row)
-        self.changes.append(self._change(row, pod, 1))
-        self.journal.record(lambda: self._unassume(before, row, busy))
+        self.changes.append(self._pod_move(row, pod, 1))
+        self.journal.record(lambda: self._undo_assume(record, row, ports_in_use))
 
     def assume_copies(self, pods: Sequence[int], copies: Sequence[AdmittedPod]) -> None:
         """Add and assume copies of pods on the same node. Equivalent to `add_pod` and `assume` for each.
@@ -201,29 +201,29 @@ class ClusterState:
         (row,) = {int(self.pods.node[pod]) for pod in pods}
         assert row >= 0, "the pods are not assigned to a node"
         assert len(copies) % len(pods) == 0, "len(copies) must be a multiple of len(pods)"
-        rounds, first = len(copies) // len(pods), len(self.pods)
-        classes = [self.pods.records[pod].pod_class for pod in pods] * rounds
+        copies_per_pod, first_id = len(copies) // len(pods), len(self.pods)
+        classes = [self.pods.records[pod].pod_class for pod in pods] * copies_per_pod
         records = self.pods.add_all(copies, classes)
-        self.pods.node[first:] = row
-        self.usage.add_equal(pods, rounds, row, first)
+        self.pods.node[first_id:] = row
+        self.usage.add_copies(pods, copies_per_pod, row, first_id)
         self.changes.extend(PodMove(row, record, 1) for record in records)
-        self.journal.record(lambda: self._drop_copies(pods, rounds, row))
+        self.journal.record(lambda: self._drop_copies(pods, copies_per_pod, row))
 
-    def _drop_copies(self, pods: Sequence[int], rounds: int, row: int) -> None:
-        count = rounds * len(pods)
-        gone = self.pods.records[len(self.pods) - count :]
-        self.usage.take_off_equal(pods, rounds, row)
+    def _drop_copies(self, pods: Sequence[int], copies_per_pod: int, row: int) -> None:
+        count = copies_per_pod * len(pods)
+        dropped = self.pods.records[len(self.pods) - count :]
+        self.usage.undo_add_copies(pods, copies_per_pod, row)
         self.pods.node[len(self.pods) - count :] = -1
-        self.changes.extend(PodMove(row, record, -1) for record in gone)
+        self.changes.extend(PodMove(row, record, -1) for record in dropped)
         self.pods.drop_last(count)
 
-    def _unassume(self, before: PodRecord, row: int, busy: list[bool]) -> None:
-        pod = before.id
-        self.usage.take_off(pod, row)
+    def _undo_assume(self, record: PodRecord, row: int, ports_in_use: list[bool]) -> None:
+        pod = record.id
+        self.usage.undo_add(pod, row)
         self.pods.node[pod] = -1
-        self._restore_ports(pod, row, busy)
-        self.changes.append(self._change(row, pod, -1))
-        self.pods.exchange(before)
+        self._restore_ports(pod, row, ports_in_use)
+        self.changes.append(self._pod_move(row, pod, -1))
+        self.pods.replace_record(record)
 
     def bound_metadata(self, metadata: ObjectMeta, row: int) -> ObjectMeta:
         """Add a node's `copied_labels` to a pod's metadata, as the PodTopologyLabels admission plugin does."""
@@ -241,36 +241,36 @@ class ClusterState:
             self.copied_labels
             and (metadata := self.bound_metadata(pod.pod.metadata, row)) is not pod.pod.metadata
         ):
-            labelled = replace(pod.pod, metadata=metadata)
-            pod_class = self.pods.classes.relabelled(pod.pod_class, labelled)
-            self.pods.exchange(PodRecord(pod.id, labelled, pod_class))
+            labeled_pod = replace(pod.pod, metadata=metadata)
+            pod_class = self.pods.classes.classify_relabeled(pod.pod_class, labeled_pod)
+            self.pods.replace_record(PodRecord(pod.id, labeled_pod, pod_class))
 
     def count_anew(self, pod: int, version: AdmittedPod) -> None:
         """Update the status of the pod most recently added to a node, and recompute its resource usage."""
         row = int(self.pods.node[pod])
-        before = self.pods.records[pod]
-        self._exchange(row, PodRecord(pod, version, self.pods.classes.of(version)))
-        self.journal.record(lambda: self._exchange(row, before))
+        old_record = self.pods.records[pod]
+        self._replace_record_on_node(row, PodRecord(pod, version, self.pods.classes.classify(version)))
+        self.journal.record(lambda: self._replace_record_on_node(row, old_record))
 
-    def _exchange(self, row: int, record: PodRecord) -> None:
+    def _replace_record_on_node(self, row: int, record: PodRecord) -> None:
         pod = record.id
-        self.usage.take_off(pod, row)
-        self.changes.append(self._change(row, pod, -1))
-        self.pods.exchange(record)
+        self.usage.undo_add(pod, row)
+        self.changes.append(self._pod_move(row, pod, -1))
+        self.pods.replace_record(record)
         self.usage.add(pod, row)
-        self.changes.append(self._change(row, pod, 1))
+        self.changes.append(self._pod_move(row, pod, 1))
 
-    def _change(self, row: int, pod: int, sign: int) -> PodMove:
+    def _pod_move(self, row: int, pod: int, sign: int) -> PodMove:
         return PodMove(row, self.pods.records[pod], sign)
 
     def restate(self, pod: int, version: AdmittedPod) -> PodRecord:
         """Update a pod's status in place, keeping its id and list position."""
-        before = self.pods.records[pod].pod
-        self.journal.record(lambda: self._restore(pod, before))
-        return self.pods.restate(pod, version)
+        old_pod = self.pods.records[pod].pod
+        self.journal.record(lambda: self._restore_status(pod, old_pod))
+        return self.pods.update_status(pod, version)
 
-    def _restore(self, pod: int, version: AdmittedPod) -> None:
-        self.pods.restate(pod, version)
+    def _restore_status(self, pod: int, old_pod: AdmittedPod) -> None:
+        self.pods.update_status(pod, old_pod)
 
     def replace(self, pod: int, version: AdmittedPod) -> PodRecord:
         """Replace a pod with a new record, which goes to the end of its node's pod list.
@@ -279,10 +279,10 @@ class ClusterState:
         """
         row = int(self.pods.node[pod])
         record = self.pods.add(version, self.pods.records[pod])
-        self.journal.record(self.pods.drop_last, seen=False)
+        self.journal.record(self.pods.drop_last, visible_to_plugins=False)
         if row >= 0:
             self.remove(pod, for_good=False)
-            self._place(record, row)
+            self._assign(record, row)
         return record
 
     def remove(self, pod: int, *, for_good: bool = True) -> None:
@@ -292,32 +292,34 @@ class ClusterState:
         """
         row = int(self.pods.node[pod])
         assert row >= 0, "the pod is not assigned to a node"
-        busy = self._ports_busy(pod, row)
-        place = self.usage.remove(pod, row)
+        ports_in_use = self._ports_in_use(pod, row)
+        position = self.usage.remove(pod, row)
         self.pods.node[pod] = -1
-        self.changes.append(self._change(row, pod, -1))
-        self.journal.record(lambda: self._unremove(pod, row, place, busy))
-        for listener in self._on_removal if for_good else ():
+        self.changes.append(self._pod_move(row, pod, -1))
+        self.journal.record(lambda: self._undo_remove(pod, row, position, ports_in_use))
+        for listener in self._removal_listeners if for_good else ():
             listener(self.pods.records[pod])
 
-    def _unremove(self, pod: int, row: int, place: int, busy: list[bool]) -> None:
-        self.usage.put_back(pod, row, place)
+    def _undo_remove(self, pod: int, row: int, position: int, ports_in_use: list[bool]) -> None:
+        self.usage.undo_remove(pod, row, position)
         self.pods.node[pod] = row
-        self._restore_ports(pod, row, busy)
-        self.changes.append(self._change(row, pod, 1))
+        self._restore_ports(pod, row, ports_in_use)
+        self.changes.append(self._pod_move(row, pod, 1))
 
-    def _ports_busy(self, pod: int, row: int) -> list[bool]:
+    def _ports_in_use(self, pod: int, row: int) -> list[bool]:
         """Return which of the pod's host ports are in use. Undo needs this because port sets have no owners."""
         ports = self.pods.records[pod].pod_class.demand.ports
         return [bool(self.usage.ports.column(port)[row]) for port in ports] if ports else []
 
-    def _restore_ports(self, pod: int, row: int, busy: list[bool]) -> None:
-        for port, was in zip(self.pods.records[pod].pod_class.ports, busy, strict=True) if busy else ():
-            self.usage.ports.column(port)[row] = was
+    def _restore_ports(self, pod: int, row: int, ports_in_use: list[bool]) -> None:
+        for port, was_in_use in (
+            zip(self.pods.records[pod].pod_class.ports, ports_in_use, strict=True) if ports_in_use else ()
+        ):
+            self.usage.ports.column(port)[row] = was_in_use
 
     def nodes_by_addition(self) -> list[Node]:
         """Return the present nodes in the order they were added, as `set_nodes` expects."""
-        return [self.nodes.objects[row] for row in self.nodes.addition if self.present.mask[row]]
+        return [self.nodes.objects[row] for row in self.nodes.insertion_order if self.present.mask[row]]
 
     def row_of(self, node: str) -> int | None:
         """Return a node's row, or None if the node does not exist or was removed."""
@@ -330,15 +332,15 @@ class ClusterState:
         Only `present` changes, so per-row caches stay valid. Plugins still evaluate the removed rows, but
         those results are ignored.
         """
-        before, start = self.present, self.next_start
+        old_present, old_start = self.present, self.next_start
         assert not any(self.usage.pods[row] for row in rows), "cannot remove a node that still has pods"
-        mask = before.mask.copy()
+        mask = old_present.mask.copy()
         mask[list(rows)] = False
-        self.present = PresentNodes.those_of(mask, np.array(self.nodes.addition), self.nodes.zones)
-        self.next_start = start % max(self.present.count, 1)
+        self.present = PresentNodes.from_mask(mask, np.array(self.nodes.insertion_order), self.nodes.zones)
+        self.next_start = old_start % max(self.present.count, 1)
 
         def undo() -> None:
-            self.present, self.next_start = before, start
+            self.present, self.next_start = old_present, old_start
 
         self.journal.record(undo)
 
@@ -355,7 +357,9 @@ class ClusterState:
         table, zones, present = self.nodes, self.nodes.zones, self.present
         self.nodes = table.patched({table.row_of[node.name]: node for node in nodes})
         if reorder and self.nodes.zones is not zones:
-            self.present = PresentNodes.those_of(present.mask, np.array(table.addition), self.nodes.zones)
+            self.present = PresentNodes.from_mask(
+                present.mask, np.array(table.insertion_order), self.nodes.zones
+            )
 
         def undo() -> None:
             self.nodes, self.present = table, present
@@ -365,9 +369,9 @@ class ClusterState:
     def see_images(self, images: Mapping[str, ImageSpread]) -> None:
         """Override the images that nodes report, to reproduce stale entries in the scheduler's cache."""
         table = self.nodes
-        if not images and table.images is table.own_images:
+        if not images and table.images is table.reported_images:
             return
-        self.nodes = table.seeing(images)
+        self.nodes = table.with_image_overrides(images)
 
         def undo() -> None:
             self.nodes = table
@@ -380,16 +384,16 @@ class ClusterState:
         Extensions and pod counts are rebuilt, unless `keep_derived` says that they already reflect the
         change.
         """
-        before, derived, listeners = self.objects, self._extensions, self._on_removal
-        sums = self.counts
+        old_objects, old_extensions, listeners = self.objects, self._extensions, self._removal_listeners
+        old_counts = self.counts
         self.objects = objects
         if not keep_derived:
-            self._extensions, self._on_removal = {}, []
-            self.counts = PodSums(self)  # counts may depend on namespace labels
+            self._extensions, self._removal_listeners = {}, []
+            self.counts = PodCountCache(self)  # counts may depend on namespace labels
 
         def undo() -> None:
-            self.objects, self._extensions, self._on_removal = before, derived, listeners
-            self.counts = sums
+            self.objects, self._extensions, self._removal_listeners = old_objects, old_extensions, listeners
+            self.counts = old_counts
 
         self.journal.record(undo)
 
@@ -403,53 +407,55 @@ class ClusterState:
             nodes: Admitted nodes in the order they were added.
             order: Node names in snapshot order, or None to derive the order from `nodes`.
         """
-        table, usage, start, present = self.nodes, self.usage, self.next_start, self.present
-        node, place = self.pods.node.copy(), self.pods.place.copy()
+        table, usage, old_start, present = self.nodes, self.usage, self.next_start, self.present
+        old_pod_rows, old_positions = self.pods.node.copy(), self.pods.place.copy()
         self.nodes = NodeTable(nodes, self._resources, table, order)
-        self.changes = pod_moves(self.nodes.count)
-        self.present = PresentNodes.whole(self.nodes.count)
-        before = np.fromiter((table.row_of.get(name, -1) for name in self.nodes.names), np.int64)
-        after = np.fromiter((self.nodes.row_of.get(name, -1) for name in table.names), np.int64)
-        self.usage = usage.rearranged(before)
-        self.pods.node[:] = np.append(after, -1)[node]
-        self.next_start = start % max(self.nodes.count, 1)
+        self.changes = new_pod_move_log(self.nodes.count)
+        self.present = PresentNodes.all_rows(self.nodes.count)
+        old_rows = np.fromiter((table.row_of.get(name, -1) for name in self.nodes.names), np.int64)
+        new_rows = np.fromiter((self.nodes.row_of.get(name, -1) for name in table.names), np.int64)
+        self.usage = usage.rearranged(old_rows)
+        self.pods.node[:] = np.append(new_rows, -1)[old_pod_rows]
+        self.next_start = old_start % max(self.nodes.count, 1)
 
         def undo() -> None:
             # Start a new log so that caches built in the meantime are not mistaken for current.
-            self.nodes, self.changes, self.present = table, pod_moves(table.count), present
-            self.usage, self.next_start = usage, start
-            self.pods.node[: len(node)] = node
-            self.pods.place[: len(place)] = place
+            self.nodes, self.changes, self.present = table, new_pod_move_log(table.count), present
+            self.usage, self.next_start = usage, old_start
+            self.pods.node[: len(old_pod_rows)] = old_pod_rows
+            self.pods.place[: len(old_positions)] = old_positions
 
         self.journal.record(undo)
 
     def nominate(self, pod: int, node: str) -> None:
         """Nominate a pod to a node, replacing any earlier nomination."""
         self.drop_nomination(pod)
-        self.nominations.enter(self.pods.records[pod], node)
+        self.nominations.add_nominated_pod(self.pods.records[pod], node)
 
     def drop_nomination(self, pod: int) -> None:
         """Clear a pod's nomination, if it has one."""
-        self.nominations.drop(self.pods.records[pod])
+        self.nominations.delete_nominated_pod_if_exists(self.pods.records[pod])
 
     def nominated_node(self, pod: int) -> str:
         """Return the pod's nominated node as other pods' cycles see it, or an empty string."""
-        return self.nominations.node_of(pod)
+        return self.nominations.nominated_node(pod)
 
     def node_to_try_first(self, record: PodRecord) -> str:
         """Return the nominated node to try first in the pod's own cycle, or an empty string.
 
         A pod that is not queued falls back on its `status.nominatedNodeName`, which other pods do not see.
         """
-        stated = record.pod.nominated_node_name
-        return self.nominated_node(record.id) or ("" if self.nominations.was_cleared(record.id) else stated)
+        node_in_status = record.pod.nominated_node_name
+        return self.nominated_node(record.id) or (
+            "" if self.nominations.was_cleared(record.id) else node_in_status
+        )
 
     def advance_start(self, examined: int, among: int | None = None) -> None:
         """Advance the next search's start by `examined`, modulo `among` (by default, the node count)."""
-        before = self.next_start
-        self.next_start = (before + examined) % max(self.present.count if among is None else among, 1)
-        if self.next_start != before:
-            self.journal.record(lambda: setattr(self, "next_start", before), seen=False)
+        old_start = self.next_start
+        self.next_start = (old_start + examined) % max(self.present.count if among is None else among, 1)
+        if self.next_start != old_start:
+            self.journal.record(lambda: setattr(self, "next_start", old_start), visible_to_plugins=False)
 
     @contextmanager
     def fork(self) -> Iterator[None]:

@@ -9,16 +9,18 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.conformance.extender_script import ExtenderScript
-from kschedctl.extenders.call import ExtenderVerb
+from kschedctl.conformance.scripted_extender import ScriptedExtender
+from kschedctl.extenders.transport import ExtenderVerb
 from kschedctl.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.decision import Decision
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduling.schedule_one import Scheduler
 
-_REAL = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, preemption=False)
+_REAL_CYCLE_OPTIONS = SchedulingOptions(
+    tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, preemption=False
+)
 
 
 class ExtenderScheduler(Scheduler):
@@ -26,7 +28,7 @@ class ExtenderScheduler(Scheduler):
 
     Args:
         configuration: A configuration with extenders.
-        real: The same configuration, set to score every node.
+        real_cycle_configuration: The same configuration, set to score every node.
         options: The options of the golden files.
         script: Answers the calls and logs those that the recordings contain.
     """
@@ -34,20 +36,22 @@ class ExtenderScheduler(Scheduler):
     def __init__(
         self,
         configuration: SchedulerConfiguration,
-        real: SchedulerConfiguration,
+        real_cycle_configuration: SchedulerConfiguration,
         options: SchedulingOptions,
-        script: ExtenderScript,
+        script: ScriptedExtender,
     ) -> None:
         super().__init__(configuration, replace(options, reuse=False), transport=script)
         self._script = script
-        self._real = Scheduler(real, _REAL, transport=script)
+        self._real_cycle_scheduler = Scheduler(
+            real_cycle_configuration, _REAL_CYCLE_OPTIONS, transport=script
+        )
 
     def decide(self, pod: PodRecord, cluster: ClusterState, **rules: Any) -> Decision:
         """Run both passes, keeping the search start index from the real cycle."""
-        with self._script.keeping(ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE):
-            self._real.decide(pod, cluster, **rules)
+        with self._script.logging_verbs(ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE):
+            self._real_cycle_scheduler.decide(pod, cluster, **rules)
         start = cluster.next_start
-        with self._script.keeping(ExtenderVerb.PREEMPT):
+        with self._script.logging_verbs(ExtenderVerb.PREEMPT):
             decision = super().decide(pod, cluster, **rules)
         cluster.next_start = start
         return decision
@@ -55,7 +59,7 @@ class ExtenderScheduler(Scheduler):
     def bind(self, decision: Decision) -> str | None:
         """Bind through the first extender that has a bind verb. Return its error, or None on success."""
         assert decision.selected_node is not None
-        for client in self.extenders.interested(decision.pod.pod):
+        for client in self.extenders.interested_clients(decision.pod.pod):
             if client.extender.bind_verb:
                 error = self._script.bind(client.extender, decision.pod.full_name, decision.selected_node)
                 if error is None or not client.extender.ignorable:

@@ -16,9 +16,9 @@ from kschedctl.conformance.scenario import GoldenCase, parse_cases, read_cases
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.sources.content import STDIN
 
-SHIPPED: Final = Path(__file__).parent / "golden"
+BUNDLED_GOLDEN_DIR: Final = Path(__file__).parent / "golden"
 """The golden cases of kube-scheduler that come with the program."""
-SHIPPED_KARPENTER: Final = Path(__file__).parent / "karpenter.jsonl.gz"
+BUNDLED_KARPENTER_CASES: Final = Path(__file__).parent / "karpenter.jsonl.gz"
 
 _SUFFIXES: Final = (".jsonl.gz", ".jsonl")
 _GZIP_MAGIC: Final = b"\x1f\x8b"
@@ -46,19 +46,19 @@ class GoldenFile(Struct, frozen=True):
             return read_cases(self.path)
         if stdin is None:
             raise UsageError(f"cannot read {STDIN}: standard input is not available")
-        return _from_stream(stdin)
+        return _cases_from_stream(stdin)
 
 
 def golden_files(paths: Sequence[str]) -> list[GoldenFile]:
-    """Expand files, directories (recursively, by name) and `-`. With no paths, use `SHIPPED`.
+    """Expand files, directories (recursively, by name) and `-`. With no paths, use `BUNDLED_GOLDEN_DIR`.
 
     Raises:
         InputError: A path does not exist, or a directory contains no golden cases.
     """
-    return [file for path in (paths or (str(SHIPPED),)) for file in _expand(path)]
+    return [file for path in (paths or (str(BUNDLED_GOLDEN_DIR),)) for file in _expand_path(path)]
 
 
-def _expand(path: str) -> list[GoldenFile]:
+def _expand_path(path: str) -> list[GoldenFile]:
     if path == STDIN:
         return [GoldenFile("stdin", None)]
     root = Path(path)
@@ -70,24 +70,24 @@ def _expand(path: str) -> list[GoldenFile]:
         next(root.iterdir(), None)  # the recursive search skips unreadable directories
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", place=Place(file=path)) from error
-    found = sorted(file for suffix in _SUFFIXES for file in root.rglob(f"*{suffix}"))
-    if not found:
+    files = sorted(file for suffix in _SUFFIXES for file in root.rglob(f"*{suffix}"))
+    if not files:
         raise InputError(f"contains no golden cases (*{', *'.join(_SUFFIXES)})", place=Place(file=path))
-    return [GoldenFile(_stem(file.relative_to(root).as_posix()), file) for file in found]
+    return [GoldenFile(_stem(file.relative_to(root).as_posix()), file) for file in files]
 
 
 def _stem(name: str) -> str:
     return next((name.removesuffix(suffix) for suffix in _SUFFIXES if name.endswith(suffix)), name)
 
 
-def _from_stream(stream: BinaryIO) -> Iterator[GoldenCase]:
+def _cases_from_stream(stream: BinaryIO) -> Iterator[GoldenCase]:
     try:
-        yield from parse_cases(_unpacked(stream), "stdin")
+        yield from parse_cases(_decompressed(stream), "stdin")
     except (EOFError, gzip.BadGzipFile, zlib.error) as error:
         raise InputError("the gzip data is truncated or corrupt", place=Place(file="stdin")) from error
 
 
-def _unpacked(stream: BinaryIO) -> BinaryIO:
+def _decompressed(stream: BinaryIO) -> BinaryIO:
     """Wrap the stream in a streaming decompressor if it is gzipped."""
     buffered = io.BufferedReader(stream)  # type: ignore[type-var]
     if buffered.peek(2)[:2] == _GZIP_MAGIC:

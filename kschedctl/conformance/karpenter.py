@@ -7,17 +7,17 @@ from typing import Any, Final, Literal
 from msgspec import Struct, field
 
 from kschedctl.autoscaling.instance_types.model import InstanceType
-from kschedctl.autoscaling.karpenter.batch import is_provisionable
 from kschedctl.autoscaling.karpenter.cluster_view import state_nodes
-from kschedctl.autoscaling.karpenter.daemons import daemon_pods
+from kschedctl.autoscaling.karpenter.daemon_set_pods import daemon_pods
 from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
+from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
+from kschedctl.autoscaling.karpenter.node_claim_template import unusable_reason
+from kschedctl.autoscaling.karpenter.pod_batch import is_provisionable
 from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.autoscaling.karpenter.requirements import ValueSet
+from kschedctl.autoscaling.karpenter.resources import in_scheduler_units, sum_amounts
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
-from kschedctl.autoscaling.karpenter.templates import unusable_reason
-from kschedctl.autoscaling.karpenter.type_table import TypeTable
-from kschedctl.autoscaling.karpenter.usage import in_scheduler_units, total
-from kschedctl.cluster.start_times import start_of
+from kschedctl.cluster.start_times import parse_start_time
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
@@ -27,7 +27,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.store import Store
 
-_RECORDED_AT: Final = start_of("2026-01-02T00:00:00Z")
+_RECORDED_AT: Final = parse_start_time("2026-01-02T00:00:00Z")
 
 
 class RecordedSettings(KubeObject, frozen=True):
@@ -39,17 +39,21 @@ class RecordedSettings(KubeObject, frozen=True):
 
 
 class KarpenterScenario(Struct, frozen=True):
-    """The input of a recorded pass. `checked` lists the facts that are the same in every real run."""
+    """The input of a recorded pass. `stable_fact_keys` lists the facts that are the same in every real run."""
 
     objects: tuple[TopLevel, ...]
     instance_types: tuple[InstanceType, ...]
     settings: RecordedSettings
-    checked: tuple[tuple[str, str], ...] = ()
+    stable_fact_keys: tuple[tuple[str, str], ...] = ()
 
 
 def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     """Run one pass and return its result in the recorded format."""
-    api, table, recorded = Store(scenario.objects), TypeTable(scenario.instance_types), scenario.settings
+    api, table, recorded = (
+        Store(scenario.objects),
+        InstanceTypeTable(scenario.instance_types),
+        scenario.settings,
+    )
     settings = KarpenterSettings(
         ignore_preferences=recorded.preference_policy == "Ignore",
         relax_min_values=recorded.min_values_policy == "BestEffort",
@@ -66,8 +70,10 @@ def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     )
     provisioner.run()
     return {
-        "nodeClaims": [_node_claim(claim) for claim in provisioner.claims],
-        "existing": {h.state.name: [pod.full_name for pod in h.pods] for h in provisioner.existing if h.pods},
+        "nodeClaims": [_golden_node_claim(claim) for claim in provisioner.new_claims],
+        "existing": {
+            h.state.name: [pod.full_name for pod in h.pods] for h in provisioner.existing_nodes if h.pods
+        },
         "errors": {
             pod: {"reasons": sorted(set(map(str, steps)))} for pod, steps in provisioner.errors.items()
         },
@@ -84,15 +90,15 @@ def _is_usable(pool: NodePool) -> bool:
     )
 
 
-def _node_claim(claim: PlannedClaim) -> dict[str, Any]:
+def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
     offerings = claim.cheapest_offerings()
     names, cheapest = [claim.template.table.types[index].name for index, _ in offerings], offerings[0][1]
-    requests = total([claim.requested, claim.template.min_overhead(claim.options)])
+    requests = sum_amounts([claim.requested, claim.template.min_overhead(claim.options)])
     return {
         "nodePool": claim.template.pool.name,
         "pods": [pod.full_name for pod in claim.pods],
         "requirements": {
-            key: _requirement(values)
+            key: _golden_requirement(values)
             for key, values in sorted(claim.labels.requirements.items())
             if key not in (HOSTNAME, REGISTERED, INITIALIZED)
         },
@@ -107,7 +113,7 @@ def _node_claim(claim: PlannedClaim) -> dict[str, Any]:
     }
 
 
-def _requirement(values: ValueSet) -> dict[str, Any]:
+def _golden_requirement(values: ValueSet) -> dict[str, Any]:
     fields = {
         "values": sorted(values.values) or None,
         "gte": values.gte,

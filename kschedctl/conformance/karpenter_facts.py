@@ -16,9 +16,9 @@ PassFacts: TypeAlias = dict[tuple[str, str], Any]
 """Values by kind and subject. The subject is a pod, an `app` label with its namespace, or `all`."""
 
 
-def facts_of(objects: Sequence[TopLevel], result: Mapping[str, Any]) -> PassFacts:
+def extract_facts(objects: Sequence[TopLevel], result: Mapping[str, Any]) -> PassFacts:
     """Return the facts of a result in the recorded format."""
-    app_of = {
+    app_by_pod = {
         o.full_name: f"{o.namespace}/{o.metadata.labels.get('app', o.name)}"
         for o in objects
         if isinstance(o, Pod)
@@ -30,7 +30,7 @@ def facts_of(objects: Sequence[TopLevel], result: Mapping[str, Any]) -> PassFact
         for pod in pods:
             reported.append(pod)
             facts.update(((kind, pod), value) for kind, value in details.items())
-            app = app_of.get(pod, pod)
+            app = app_by_pod.get(pod, pod)
             per_app["appOutcomes", app][details["outcome"]] += 1
             if details["outcome"] in ("new", "existing"):
                 per_app["appPerNode", app][number] += 1
@@ -48,15 +48,17 @@ def facts_of(objects: Sequence[TopLevel], result: Mapping[str, Any]) -> PassFact
 def stable_facts(objects: Sequence[TopLevel], record: Mapping[str, Any]) -> PassFacts:
     """Return the expected facts that held in every recorded run."""
     varying = {(kind, subject) for kind, subjects in record.get("varies", {}).items() for subject in subjects}
-    variants = [facts_of(objects, variant) for variant in record.get("variants", ())]
+    variants = [extract_facts(objects, variant) for variant in record.get("variants", ())]
     return {
         key: value
-        for key, value in facts_of(objects, record["expected"]).items()
+        for key, value in extract_facts(objects, record["expected"]).items()
         if key not in varying and all(variant.get(key) == value for variant in variants)
     }
 
 
-def by_decision(keys: Iterable[tuple[str, str]], facts: PassFacts) -> dict[tuple[str, str], dict[str, Any]]:
+def group_by_decision(
+    keys: Iterable[tuple[str, str]], facts: PassFacts
+) -> dict[tuple[str, str], dict[str, Any]]:
     """Group some facts into what a report counts: one decision per pod, and one for the totals of the pass."""
     decisions: dict[tuple[str, str], dict[str, Any]] = defaultdict(dict)
     for kind, subject in keys:
@@ -88,9 +90,9 @@ def _outcomes(
         }
         is_decided = zones.get("operator") == "In" and len(zones["values"]) == 1
         yield claim["pods"], zones["values"][0] if is_decided else None, details
-    zone_of = {o.name: o.metadata.labels.get(ZONE) for o in objects if isinstance(o, Node | NodeClaim)}
+    zone_by_node = {o.name: o.metadata.labels.get(ZONE) for o in objects if isinstance(o, Node | NodeClaim)}
     for node, pods in result.get("existing", {}).items():
-        yield pods, zone_of.get(node), {"outcome": "existing", "node": node}
+        yield pods, zone_by_node.get(node), {"outcome": "existing", "node": node}
     for pod, error in result.get("errors", {}).items():
         yield [pod], None, {"outcome": "error", "reasons": sorted(set(error["reasons"]))}
     yield list(result.get("ignored", ())), None, {"outcome": "ignored"}

@@ -11,7 +11,7 @@ _Agreeing = Annotated[int, doc("Pods that are equal in every field.")]
 _Percent = Annotated[float, doc("Share of the pods that agree, in percent.")]
 _PreemptionOnly = Annotated[int, doc("Pods that differ only in preemption and its consequences.")]
 _Unsupported = Annotated[int, doc("Pods in cases that need a feature that kschedctl does not model.")]
-_Otherwise = Annotated[int, doc("Pods that differ in more than preemption.")]
+_OtherDifferences = Annotated[int, doc("Pods that differ in more than preemption.")]
 
 
 class CategoryCounts(ReportObject, frozen=True, kw_only=True):
@@ -23,7 +23,7 @@ class CategoryCounts(ReportObject, frozen=True, kw_only=True):
     percent: _Percent
     preemption_only: _PreemptionOnly
     unsupported: _Unsupported
-    otherwise: _Otherwise
+    otherwise: _OtherDifferences
 
 
 class CaseFailure(ReportObject, frozen=True, kw_only=True):
@@ -57,7 +57,7 @@ class ConformanceReport(ReportObject, frozen=True, kw_only=True):
     percent: _Percent
     preemption_only: _PreemptionOnly
     unsupported: _Unsupported
-    otherwise: _Otherwise
+    otherwise: _OtherDifferences
     categories: Annotated[list[CategoryCounts], doc("The counts of each file.")]
     fields: Annotated[dict[str, int], doc("Pod counts by first differing field.")]
     plugins: Annotated[dict[str, int], doc("Pod counts by the plugin whose result differs.")]

@@ -12,19 +12,19 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.autoscaling.instance_types.model import InstanceType
-from kschedctl.conformance.compare import OtherKey, check_shape, other_expectations
-from kschedctl.conformance.emit import Result
+from kschedctl.conformance.compare import ExpectationKey, check_shape, other_expectations
+from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.conformance.karpenter import KarpenterScenario, RecordedSettings
-from kschedctl.conformance.karpenter_facts import by_decision, stable_facts
-from kschedctl.conformance.timeline import TimeScenario, time_scenario
+from kschedctl.conformance.karpenter_facts import group_by_decision, stable_facts
+from kschedctl.conformance.timeline import TimelineScenario, parse_timeline_scenario
 from kschedctl.errors import InputError, Place, UnsupportedError
 from kschedctl.framework.versions import Version, parse_version
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
+from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.written import with_written
 from kschedctl.sources.content import Input
-from kschedctl.sources.foreign_json import json_value
+from kschedctl.sources.untrusted_json import parse_json
 
 _RECORDED_PATCHES: Final = {"1.34": "1.34.4", "1.35": "1.35.4", "1.36": "1.36.2", "1.37": "1.37.2"}
 """The releases that recorded the cases that name only a minor version."""
@@ -40,10 +40,10 @@ class GoldenScenario(Struct, frozen=True):
         config: A KubeSchedulerConfiguration, or None for the default.
         gates: Feature gates that differ from the defaults.
         version: The recorded kube-scheduler version.
-        sequence: Assume each scheduled pod before the next, instead of evaluating each against the same
+        is_sequential: Assume each scheduled pod before the next, instead of evaluating each against the same
             cluster.
-        native: Use the real cycle's sampling, node order and tie-breaking.
-        time: The timeline, or None if candidates are decided one by one.
+        uses_native_cycle: Use the real cycle's sampling, node order and tie-breaking.
+        timeline: The timeline, or None if candidates are decided one by one.
         extender_replies: The rules for extender responses.
     """
 
@@ -53,9 +53,9 @@ class GoldenScenario(Struct, frozen=True):
     config: Mapping[str, Any] | None
     gates: Mapping[str, bool]
     version: Version
-    sequence: bool
-    native: bool
-    time: TimeScenario | None = None
+    is_sequential: bool
+    uses_native_cycle: bool
+    timeline: TimelineScenario | None = None
     extender_replies: tuple[Mapping[str, Any], ...] = ()
 
 
@@ -66,16 +66,16 @@ class GoldenCase(Struct, frozen=True):
         name: The unique case name.
         scenario: The input, or None if it contains something that is not modeled.
         expected: One result per candidate, or None if there is nothing to compare.
-        others: Other expectations. Each counts as one pod in the totals.
-        unsupported: Why `scenario` is None.
+        other_expectations: Other expectations. Each counts as one pod in the totals.
+        unsupported_reason: Why `scenario` is None.
         karpenter: The input, in place of `scenario`, if the case records a pass of Karpenter.
     """
 
     name: str
     scenario: GoldenScenario | None
-    expected: tuple[Result, ...] | None
-    others: Mapping[OtherKey, Any]
-    unsupported: str = ""
+    expected: tuple[GoldenResult, ...] | None
+    other_expectations: Mapping[ExpectationKey, Any]
+    unsupported_reason: str = ""
     karpenter: KarpenterScenario | None = None
 
 
@@ -91,13 +91,15 @@ def parse_cases(lines: IO[bytes] | Iterator[bytes], origin: str) -> Iterator[Gol
             continue
         place = Place(file=origin, line=number)
         try:
-            yield _case(json_value(line))
+            yield _parse_case(parse_json(line))
         except (ValueError, KeyError, TypeError, AttributeError, msgspec.ValidationError) as error:
             hint = 'each line must have the form {"scenario": ..., "expected": ...}'
-            raise InputError(f"not a golden case: {_reason(error)}", place=place, hint=hint) from error
+            raise InputError(
+                f"not a golden case: {_describe_parse_error(error)}", place=place, hint=hint
+            ) from error
 
 
-def _reason(error: Exception) -> str:
+def _describe_parse_error(error: Exception) -> str:
     match error:
         case UnicodeDecodeError():
             return "not UTF-8 text"
@@ -109,9 +111,9 @@ def _reason(error: Exception) -> str:
             return str(error)
 
 
-def _case(data: Mapping[str, Any]) -> GoldenCase:
+def _parse_case(data: Mapping[str, Any]) -> GoldenCase:
     if isinstance(data, dict) and "instanceTypes" in data.get("scenario", data):
-        return _karpenter_case(data)
+        return _parse_karpenter_case(data)
     scenario, expected = data["scenario"], data.get("expected") or {}
     results = None if expected.get("error") else tuple(expected.get("results") or ())
     for result in results or ():
@@ -120,15 +122,15 @@ def _case(data: Mapping[str, Any]) -> GoldenCase:
         check_shape(result)
     others = {} if results is None else other_expectations(expected)
     try:
-        return GoldenCase(scenario["name"], _scenario(scenario), results, others)
+        return GoldenCase(scenario["name"], _parse_scenario(scenario), results, others)
     except UnsupportedError as error:
         return GoldenCase(scenario["name"], None, results, others, str(error))
 
 
-def _karpenter_case(data: Mapping[str, Any]) -> GoldenCase:
+def _parse_karpenter_case(data: Mapping[str, Any]) -> GoldenCase:
     """Read a recorded pass, or a bare scenario."""
     scenario = data.get("scenario", data)
-    objects = tuple(map(_object, scenario["objects"]))
+    objects = tuple(map(_parse_object, scenario["objects"]))
     facts = stable_facts(objects, data) if "expected" in data else {}
     karpenter = KarpenterScenario(
         objects,
@@ -137,28 +139,28 @@ def _karpenter_case(data: Mapping[str, Any]) -> GoldenCase:
         tuple(facts),
     )
     return GoldenCase(
-        scenario["name"], None, () if facts else None, by_decision(facts, facts), karpenter=karpenter
+        scenario["name"], None, () if facts else None, group_by_decision(facts, facts), karpenter=karpenter
     )
 
 
-def _scenario(data: Mapping[str, Any]) -> GoldenScenario:
+def _parse_scenario(data: Mapping[str, Any]) -> GoldenScenario:
     version = data.get("kubernetesVersion") or "1.36"
     return GoldenScenario(
         name=data["name"],
-        objects=tuple(_object(item) for item in data.get("objects") or ()),
-        pods=tuple(with_written(msgspec.convert(item, Pod), item) for item in data["pods"]),
+        objects=tuple(_parse_object(item) for item in data.get("objects") or ()),
+        pods=tuple(with_manifest(msgspec.convert(item, Pod), item) for item in data["pods"]),
         config=data.get("config"),
         gates=data.get("featureGates") or {},
         version=parse_version(_RECORDED_PATCHES.get(version, version)),
-        sequence=bool(data.get("simulate")),
-        native=bool(data.get("native")),
-        time=time_scenario(data) if "timeline" in data else None,
+        is_sequential=bool(data.get("simulate")),
+        uses_native_cycle=bool(data.get("native")),
+        timeline=parse_timeline_scenario(data) if "timeline" in data else None,
         extender_replies=tuple(data.get("extenderReplies") or ()),
     )
 
 
-def _object(item: Mapping[str, Any]) -> TopLevel:
-    kind = BY_GVK.get((item["apiVersion"], item["kind"]))
+def _parse_object(item: Mapping[str, Any]) -> TopLevel:
+    kind = KIND_BY_GVK.get((item["apiVersion"], item["kind"]))
     if kind is None:
         raise UnsupportedError(f"unsupported kind {item['apiVersion']} {item['kind']}")
     return msgspec.convert(item, kind.type)

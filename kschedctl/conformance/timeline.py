@@ -10,116 +10,122 @@ from msgspec import Struct
 from msgspec.structs import replace
 from msgspec.structs import replace as with_fields
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.cluster.state import ClusterState
-from kschedctl.conformance.emit import Result
+from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.objects.pod import PodStatus
-from kschedctl.run.api_server import is_done
-from kschedctl.run.entries import Entry
-from kschedctl.run.run import Run, RunOptions
-from kschedctl.run.story import RunEvent
-from kschedctl.run.written_entries import carry_out
+from kschedctl.run.api_server import is_terminal
+from kschedctl.run.event_log import RunEvent
+from kschedctl.run.event_loop import RunOptions, SchedulerRun
+from kschedctl.run.timed_changes import TimedChange
+from kschedctl.run.timeline_entries import apply_entry
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.simulation.session import Session
 
-IN_TIME = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
-LONGEST_MESSAGE: Final = 1024
+TIMELINE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
+MAX_MESSAGE_BYTES: Final = 1024
 """The size limit of an Event's note, in bytes."""
-_ALL_NODES: Final = 100
+_ALL_NODES_PERCENT: Final = 100
 _NO_REPLACEMENT: Final = ("DaemonSet", "Node")
-_LATE: Final = ("StatefulSet",)
+_RECREATES_AFTER_EXIT: Final = ("StatefulSet",)
 """Controllers that recreate a pod under the same name after it has terminated."""
 
 
-class TimeScenario(Struct, frozen=True):
+class TimelineScenario(Struct, frozen=True):
     """The timeline of a scenario.
 
     Attributes:
         timeline: The raw entries.
-        replaces: Whether controllers recreate deleted pods.
+        recreates_pods: Whether controllers recreate deleted pods.
         exit_after: The number of seconds that pods take to exit.
-        refused_bindings: Pods whose first binding fails.
+        failed_bindings: Pods whose first binding fails.
         until: The end time, or None to run until idle.
-        samples: Whether node sampling is enabled.
+        uses_sampling: Whether node sampling is enabled.
     """
 
     timeline: tuple[Mapping[str, Any], ...]
-    replaces: bool
+    recreates_pods: bool
     exit_after: float | None
-    refused_bindings: tuple[str, ...]
+    failed_bindings: tuple[str, ...]
     until: float | None
-    samples: bool
+    uses_sampling: bool
 
 
-def time_scenario(data: Mapping[str, Any]) -> TimeScenario:
+def parse_timeline_scenario(data: Mapping[str, Any]) -> TimelineScenario:
     """Parse the timeline fields of a scenario."""
     world = data.get("world") or {}
-    return TimeScenario(
+    return TimelineScenario(
         timeline=tuple(data.get("timeline") or ()),
-        replaces=bool(world.get("replace")),
+        recreates_pods=bool(world.get("replace")),
         exit_after=world.get("exitAfter"),
-        refused_bindings=tuple(world.get("bindError") or ()),
+        failed_bindings=tuple(world.get("bindError") or ()),
         until=data.get("until") or None,
-        samples=bool(data.get("native")),
+        uses_sampling=bool(data.get("native")),
     )
 
 
-def in_time(configuration: SchedulerConfiguration, time: TimeScenario) -> SchedulerConfiguration:
+def timeline_configuration(
+    configuration: SchedulerConfiguration, scenario: TimelineScenario
+) -> SchedulerConfiguration:
     """Return the configuration of a recording: every node is scored unless the scenario says otherwise."""
-    return configuration if time.samples else every_node_scored(configuration)
+    return configuration if scenario.uses_sampling else without_sampling(configuration)
 
 
-def every_node_scored(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
+def without_sampling(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
     """Return the configuration without sampling."""
     profiles = tuple(replace(p, percentage_of_nodes_to_score=None) for p in configuration.profiles)
-    return replace(configuration, percentage_of_nodes_to_score=_ALL_NODES, profiles=profiles)
+    return replace(configuration, percentage_of_nodes_to_score=_ALL_NODES_PERCENT, profiles=profiles)
 
 
-def replay_in_time(session: Session, time: TimeScenario, rebuilt: Callable[[ClusterState], None]) -> Result:
+def replay_timeline(
+    session: Session, scenario: TimelineScenario, on_rebuild: Callable[[ClusterState], None]
+) -> GoldenResult:
     """Run a timeline scenario and return its events in the golden format.
 
-    `rebuilt` is called whenever the cluster's volume and device state is rebuilt.
+    `on_rebuild` is called whenever the cluster's volume and device state is rebuilt.
     """
     options = RunOptions(
-        controllers=_Copies() if time.replaces else None,
-        exit_after=time.exit_after,
-        refused_bindings=time.refused_bindings,
-        rebuilt=rebuilt,
+        controllers=_CopyingController() if scenario.recreates_pods else None,
+        exit_after=scenario.exit_after,
+        failing_bindings=scenario.failed_bindings,
+        on_cache_reset=on_rebuild,
     )
-    run = Run(session.cluster, session.scheduler, options)
-    run.run([_entry(item, session.admission) for item in time.timeline], time.until)
+    run = SchedulerRun(session.cluster, session.scheduler, options)
+    run.run([_timeline_entry(item, session.admission) for item in scenario.timeline], scenario.until)
     return {
-        "timeline": [_told(event) for event in run.story.events],
-        "pods": {key: _end(run, key) for key, pod in run.api.pods.items() if not is_done(pod)},
+        "timeline": [_golden_event(event) for event in run.event_log.events],
+        "pods": {
+            key: _final_pod_state(run, key) for key, pod in run.api.pods.items() if not is_terminal(pod)
+        },
     }
 
 
-def _told(event: RunEvent) -> Result:
-    told: Result = {"at": event.at, "event": str(event.happening), "pod": event.pod}
+def _golden_event(event: RunEvent) -> GoldenResult:
+    fields: GoldenResult = {"at": event.at, "event": str(event.event_type), "pod": event.pod}
     if event.node is not None:
-        told["node"] = event.node
+        fields["node"] = event.node
     if event.message:
-        told["message"] = shortened(event.message)
+        fields["message"] = truncate_message(event.message)
     if event.plugins:
-        told["plugins"] = list(event.plugins)
-    for name, value in (("queue", event.queue), ("by", event.by)):
+        fields["plugins"] = list(event.plugins)
+    for name, value in (("queue", event.queue), ("by", event.trigger)):
         if value:
-            told[name] = value
-    return told
+            fields[name] = value
+    return fields
 
 
-def shortened(message: str) -> str:
+def truncate_message(message: str) -> str:
     """Truncate an Event's note to the size limit, marking the cut with an ellipsis."""
     data = message.encode()
-    if len(data) <= LONGEST_MESSAGE:
+    if len(data) <= MAX_MESSAGE_BYTES:
         return message
-    return data[: LONGEST_MESSAGE - 4].decode(errors="ignore") + " ..."
+    return data[: MAX_MESSAGE_BYTES - 4].decode(errors="ignore") + " ..."
 
 
-def _end(run: Run, key: str) -> Result:
-    pod, pool = run.api.pods[key], run.queue.pool_of(key)
+def _final_pod_state(run: SchedulerRun, key: str) -> GoldenResult:
+    pod, pool = run.api.pods[key], run.queue.subqueue_for(key)
     parts = {
         "node": pod.node_name,
         "nominated": pod.nominated_node_name,
@@ -129,31 +135,33 @@ def _end(run: Run, key: str) -> Result:
     return {name: value for name, value in parts.items() if value}
 
 
-def _entry(item: Mapping[str, Any], admission: Admission) -> Entry:
-    return Entry(item["at"], lambda api: carry_out(item, api, admission))
+def _timeline_entry(item: Mapping[str, Any], admission: AdmissionChain) -> TimedChange:
+    return TimedChange(item["at"], lambda api: apply_entry(item, api, admission))
 
 
-class _Copies:
+class _CopyingController:
     """The recordings' controller. It copies a pod at once under a numbered name, or later under the same name."""
 
     def __init__(self) -> None:
-        self._numbers: Counter[str] = Counter()
+        self._copy_counts: Counter[str] = Counter()
 
     def replacements(self, pod: AdmittedPod, *, gone: bool) -> Iterable[AdmittedPod]:
         """Return the copy of a pod that has a controller."""
         owner = pod.metadata.controller
         if owner is None or owner.kind in _NO_REPLACEMENT:
             return
-        if owner.kind in _LATE:
+        if owner.kind in _RECREATES_AFTER_EXIT:
             if gone:
-                yield _fresh(pod, pod.name)
+                yield _pending_copy(pod, pod.name)
         elif not gone:
             base, _, number = pod.name.rpartition("-r")
-            first = base if number and self._numbers[f"{pod.namespace}/{base}"] else pod.name
-            self._numbers[f"{pod.namespace}/{first}"] += 1
-            yield _fresh(pod, f"{first}-r{self._numbers[f'{pod.namespace}/{first}']}")
+            original_name = base if number and self._copy_counts[f"{pod.namespace}/{base}"] else pod.name
+            self._copy_counts[f"{pod.namespace}/{original_name}"] += 1
+            yield _pending_copy(
+                pod, f"{original_name}-r{self._copy_counts[f'{pod.namespace}/{original_name}']}"
+            )
 
 
-def _fresh(pod: AdmittedPod, name: str) -> AdmittedPod:
+def _pending_copy(pod: AdmittedPod, name: str) -> AdmittedPod:
     metadata = with_fields(pod.metadata, name=name, uid="", deletion_timestamp=None)
     return replace(pod, metadata=metadata, status=PodStatus(phase="Pending"), node_name="")

@@ -4,32 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from kschedctl.dra.devices import CapacityOffer, CapacityPolicy, CapacityRange, DeviceEntry
-from kschedctl.objects.go import div, wrap_int64
+from kschedctl.dra.devices import CapacityPolicy, CapacityRange, ParsedCapacity, ParsedDevice
+from kschedctl.objects.go_semantics import truncating_div, wrap_int64
 
 Consumption = dict[str, int]
 """Consumed amounts in nano units, by capacity name."""
 
-_ONE = 10**9
-_MILLI = 10**6
+_NANOS_PER_UNIT = 10**9
+_NANOS_PER_MILLI = 10**6
 _MAX_INT64 = (1 << 63) - 1
 
 
-def consumption(
-    device: DeviceEntry, requested: Mapping[str, int], *, fractional: bool = False
+def consumed_capacity(
+    device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False
 ) -> Consumption:
     """Return the amount that a request consumes from each of a device's capacities.
 
     `requested` maps capacity names to nano units. `fractional` allows steps smaller than 1.
     """
     return {
-        offer.name: _rounded(offer, requested.get(offer.name), fractional=fractional)
-        for offer in device.capacity
+        capacity.name: _rounded_request(capacity, requested.get(capacity.name), fractional=fractional)
+        for capacity in device.capacity
     }
 
 
-def shortage(
-    device: DeviceEntry, requested: Mapping[str, int], *used: Mapping[str, int], fractional: bool = False
+def shortage_reason(
+    device: ParsedDevice, requested: Mapping[str, int], *used: Mapping[str, int], fractional: bool = False
 ) -> str:
     """Return why a device cannot satisfy a capacity request, or an empty string if it can.
 
@@ -39,87 +39,93 @@ def shortage(
         used: Existing consumption by capacity name. All mappings are added up.
         fractional: Allow steps smaller than 1.
     """
-    unknown = next((name for name in requested if not _offers(device, name)), None)
+    unknown = next((name for name in requested if not _has_capacity(device, name)), None)
     if unknown is not None:
         return f"no capacity {unknown}"
-    consumed = consumption(device, requested, fractional=fractional)
-    for offer in device.capacity:
-        if _violates(offer.policy, consumed[offer.name], fractional=fractional):
-            return f"capacity {offer.name}: {nano_text(consumed[offer.name])} is not a valid amount"
-    for offer in device.capacity:
-        total = sum(use.get(offer.name, 0) for use in used) + consumed[offer.name]
-        if total > offer.value.nano:
-            free = nano_text(max(0, offer.value.nano - total + consumed[offer.name]))
-            taken = total - consumed[offer.name]
-            state = f" ({'partly' if taken < offer.value.nano else 'fully'} allocated)" if taken else ""
-            request = f"{nano_text(consumed[offer.name])} device {offer.name}"
-            return f"requests {request}, {free} of {offer.value} free{state}"
+    consumed = consumed_capacity(device, requested, fractional=fractional)
+    for capacity in device.capacity:
+        if _violates_policy(capacity.policy, consumed[capacity.name], fractional=fractional):
+            return f"capacity {capacity.name}: {format_nano(consumed[capacity.name])} is not a valid amount"
+    for capacity in device.capacity:
+        total = sum(usage.get(capacity.name, 0) for usage in used) + consumed[capacity.name]
+        if total > capacity.value.nano:
+            free = format_nano(max(0, capacity.value.nano - total + consumed[capacity.name]))
+            already_used = total - consumed[capacity.name]
+            state = (
+                f" ({'partly' if already_used < capacity.value.nano else 'fully'} allocated)"
+                if already_used
+                else ""
+            )
+            request = f"{format_nano(consumed[capacity.name])} device {capacity.name}"
+            return f"requests {request}, {free} of {capacity.value} free{state}"
     return ""
 
 
-def beyond_total(device: DeviceEntry, requested: Mapping[str, int]) -> str:
+def exceeds_total_reason(device: ParsedDevice, requested: Mapping[str, int]) -> str:
     """Return why a request exceeds a device's total capacity, ignoring its use and request policies, or ""."""
-    totals = {offer.name: offer.value for offer in device.capacity}
+    totals = {capacity.name: capacity.value for capacity in device.capacity}
     for name, amount in requested.items():
         if name not in totals:
             return f"no capacity {name}"
         if amount > totals[name].nano:
-            return f"requests {nano_text(amount)} {name}, only {totals[name]} in total"
+            return f"requests {format_nano(amount)} {name}, only {totals[name]} in total"
     return ""
 
 
-def request_problem(device: DeviceEntry, requested: Mapping[str, int]) -> str:
+def request_problem(device: ParsedDevice, requested: Mapping[str, int]) -> str:
     """Return why a request for a device's capacities is ambiguous or negative, or ""."""
-    prefix = f"{device.facts.driver}/"
+    prefix = f"{device.selector_input.driver}/"
     for name in requested:
-        if prefix + name in requested and _offers(device, name):
+        if prefix + name in requested and _has_capacity(device, name):
             return f'capacity "{name}" requested both as "{name}" and as "{prefix}{name}"'
-    if not all(_offers(device, name.removeprefix(prefix)) for name in requested):
+    if not all(_has_capacity(device, name.removeprefix(prefix)) for name in requested):
         return ""
     return next(
         (f'capacity "{n}": capacity value is negative' for n, amount in requested.items() if amount < 0), ""
     )
 
 
-def arithmetic_problem(device: DeviceEntry, requested: Mapping[str, int], *, fractional: bool = False) -> str:
+def arithmetic_problem(
+    device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False
+) -> str:
     """Return why a request's amounts are not representable, or an empty string."""
-    if not all(_offers(device, name) for name in requested):
+    if not all(_has_capacity(device, name) for name in requested):
         return ""
-    for offer in device.capacity:
-        amount = requested.get(offer.name)
+    for capacity in device.capacity:
+        amount = requested.get(capacity.name)
         problem = (
-            "" if amount is None else _unrepresentable(offer.policy.range, amount, fractional=fractional)
+            "" if amount is None else _overflow_error(capacity.policy.range, amount, fractional=fractional)
         )
-        if not problem and _rounded(offer, amount, fractional=fractional) < 0:
+        if not problem and _rounded_request(capacity, amount, fractional=fractional) < 0:
             problem = "capacity value is negative"
         if problem:
-            return f'capacity "{offer.name}": {problem}'
+            return f'capacity "{capacity.name}": {problem}'
     return ""
 
 
-def _offers(device: DeviceEntry, name: str) -> bool:
-    return any(offer.name == name for offer in device.capacity)
+def _has_capacity(device: ParsedDevice, name: str) -> bool:
+    return any(capacity.name == name for capacity in device.capacity)
 
 
-def _unrepresentable(valid: CapacityRange | None, requested: int, *, fractional: bool) -> str:
+def _overflow_error(valid_range: CapacityRange | None, requested: int, *, fractional: bool) -> str:
     """Return an error if rounding a request up to a step overflows int64."""
-    if valid is None or valid.min is None or not valid.step or requested < valid.min:
+    if valid_range is None or valid_range.min is None or not valid_range.step or requested < valid_range.min:
         return ""
-    unit, text = _unit(valid, fractional=fractional), nano_text(requested)
-    what = ""
-    if unit == _MILLI and requested % _MILLI:
-        what = f"request {text} is not a representable milli value"
-    elif unit == _ONE and requested > _MAX_INT64 * _ONE:
-        what = f"request {text} exceeds MaxInt64"
-    elif _in_steps(valid, requested, unit) > _MAX_INT64 * unit:
-        limit = "MaxInt64" if unit == _ONE else "the milli-value range"
-        what = f"rounding request {text} up to the next step passes {limit}"
-    return what and f"capacity request cannot be represented in the device's range arithmetic: {what}"
+    unit, text = _step_unit(valid_range, fractional=fractional), format_nano(requested)
+    detail = ""
+    if unit == _NANOS_PER_MILLI and requested % _NANOS_PER_MILLI:
+        detail = f"request {text} is not a representable milli value"
+    elif unit == _NANOS_PER_UNIT and requested > _MAX_INT64 * _NANOS_PER_UNIT:
+        detail = f"request {text} exceeds MaxInt64"
+    elif _round_up_range(valid_range, requested, unit) > _MAX_INT64 * unit:
+        limit = "MaxInt64" if unit == _NANOS_PER_UNIT else "the milli-value range"
+        detail = f"rounding request {text} up to the next step passes {limit}"
+    return detail and f"capacity request cannot be represented in the device's range arithmetic: {detail}"
 
 
-def nano_text(nano: int) -> str:
+def format_nano(nano: int) -> str:
     """Format nano units as a quantity."""
-    whole, rest = divmod(nano, _ONE)
+    whole, rest = divmod(nano, _NANOS_PER_UNIT)
     if rest:
         return f"{nano}n"
     for suffix, power in (("Gi", 30), ("Mi", 20), ("Ki", 10)):
@@ -128,56 +134,70 @@ def nano_text(nano: int) -> str:
     return str(whole)
 
 
-def _rounded(offer: CapacityOffer, requested: int | None, *, fractional: bool) -> int:
-    policy = offer.policy
+def _rounded_request(capacity: ParsedCapacity, requested: int | None, *, fractional: bool) -> int:
+    policy = capacity.policy
     if requested is None:
-        return offer.value.nano if policy.default is None else policy.default
-    valid = policy.range
-    if valid is not None and valid.min is not None:
-        unit = _unit(valid, fractional=fractional)
-        rounded = _in_steps(valid, requested, unit)
+        return capacity.value.nano if policy.default is None else policy.default
+    valid_range = policy.range
+    if valid_range is not None and valid_range.min is not None:
+        unit = _step_unit(valid_range, fractional=fractional)
+        rounded = _round_up_range(valid_range, requested, unit)
         # In versions that do not check first, the last step can overflow int64 and become negative.
-        return wrap_int64(rounded // unit) * unit if valid.step and requested >= valid.min else rounded
+        return (
+            wrap_int64(rounded // unit) * unit
+            if valid_range.step and requested >= valid_range.min
+            else rounded
+        )
     return next((value for value in policy.values if value >= requested), requested)
 
 
-def _unit(valid: CapacityRange, *, fractional: bool) -> int:
+def _step_unit(valid_range: CapacityRange, *, fractional: bool) -> int:
     """Return the granularity of a range's steps in nano units: either 1 or 1m."""
-    given = [amount for amount in (valid.min, valid.max, valid.step) if amount is not None]
-    if not fractional or any(amount % _MILLI or amount > _MAX_INT64 * _MILLI for amount in given):
-        return _ONE
-    return _MILLI if valid.step is None or valid.step >= _MILLI else _ONE
+    bounds = [amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None]
+    if not fractional or any(
+        amount % _NANOS_PER_MILLI or amount > _MAX_INT64 * _NANOS_PER_MILLI for amount in bounds
+    ):
+        return _NANOS_PER_UNIT
+    return (
+        _NANOS_PER_MILLI
+        if valid_range.step is None or valid_range.step >= _NANOS_PER_MILLI
+        else _NANOS_PER_UNIT
+    )
 
 
-def _in_steps(valid: CapacityRange, requested: int, unit: int) -> int:
+def _round_up_range(valid_range: CapacityRange, requested: int, unit: int) -> int:
     """Round a request up to the minimum plus a whole number of steps. Fractions are rounded up first."""
-    minimum = valid.min or 0
+    minimum = valid_range.min or 0
     if requested < minimum:
         return minimum
-    if not valid.step:
+    if not valid_range.step:
         return requested
-    low, width = _whole(minimum, unit), _whole(valid.step, unit)
-    above = _whole(requested, unit) - low
-    steps = div(above, width) + (1 if above % width else 0)
-    return (low + width * steps) * unit
+    min_units, step_units = _ceil_units(minimum, unit), _ceil_units(valid_range.step, unit)
+    units_above_min = _ceil_units(requested, unit) - min_units
+    steps = truncating_div(units_above_min, step_units) + (1 if units_above_min % step_units else 0)
+    return (min_units + step_units * steps) * unit
 
 
-def _violates(policy: CapacityPolicy, amount: int, *, fractional: bool) -> bool:
+def _violates_policy(policy: CapacityPolicy, amount: int, *, fractional: bool) -> bool:
     if policy.default == amount:
         return False
     if policy.range is not None:
-        return _outside(policy.range, amount, _unit(policy.range, fractional=fractional))
+        return _violates_valid_range(policy.range, amount, _step_unit(policy.range, fractional=fractional))
     return bool(policy.values) and amount not in policy.values
 
 
-def _outside(valid: CapacityRange, amount: int, unit: int) -> bool:
-    if valid.max is not None and amount > valid.max:
+def _violates_valid_range(valid_range: CapacityRange, amount: int, unit: int) -> bool:
+    if valid_range.max is not None and amount > valid_range.max:
         return True
-    if not valid.step or valid.min is None:
+    if not valid_range.step or valid_range.min is None:
         return False
-    return wrap_int64(_whole(amount, unit) - _whole(valid.min, unit)) % _whole(valid.step, unit) != 0
+    return (
+        wrap_int64(_ceil_units(amount, unit) - _ceil_units(valid_range.min, unit))
+        % _ceil_units(valid_range.step, unit)
+        != 0
+    )
 
 
-def _whole(nano: int, unit: int) -> int:
+def _ceil_units(nano: int, unit: int) -> int:
     """Convert nano units to whole units, rounding up."""
     return -(-nano // unit)

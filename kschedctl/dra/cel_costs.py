@@ -10,22 +10,22 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
-from kschedctl.dra.cel_loops import ITERATION
+from kschedctl.dra.cel_loops import ITERATION_FUNCTION
 from kschedctl.dra.cel_operators import EQUAL, ORDERED, UNEQUAL
 
-Cost = Callable[..., float]
+CostFunction = Callable[..., float]
 """Computes a call's cost from its arguments."""
 
-_WALK: Final = 0.1
-_STEP: Final = 0.25
+_STRING_TRAVERSAL_FACTOR: Final = 0.1
+_REGEX_LENGTH_FACTOR: Final = 0.25
 """The cost factor per character of a regular expression, multiplied by the string's traversal cost."""
-_LIST: Final = 11
+_LIST_CREATION_COST: Final = 11
 """The base cost of a call that creates a list."""
 
 
-def cost_of(function: str, arguments: tuple[Any, ...]) -> float:
+def call_cost(function: str, arguments: tuple[Any, ...]) -> float:
     """Return the cost of a call."""
-    cost = _TABLE.get(function)
+    cost = _COST_BY_FUNCTION.get(function)
     return 1 if cost is None else cost(*arguments)
 
 
@@ -34,76 +34,78 @@ def _size(value: Any) -> int:
     return len(value) if isinstance(value, str | list) else 1
 
 
-def _walked(value: Any, *_: Any) -> int:
-    return math.ceil(_size(value) * _WALK)
+def _string_traversal_cost(value: Any, *_: Any) -> int:
+    return math.ceil(_size(value) * _STRING_TRAVERSAL_FACTOR)
 
 
-def _each(values: Any, *_: Any) -> float:
+def _list_traversal_cost(values: Any, *_: Any) -> float:
     """Return the cost of traversing a list, including nested strings and lists."""
     if isinstance(values, list):
-        return sum(map(_each, values))
-    return int(len(values) * _WALK) if isinstance(values, str) else 1
+        return sum(map(_list_traversal_cost, values))
+    return int(len(values) * _STRING_TRAVERSAL_FACTOR) if isinstance(values, str) else 1
 
 
-def _searched(text: str, pattern: str, *_: Any) -> float:
-    return math.ceil((1 + len(text)) * _WALK) * math.ceil(len(pattern) * _STEP)
+def _regex_cost(text: str, pattern: str, *_: Any) -> float:
+    return math.ceil((1 + len(text)) * _STRING_TRAVERSAL_FACTOR) * math.ceil(
+        len(pattern) * _REGEX_LENGTH_FACTOR
+    )
 
 
-def _compared(pair: list[Any]) -> float:
-    return math.ceil(min(map(_size, pair)) * _WALK)
+def _comparison_cost(pair: list[Any]) -> float:
+    return math.ceil(min(map(_size, pair)) * _STRING_TRAVERSAL_FACTOR)
 
 
-def _both(times: int) -> Cost:
-    return lambda one, other: 1 + times * len(one) * len(other)
+def _set_operation_cost(factor: int) -> CostFunction:
+    return lambda left, right: 1 + factor * len(left) * len(right)
 
 
-def _with_itself(values: list[Any], *_: Any) -> float:
+def _self_compare_cost(values: list[Any], *_: Any) -> float:
     """Return the cost of comparing every pair of list elements."""
-    factor = 2 + _WALK if values and isinstance(values[0], str) else 2
-    return _LIST + int(factor * len(values) ** 2)
+    factor = 2 + _STRING_TRAVERSAL_FACTOR if values and isinstance(values[0], str) else 2
+    return _LIST_CREATION_COST + int(factor * len(values) ** 2)
 
 
-def _sliced(items: list[Any], start: int, end: int) -> float:
-    return _LIST + max(min(end, len(items)) - start, 0)
+def _slice_cost(items: list[Any], start: int, end: int) -> float:
+    return _LIST_CREATION_COST + max(min(end, len(items)) - start, 0)
 
 
-def _copied(items: list[Any], depth: int = 1) -> float:
-    return _LIST + abs(depth) * len(items)
+def _copy_cost(items: list[Any], depth: int = 1) -> float:
+    return _LIST_CREATION_COST + abs(depth) * len(items)
 
 
-def _generated(length: int) -> float:
-    return _LIST + max(length, 0)
+def _range_cost(length: int) -> float:
+    return _LIST_CREATION_COST + max(length, 0)
 
 
-def _free(_: Any) -> float:
+def _zero_cost(_: Any) -> float:
     return 0
 
 
-_TABLE: Final[Mapping[str, Cost]] = MappingProxyType(
+_COST_BY_FUNCTION: Final[Mapping[str, CostFunction]] = MappingProxyType(
     {
-        "quantity": _walked,
-        "isQuantity": _walked,
-        "semver": _walked,
-        "isSemver": _walked,
-        "isSorted": _each,
-        "sum": _each,
-        "min": _each,
-        "max": _each,
-        "includes": _each,
-        "find": _searched,
-        "findAll": _searched,
-        "slice": _sliced,
-        "reverse": _copied,
-        "flatten": _copied,
-        "distinct": _with_itself,
-        "sort": _with_itself,
-        "lists.range": _generated,
-        "sets.contains": _both(1),
-        "sets.intersects": _both(1),
-        "sets.equivalent": _both(2),
-        ITERATION: _free,
-        EQUAL: _compared,
-        UNEQUAL: _compared,
-        ORDERED: _free,  # the CEL library performs the comparison itself
+        "quantity": _string_traversal_cost,
+        "isQuantity": _string_traversal_cost,
+        "semver": _string_traversal_cost,
+        "isSemver": _string_traversal_cost,
+        "isSorted": _list_traversal_cost,
+        "sum": _list_traversal_cost,
+        "min": _list_traversal_cost,
+        "max": _list_traversal_cost,
+        "includes": _list_traversal_cost,
+        "find": _regex_cost,
+        "findAll": _regex_cost,
+        "slice": _slice_cost,
+        "reverse": _copy_cost,
+        "flatten": _copy_cost,
+        "distinct": _self_compare_cost,
+        "sort": _self_compare_cost,
+        "lists.range": _range_cost,
+        "sets.contains": _set_operation_cost(1),
+        "sets.intersects": _set_operation_cost(1),
+        "sets.equivalent": _set_operation_cost(2),
+        ITERATION_FUNCTION: _zero_cost,
+        EQUAL: _comparison_cost,
+        UNEQUAL: _comparison_cost,
+        ORDERED: _zero_cost,  # the CEL library performs the comparison itself
     }
 )

@@ -4,58 +4,69 @@ from __future__ import annotations
 
 from typing import Any
 
+from kschedctl.dra.cel_problem import CelProblem
 from kschedctl.dra.cel_text import runtime_problem
-from kschedctl.dra.problem import CelProblem
-from kschedctl.objects.resource import DeviceAttribute
+from kschedctl.objects.dra import DeviceAttribute
 
-_VERSION = "bytes"
-_SCALARS = frozenset({"bool", "int", "string", "dyn", _VERSION})
-_FIELDS = {
+_SEMVER_TYPE = "bytes"
+_SCALAR_TYPES = frozenset({"bool", "int", "string", "dyn", _SEMVER_TYPE})
+_ATTRIBUTE_FIELDS = {
     "bool": ("bool_value", "bool_values"),
     "int": ("int_value", "int_values"),
     "string": ("string_value", "string_values"),
     "semver": ("version_value", "version_values"),
 }
-_GO = {"double": "float64", "uint": "uint64", "null": "structpb.NullValue"}
+_GO_TYPE_NAMES = {"double": "float64", "uint": "uint64", "null": "structpb.NullValue"}
 
 
-def derived_type_problem(kind: str) -> str:
+def derived_type_problem(type_name: str) -> str:
     """Return an error if this CEL type is not valid for an attribute, or an empty string."""
-    inner = kind.removeprefix("list<").removesuffix(">") if kind.startswith("list<") else kind
-    if kind in _SCALARS or inner in _SCALARS:
+    element_type = (
+        type_name.removeprefix("list<").removesuffix(">") if type_name.startswith("list<") else type_name
+    )
+    if type_name in _SCALAR_TYPES or element_type in _SCALAR_TYPES:
         return ""
     allowed = "a primitive scalar (string, integer, boolean, semver) or a list of these scalars"
-    return f"must evaluate to {allowed}, not {kind.replace('<', '(').replace('>', ')')}"
+    return f"must evaluate to {allowed}, not {type_name.replace('<', '(').replace('>', ')')}"
 
 
 def as_attribute(result: Any) -> DeviceAttribute | CelProblem:
     """Convert a CEL result to an attribute."""
-    kind = _kind(result)
-    if kind == "error":
+    type_name = _type_name(result)
+    if type_name == "error":
         return CelProblem("runtime", runtime_problem(str(result.value())))
-    if kind in _FIELDS:
-        return DeviceAttribute(**{_FIELDS[kind][0]: _plain(result, kind)})
-    if kind != "list":
-        return CelProblem("runtime", f"unsupported CEL return type: {_GO.get(kind, kind)}")
+    if type_name in _ATTRIBUTE_FIELDS:
+        return DeviceAttribute(**{_ATTRIBUTE_FIELDS[type_name][0]: _native_value(result, type_name)})
+    if type_name != "list":
+        return CelProblem(
+            "runtime", f"unsupported CEL return type: {_GO_TYPE_NAMES.get(type_name, type_name)}"
+        )
     items = list(result.value())
     if not items:
         return DeviceAttribute(string_values=())
-    first = _kind(items[0])
-    if first not in _FIELDS:
-        return CelProblem("runtime", f"unsupported list element type: {_GO.get(first, first)}")
-    odd = next(((i, _kind(item)) for i, item in enumerate(items) if _kind(item) != first), None)
-    if odd is not None:
-        wanted = f"expected list element at index {odd[0]} to be {'int64' if first == 'int' else first}"
-        return CelProblem("runtime", f"{wanted}, got {_GO.get(odd[1], odd[1])}")
-    values: Any = tuple(_plain(item, first) for item in items)
-    return DeviceAttribute(**{_FIELDS[first][1]: values})
+    element_type = _type_name(items[0])
+    if element_type not in _ATTRIBUTE_FIELDS:
+        return CelProblem(
+            "runtime", f"unsupported list element type: {_GO_TYPE_NAMES.get(element_type, element_type)}"
+        )
+    mismatch = next(
+        ((i, _type_name(item)) for i, item in enumerate(items) if _type_name(item) != element_type), None
+    )
+    if mismatch is not None:
+        expectation = (
+            f"expected list element at index {mismatch[0]} to be "
+            f"{'int64' if element_type == 'int' else element_type}"
+        )
+        return CelProblem("runtime", f"{expectation}, got {_GO_TYPE_NAMES.get(mismatch[1], mismatch[1])}")
+    values: Any = tuple(_native_value(item, element_type) for item in items)
+    return DeviceAttribute(**{_ATTRIBUTE_FIELDS[element_type][1]: values})
 
 
-def _kind(value: Any) -> str:
+def _type_name(value: Any) -> str:
     """Return a value's type name: `bool`, `int`, `string`, `semver`, `list`, or another CEL type name."""
-    kind = str(value.type().name().lower().partition("<")[0])
-    return "semver" if kind == _VERSION else kind
+    type_name = str(value.type().name().lower().partition("<")[0])
+    return "semver" if type_name == _SEMVER_TYPE else type_name
 
 
-def _plain(value: Any, kind: str) -> Any:
-    return bytes(value.value()).decode() if kind == "semver" else value.value()
+def _native_value(value: Any, type_name: str) -> Any:
+    return bytes(value.value()).decode() if type_name == "semver" else value.value()

@@ -14,19 +14,19 @@ from cel_expr_python import cel
 
 from kschedctl.dra import semver
 from kschedctl.dra.cel_budget import BUDGET
-from kschedctl.dra.cel_loops import ITERATION
+from kschedctl.dra.cel_loops import ITERATION_FUNCTION
 from kschedctl.dra.cel_operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
-from kschedctl.objects import regex
-from kschedctl.objects.quantity import Quantity, is_quantity, parse
+from kschedctl.objects import go_regex
+from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
 
 Overloads = Sequence[tuple[Any, Sequence[Any], Callable[..., Any]]]
 """`(return type, parameters, implementation)`."""
 
-_T = cel.Type
-_QUANTITY = _T.Map(_T.INT, _T.STRING)
-_SEMVER = _T.BYTES
-_SCALARS = (_T.INT, _T.DOUBLE, _T.STRING, _T.BOOL)
+_Type = cel.Type
+_QUANTITY = _Type.Map(_Type.INT, _Type.STRING)
+_SEMVER = _Type.BYTES
+_SCALARS = (_Type.INT, _Type.DOUBLE, _Type.STRING, _Type.BOOL)
 NO_OVERLOAD = "no such overload"
 _MAX_INCLUDES = 48
 
@@ -60,22 +60,22 @@ def _declare(name: str, overloads: Overloads, *, member: bool = True) -> Any:
                 result,
                 list(parameters),
                 member,
-                BUDGET.charged(name, call),
+                BUDGET.with_cost_tracking(name, call),
             )
             for i, (result, parameters, call) in enumerate(overloads)
         ],
     )
 
 
-def _nano(value: dict[int, str]) -> int:
+def _decode_quantity(value: dict[int, str]) -> int:
     return int(value[0])
 
 
-def _whole_nano(value: int) -> int:
+def _to_nano(value: int) -> int:
     return value * 10**9
 
 
-def _version(value: bytes) -> semver.Semver:
+def _decode_semver(value: bytes) -> semver.Semver:
     return semver.parse(bytes(value).decode())
 
 
@@ -84,52 +84,64 @@ def _compare(a: Any, b: Any) -> int:
 
 
 def _quantity(text: str) -> dict[int, str]:
-    return quantity_value(parse(text))
+    return quantity_value(parse_quantity(text))
 
 
 def _as_integer(value: dict[int, str]) -> int:
-    whole, rest = divmod(_nano(value), 10**9)
+    whole, rest = divmod(_decode_quantity(value), 10**9)
     if rest or not -(2**63) <= whole < 2**63:
         raise ValueError("cannot convert value to integer")
     return whole
 
 
 def _quantity_functions() -> list[Any]:
-    def both(
-        call: Callable[[int, int], Any], result: Any = _T.BOOL
+    def quantity_overload(
+        call: Callable[[int, int], Any], result: Any = _Type.BOOL
     ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (result, [_QUANTITY, _QUANTITY], lambda a, b: call(_nano(a), _nano(b)))
+        return (result, [_QUANTITY, _QUANTITY], lambda a, b: call(_decode_quantity(a), _decode_quantity(b)))
 
-    def versions(
-        call: Callable[..., Any], result: Any = _T.BOOL
+    def semver_overload(
+        call: Callable[..., Any], result: Any = _Type.BOOL
     ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (result, [_SEMVER, _SEMVER], lambda a, b: call(_version(a), _version(b)))
+        return (result, [_SEMVER, _SEMVER], lambda a, b: call(_decode_semver(a), _decode_semver(b)))
 
-    def total(sign: int) -> Overloads:
+    def sum_overloads(sign: int) -> Overloads:
         return [
-            (_QUANTITY, [_QUANTITY, _QUANTITY], lambda a, b: {0: str(_nano(a) + sign * _nano(b))}),
-            (_QUANTITY, [_QUANTITY, _T.INT], lambda a, b: {0: str(_nano(a) + sign * _whole_nano(b))}),
+            (
+                _QUANTITY,
+                [_QUANTITY, _QUANTITY],
+                lambda a, b: {0: str(_decode_quantity(a) + sign * _decode_quantity(b))},
+            ),
+            (
+                _QUANTITY,
+                [_QUANTITY, _Type.INT],
+                lambda a, b: {0: str(_decode_quantity(a) + sign * _to_nano(b))},
+            ),
         ]
 
     return [
-        _declare("quantity", [(_QUANTITY, [_T.STRING], _quantity)], member=False),
-        _declare("isQuantity", [(_T.BOOL, [_T.STRING], is_quantity)], member=False),
-        _declare("isInteger", [(_T.BOOL, [_QUANTITY], lambda q: _nano(q) % 10**9 == 0)]),
-        _declare("asInteger", [(_T.INT, [_QUANTITY], _as_integer)]),
-        _declare("asApproximateFloat", [(_T.DOUBLE, [_QUANTITY], lambda q: _nano(q) / 10**9)]),
-        _sign(),
-        _declare("add", total(1)),
-        _declare("sub", total(-1)),
-        _declare("isLessThan", [both(lambda a, b: a < b), versions(lambda a, b: a < b)]),
-        _declare("isGreaterThan", [both(lambda a, b: a > b), versions(lambda a, b: a > b)]),
-        _declare("compareTo", [both(_compare, _T.INT), versions(_compare, _T.INT)]),
+        _declare("quantity", [(_QUANTITY, [_Type.STRING], _quantity)], member=False),
+        _declare("isQuantity", [(_Type.BOOL, [_Type.STRING], is_quantity)], member=False),
+        _declare("isInteger", [(_Type.BOOL, [_QUANTITY], lambda q: _decode_quantity(q) % 10**9 == 0)]),
+        _declare("asInteger", [(_Type.INT, [_QUANTITY], _as_integer)]),
+        _declare("asApproximateFloat", [(_Type.DOUBLE, [_QUANTITY], lambda q: _decode_quantity(q) / 10**9)]),
+        _declare_sign(),
+        _declare("add", sum_overloads(1)),
+        _declare("sub", sum_overloads(-1)),
+        _declare("isLessThan", [quantity_overload(lambda a, b: a < b), semver_overload(lambda a, b: a < b)]),
+        _declare(
+            "isGreaterThan", [quantity_overload(lambda a, b: a > b), semver_overload(lambda a, b: a > b)]
+        ),
+        _declare("compareTo", [quantity_overload(_compare, _Type.INT), semver_overload(_compare, _Type.INT)]),
     ]
 
 
-def _sign() -> Any:
+def _declare_sign() -> Any:
     """Declare both `q.sign()` (as documented) and `sign(q)` (as declared upstream), to accept either."""
     overloads = [
-        cel.Overload(f"k8s_sign_{member}", _T.INT, [_QUANTITY], member, lambda q: _compare(_nano(q), 0))
+        cel.Overload(
+            f"k8s_sign_{member}", _Type.INT, [_QUANTITY], member, lambda q: _compare(_decode_quantity(q), 0)
+        )
         for member in (False, True)
     ]
     return cel.FunctionDecl("sign", overloads)
@@ -148,17 +160,17 @@ def _is_semver(text: str, normalize: bool = False) -> bool:
 
 
 def _semver_functions() -> list[Any]:
-    texts: tuple[Sequence[Any], ...] = ([_T.STRING], [_T.STRING, _T.BOOL])
+    signatures: tuple[Sequence[Any], ...] = ([_Type.STRING], [_Type.STRING, _Type.BOOL])
     return [
-        _declare("semver", [(_SEMVER, p, _semver) for p in texts], member=False),
-        _declare("isSemver", [(_T.BOOL, p, _is_semver) for p in texts], member=False),
-        _declare("major", [(_T.INT, [_SEMVER], lambda v: _version(v).major)]),
-        _declare("minor", [(_T.INT, [_SEMVER], lambda v: _version(v).minor)]),
-        _declare("patch", [(_T.INT, [_SEMVER], lambda v: _version(v).patch)]),
+        _declare("semver", [(_SEMVER, p, _semver) for p in signatures], member=False),
+        _declare("isSemver", [(_Type.BOOL, p, _is_semver) for p in signatures], member=False),
+        _declare("major", [(_Type.INT, [_SEMVER], lambda v: _decode_semver(v).major)]),
+        _declare("minor", [(_Type.INT, [_SEMVER], lambda v: _decode_semver(v).minor)]),
+        _declare("patch", [(_Type.INT, [_SEMVER], lambda v: _decode_semver(v).patch)]),
     ]
 
 
-def _extreme(pick: Callable[[Sequence[Any]], Any], name: str) -> Callable[[Sequence[Any]], Any]:
+def _min_or_max(pick: Callable[[Sequence[Any]], Any], name: str) -> Callable[[Sequence[Any]], Any]:
     def call(items: Sequence[Any]) -> Any:
         if not items:
             raise ValueError(f"{name} called on empty list")
@@ -190,7 +202,7 @@ def _flatten(items: Sequence[Any], depth: int = 1) -> list[Any]:
     flat: list[Any] = []
     for item in items:
         flat += _flatten(item, depth - 1) if depth and isinstance(item, list) else [item]
-    BUDGET.work(len(flat))
+    BUDGET.count_steps(len(flat))
     return flat
 
 
@@ -204,28 +216,30 @@ def _distinct(items: Sequence[Any]) -> list[Any]:
 
 def _list_functions() -> list[Any]:
     """Declare the list functions. List elements are dynamically typed, so one overload covers all element types."""
-    items = _T.List(_T.DYN)
+    list_type = _Type.List(_Type.DYN)
     return [
-        _declare("isSorted", [(_T.BOOL, [items], lambda x: list(x) == sorted(x))]),
-        _declare("sum", [(_T.DYN, [items], _sum)]),
-        _declare("min", [(_T.DYN, [items], _extreme(min, "min"))]),
-        _declare("max", [(_T.DYN, [items], _extreme(max, "max"))]),
-        _declare("slice", [(items, [items, _T.INT, _T.INT], _slice)]),
-        _declare("flatten", [(items, [items], _flatten), (items, [items, _T.INT], _flatten)]),
-        _declare("distinct", [(items, [items], _distinct)]),
-        _declare("reverse", [(items, [items], lambda x: list(x)[::-1])]),
-        _declare("sort", [(items, [items], sorted)]),
-        _declare("lists.range", [(_T.List(_T.INT), [_T.INT], _range)], member=False),
+        _declare("isSorted", [(_Type.BOOL, [list_type], lambda x: list(x) == sorted(x))]),
+        _declare("sum", [(_Type.DYN, [list_type], _sum)]),
+        _declare("min", [(_Type.DYN, [list_type], _min_or_max(min, "min"))]),
+        _declare("max", [(_Type.DYN, [list_type], _min_or_max(max, "max"))]),
+        _declare("slice", [(list_type, [list_type, _Type.INT, _Type.INT], _slice)]),
+        _declare(
+            "flatten", [(list_type, [list_type], _flatten), (list_type, [list_type, _Type.INT], _flatten)]
+        ),
+        _declare("distinct", [(list_type, [list_type], _distinct)]),
+        _declare("reverse", [(list_type, [list_type], lambda x: list(x)[::-1])]),
+        _declare("sort", [(list_type, [list_type], sorted)]),
+        _declare("lists.range", [(_Type.List(_Type.INT), [_Type.INT], _range)], member=False),
     ]
 
 
 def _includes(items: Sequence[Any], item: Any) -> bool:
     if len(items) > _MAX_INCLUDES:
         raise ValueError(f"'includes' function cannot be applied to lists longer than {_MAX_INCLUDES} values")
-    return any(_is_same(value, item) for value in items)
+    return any(_cel_equals(value, item) for value in items)
 
 
-def _is_same(value: Any, item: Any) -> bool:
+def _cel_equals(value: Any, item: Any) -> bool:
     """Compare as CEL does: all numeric types are comparable, but booleans are not numbers."""
     return isinstance(value, bool) == isinstance(item, bool) and bool(value == item)
 
@@ -243,109 +257,109 @@ def _size(value: Any) -> int:
 
 def _equal(pair: Sequence[Any]) -> bool:
     """Implement `==`. Comparing a version with another type is an error."""
-    answer = _equality(*pair)
-    if answer is None:
+    is_equal = _compare_equal(*pair)
+    if is_equal is None:
         raise ValueError(NO_OVERLOAD)
-    return answer
+    return is_equal
 
 
 def _unequal(pair: Sequence[Any]) -> bool:
     """Implement `!=`, which never fails: values that cannot be compared are unequal."""
-    return _equality(*pair) is not True
+    return _compare_equal(*pair) is not True
 
 
-def _equality(one: Any, other: Any) -> bool | None:
+def _compare_equal(left: Any, right: Any) -> bool | None:
     """Compare two values. A version and a non-version give None, which counts as equal inside lists."""
-    if _is_version(one):
-        return bool(one == other) if _is_version(other) else None
-    if isinstance(one, list) and isinstance(other, list):
-        return len(one) == len(other) and all(
-            _equality(*pair) is not False for pair in zip(one, other, strict=True)
+    if _is_version(left):
+        return bool(left == right) if _is_version(right) else None
+    if isinstance(left, list) and isinstance(right, list):
+        return len(left) == len(right) and all(
+            _compare_equal(*pair) is not False for pair in zip(left, right, strict=True)
         )
-    return _is_same(one, other)
+    return _cel_equals(left, right)
 
 
-def _ordered(one: Sequence[Any]) -> Any:
+def _ordering_operand(wrapped: Sequence[Any]) -> Any:
     """Return an operand of an ordering operator, rejecting versions."""
-    if _is_version(one[0]):
+    if _is_version(wrapped[0]):
         raise ValueError(NO_OVERLOAD)
-    return one[0]
+    return wrapped[0]
 
 
-def _iteration(builds_list: bool) -> bool:
+def _on_iteration(builds_list: bool) -> bool:
     if builds_list:
         BUDGET.count_list_iteration()
     return False
 
 
 def _contains(items: Sequence[Any], wanted: Sequence[Any]) -> bool:
-    return all(one in items for one in wanted)
+    return all(item in items for item in wanted)
 
 
 def _intersects(items: Sequence[Any], wanted: Sequence[Any]) -> bool:
-    return any(one in items for one in wanted)
+    return any(item in items for item in wanted)
 
 
 def _find_all(text: str, pattern: str, limit: int = -1) -> list[str]:
-    return list(islice(_found(text, pattern), None if limit < 0 else limit))
+    return list(islice(_regex_matches(text, pattern), None if limit < 0 else limit))
 
 
 def _find(text: str, pattern: str) -> str:
-    return next(_found(text, pattern), "")
+    return next(_regex_matches(text, pattern), "")
 
 
-def _found(text: str, pattern: str) -> Iterator[str]:
+def _regex_matches(text: str, pattern: str) -> Iterator[str]:
     """Yield the matches of a regular expression that RE2 accepts."""
-    refused = regex.problem(pattern)
-    if refused:
-        raise ValueError(refused)
+    problem = go_regex.pattern_error(pattern)
+    if problem:
+        raise ValueError(problem)
     try:
-        for found in regex.find_all(pattern, text):
-            BUDGET.work(len(text))
-            yield found
-    except regex.RegexError as error:
+        for match in go_regex.find_all(pattern, text):
+            BUDGET.count_steps(len(text))
+            yield match
+    except go_regex.RegexError as error:
         BUDGET.interruption = UnsupportedError(str(error), hint="write the selector without it")
         raise
 
 
 def _other_functions() -> list[Any]:
-    items = _T.List(_T.DYN)
-    pair = [items, items]
+    list_type = _Type.List(_Type.DYN)
+    two_lists = [list_type, list_type]
     return [
         _declare(
             "includes",
-            [(_T.BOOL, [items, item], _includes) for item in (*_SCALARS, _SEMVER)]
+            [(_Type.BOOL, [list_type, item], _includes) for item in (*_SCALARS, _SEMVER)]
             + [
-                (_T.BOOL, [one, other], _is_same)
-                for one in (*_SCALARS, _SEMVER)
-                for other in (*_SCALARS, _SEMVER)
+                (_Type.BOOL, [left_type, right_type], _cel_equals)
+                for left_type in (*_SCALARS, _SEMVER)
+                for right_type in (*_SCALARS, _SEMVER)
             ],
         ),
-        _declare(ITERATION, [(_T.BOOL, [_T.BOOL], _iteration)], member=False),
-        _declare(EQUAL, [(_T.BOOL, [items], _equal)], member=False),
-        _declare(UNEQUAL, [(_T.BOOL, [items], _unequal)], member=False),
-        _declare(ORDERED, [(_T.DYN, [items], _ordered)], member=False),
+        _declare(ITERATION_FUNCTION, [(_Type.BOOL, [_Type.BOOL], _on_iteration)], member=False),
+        _declare(EQUAL, [(_Type.BOOL, [list_type], _equal)], member=False),
+        _declare(UNEQUAL, [(_Type.BOOL, [list_type], _unequal)], member=False),
+        _declare(ORDERED, [(_Type.DYN, [list_type], _ordering_operand)], member=False),
         cel.FunctionDecl(
             SIZE,
             [
-                cel.Overload(f"{SIZE}_{i}_{member}", _T.INT, [kind], member, _size)
-                for i, kind in enumerate((_T.STRING, _SEMVER, items, _T.Map(_T.DYN, _T.DYN)))
+                cel.Overload(f"{SIZE}_{i}_{member}", _Type.INT, [kind], member, _size)
+                for i, kind in enumerate((_Type.STRING, _SEMVER, list_type, _Type.Map(_Type.DYN, _Type.DYN)))
                 for member in (False, True)
             ],
         ),
-        _declare("find", [(_T.STRING, [_T.STRING, _T.STRING], _find)]),
+        _declare("find", [(_Type.STRING, [_Type.STRING, _Type.STRING], _find)]),
         _declare(
             "findAll",
             [
-                (_T.List(_T.STRING), [_T.STRING, _T.STRING], _find_all),
-                (_T.List(_T.STRING), [_T.STRING, _T.STRING, _T.INT], _find_all),
+                (_Type.List(_Type.STRING), [_Type.STRING, _Type.STRING], _find_all),
+                (_Type.List(_Type.STRING), [_Type.STRING, _Type.STRING, _Type.INT], _find_all),
             ],
         ),
-        _declare("sets.contains", [(_T.BOOL, pair, _contains)], member=False),
-        _declare("sets.intersects", [(_T.BOOL, pair, _intersects)], member=False),
+        _declare("sets.contains", [(_Type.BOOL, two_lists, _contains)], member=False),
+        _declare("sets.intersects", [(_Type.BOOL, two_lists, _intersects)], member=False),
         _declare(
             "sets.equivalent",
-            [(_T.BOOL, pair, lambda a, b: _contains(a, b) and _contains(b, a))],
+            [(_Type.BOOL, two_lists, lambda a, b: _contains(a, b) and _contains(b, a))],
             member=False,
         ),
     ]

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.dra.cel_text import tokens
+from kschedctl.dra.cel_text import tokenize
 
-ITERATION: Final = "k8s_iteration"
+ITERATION_FUNCTION: Final = "k8s_iteration"
 """The callback. Its argument is whether the loop builds a list. It returns false or fails."""
 
 _LIST_MACROS: Final = ("map", "filter")
@@ -21,11 +21,11 @@ def with_counted_loops(expression: str) -> str:
     """Return the expression with a call to ITERATION before the body of every loop."""
     parts: list[str] = []
     previous = guard = ""
-    for kind, text in tokens(expression):
+    for kind, text in tokenize(expression):
         parts.append(text)
         if text == "(" and previous in _MACROS:
             # The conditional has the lowest precedence, so the body needs no parentheses.
-            guard = f"{ITERATION}({str(previous in _LIST_MACROS).lower()}) ? dyn(false) : "
+            guard = f"{ITERATION_FUNCTION}({str(previous in _LIST_MACROS).lower()}) ? dyn(false) : "
         elif text == ",":  # the first one follows the loop variable
             parts.append(guard)
             guard = ""

@@ -9,25 +9,25 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.cluster.change_log import Follower
+from kschedctl.cluster.change_log import LogCursor
 from kschedctl.dra.cel import DeviceSelectors
-from kschedctl.dra.devices import DeviceEntry, PoolId, SliceEntry
+from kschedctl.dra.devices import ParsedDevice, ParsedSlice, PoolId
 from kschedctl.dra.node_match import NodeMatcher, NodeSelectionError
 from kschedctl.dra.usage import DeviceUsage, PoolUsage
+from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.node import Node, changed_rows
-from kschedctl.objects.resource import DeviceClass
 
 Ints = npt.NDArray[np.int64]
 
 
-class _Offer(Struct, eq=False):
+class _DeviceGroup(Struct, eq=False):
     """The class's devices that are in one pool and serve the same nodes."""
 
     rows: Ints
     devices: tuple[str, ...]
-    taken: int = 0
+    allocated_count: int = 0
 
-    def taken_in(self, usage: PoolUsage) -> int:
+    def count_allocated(self, usage: PoolUsage) -> int:
         return sum(usage.is_used(device) for device in self.devices)
 
 
@@ -51,7 +51,7 @@ class ClassCounts:
         self,
         device_class: DeviceClass,
         nodes: Sequence[Node],
-        slices: Iterable[SliceEntry],
+        slices: Iterable[ParsedSlice],
         usage: DeviceUsage,
         selectors: DeviceSelectors,
     ) -> None:
@@ -60,17 +60,17 @@ class ClassCounts:
         self._expressions = [s.cel.expression if s.cel else "" for s in device_class.spec.selectors]
         self._selectors = selectors
         self._usage = usage
-        self._taken: Ints = np.zeros(len(nodes), np.int64)
-        self._follower = Follower(usage.changes, 0)
-        self._row_of = {node.name: row for row, node in enumerate(nodes)}
-        self._offers: dict[PoolId, list[_Offer]] = defaultdict(list)
-        unknown = np.zeros(len(nodes), bool)
-        for entry in slices:
-            for matcher, devices in _served(entry):
-                self._offer(entry.pool, matcher, devices, unknown)
-        self.total[unknown] = 0
+        self._allocated: Ints = np.zeros(len(nodes), np.int64)
+        self._change_cursor = LogCursor(usage.changes, 0)
+        self._row_by_name = {node.name: row for row, node in enumerate(nodes)}
+        self._groups_by_pool: dict[PoolId, list[_DeviceGroup]] = defaultdict(list)
+        unknown_nodes = np.zeros(len(nodes), bool)
+        for slice_entry in slices:
+            for matcher, devices in _devices_by_matcher(slice_entry):
+                self._add_devices(slice_entry.pool, matcher, devices, unknown_nodes)
+        self.total[unknown_nodes] = 0
 
-    def follow(self, nodes: Sequence[Node]) -> bool:
+    def update_nodes(self, nodes: Sequence[Node]) -> bool:
         """Switch to updated Node objects. Return False if the counts may no longer be valid."""
         rows = changed_rows(self.nodes, nodes)
         if rows is None or any(nodes[r].metadata.labels != self.nodes[r].metadata.labels for r in rows):
@@ -78,61 +78,63 @@ class ClassCounts:
         self.nodes = nodes
         return True
 
-    def taken(self) -> Ints:
+    def allocated_counts(self) -> Ints:
         """Return the number of fully or partly allocated devices on each node, int64 (N,)."""
-        news = self._follower.news()
-        for pool in self._offers if news is None else set(news):
-            usage = self._usage.pool(pool)
-            for offer in self._offers.get(pool, ()):
-                before, offer.taken = offer.taken, offer.taken_in(usage)
-                self._taken[offer.rows] += offer.taken - before
-        return self._taken
+        changed_pools = self._change_cursor.read_new()
+        for pool in self._groups_by_pool if changed_pools is None else set(changed_pools):
+            usage = self._usage.pool_usage(pool)
+            for group in self._groups_by_pool.get(pool, ()):
+                previous, group.allocated_count = group.allocated_count, group.count_allocated(usage)
+                self._allocated[group.rows] += group.allocated_count - previous
+        return self._allocated
 
-    def _offer(
+    def _add_devices(
         self,
         pool: PoolId,
         matcher: NodeMatcher,
-        devices: Sequence[DeviceEntry],
-        unknown: npt.NDArray[np.bool_],
+        devices: Sequence[ParsedDevice],
+        unknown_nodes: npt.NDArray[np.bool_],
     ) -> None:
-        """Add devices to the nodes that they serve. On error, mark those nodes in `unknown`, bool (N,)."""
+        """Add devices to the nodes that they serve. On error, mark those nodes in `unknown_nodes`, bool (N,)."""
         try:
-            rows = self._rows(matcher)
+            rows = self._matching_rows(matcher)
         except NodeSelectionError:
-            unknown[:] = True
+            unknown_nodes[:] = True
             return
         if not len(rows):
             return
-        verdicts = [self._is_of_class(device) for device in devices]
-        if None in verdicts:
-            unknown[rows] = True
-        chosen = tuple(device.name for device, yes in zip(devices, verdicts, strict=True) if yes)
-        if chosen:
-            self.total[rows] += len(chosen)
-            self._offers[pool].append(_Offer(rows, chosen))
+        match_results = [self._matches_class(device) for device in devices]
+        if None in match_results:
+            unknown_nodes[rows] = True
+        matching_names = tuple(
+            device.name for device, is_match in zip(devices, match_results, strict=True) if is_match
+        )
+        if matching_names:
+            self.total[rows] += len(matching_names)
+            self._groups_by_pool[pool].append(_DeviceGroup(rows, matching_names))
 
-    def _rows(self, matcher: NodeMatcher) -> Ints:
+    def _matching_rows(self, matcher: NodeMatcher) -> Ints:
         """Return the rows of the nodes that a matcher matches, int64.
 
         Raises:
             NodeSelectionError: The selector is invalid.
         """
         if matcher.node_name:
-            row = self._row_of.get(matcher.node_name)
+            row = self._row_by_name.get(matcher.node_name)
             return np.array([] if row is None else [row], np.int64)
         return np.flatnonzero([matcher.matches(node) for node in self.nodes]).astype(np.int64)
 
-    def _is_of_class(self, device: DeviceEntry) -> bool | None:
+    def _matches_class(self, device: ParsedDevice) -> bool | None:
         """Return whether all of the class's selectors match a device, or None if one fails."""
         for expression in self._expressions:
-            answer = self._selectors.matches(expression, device.facts)
-            if answer is not True:
-                return None if answer else False
+            result = self._selectors.matches(expression, device.selector_input)
+            if result is not True:
+                return None if result else False
         return True
 
 
-def _served(entry: SliceEntry) -> Iterable[tuple[NodeMatcher, Sequence[DeviceEntry]]]:
+def _devices_by_matcher(slice_entry: ParsedSlice) -> Iterable[tuple[NodeMatcher, Sequence[ParsedDevice]]]:
     """Return the devices of a slice by the nodes that they serve."""
-    if entry.per_device:
-        return [(device.matcher, (device,)) for device in entry.devices]
-    return [(entry.matcher, entry.devices)] if entry.devices else []
+    if slice_entry.per_device_node_selection:
+        return [(device.node_matcher, (device,)) for device in slice_entry.devices]
+    return [(slice_entry.node_matcher, slice_entry.devices)] if slice_entry.devices else []

@@ -8,17 +8,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, cast
 
-from kschedctl.dra.devices import DeviceFacts
+from kschedctl.dra.devices import DeviceSelectorInput
 from kschedctl.dra.features import Features
-from kschedctl.dra.rules import DistinctValues
-from kschedctl.objects.resource import DeviceAttribute, DeviceConstraint
+from kschedctl.dra.version_rules import DistinctValues
+from kschedctl.objects.dra import DeviceAttribute, DeviceConstraint
 
-Value = tuple[str, object]
+AttributeValue = tuple[str, object]
 """Type and value of an attribute."""
 
-Values = frozenset[Value]
+AttributeValueSet = frozenset[AttributeValue]
 
-UNKNOWN = "unsupported"
+NON_SCALAR = "unsupported"
 """The type tag for attributes without a scalar value. Their value is the tuple of their list fields."""
 
 
@@ -28,97 +28,101 @@ class Constraint:
     def __init__(self, spec: DeviceConstraint, attribute: str) -> None:
         self.attribute = attribute
         self._requests = frozenset(spec.requests)
-        self._count = 0
+        self._device_count = 0
 
-    def add(self, request: str, subrequest: str, value: Value | None) -> bool:
+    def add(self, request: str, subrequest: str, value: AttributeValue | None) -> bool:
         """Add a device, or return False and change nothing if it violates the constraint.
 
         `subrequest` is empty for an exact request. `value` is None if the device lacks the attribute.
         """
-        if not self.applies(request, subrequest):
+        if not self.applies_to(request, subrequest):
             return True
-        if value is None or not self._is_known(value) or (self._count and not self._agrees(request, value)):
+        if (
+            value is None
+            or not self._is_comparable(value)
+            or (self._device_count and not self._accepts(request, value))
+        ):
             return False
-        self._remember(request, value)
-        self._count += 1
+        self._push_value(request, value)
+        self._device_count += 1
         return True
 
     def remove(self, request: str, subrequest: str) -> None:
         """Undo the placement of a device."""
-        if self.applies(request, subrequest):
-            self._count -= 1
-            self._forget(request)
+        if self.applies_to(request, subrequest):
+            self._device_count -= 1
+            self._pop_value(request)
 
-    def refusal(self, request: str, value: Value | None) -> str:
+    def rejection_reason(self, request: str, value: AttributeValue | None) -> str:
         """Explain why `add` returned False."""
-        return f"no attribute {self.attribute}" if value is None else self._clash(request, value)
+        return f"no attribute {self.attribute}" if value is None else self._conflict_message(request, value)
 
-    def applies(self, request: str, subrequest: str) -> bool:
+    def applies_to(self, request: str, subrequest: str) -> bool:
         """Return whether the constraint is about the devices of a request."""
         if not self._requests or request in self._requests:
             return True
         return bool(subrequest) and f"{request}/{subrequest}" in self._requests
 
-    def _is_known(self, value: Value) -> bool:
+    def _is_comparable(self, value: AttributeValue) -> bool:
         """Return whether a value is of a kind that can be compared."""
         return True
 
-    def _agrees(self, request: str, value: Value) -> bool:
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
         raise NotImplementedError
 
-    def _remember(self, request: str, value: Value) -> None:
+    def _push_value(self, request: str, value: AttributeValue) -> None:
         raise NotImplementedError
 
-    def _forget(self, request: str) -> None:
+    def _pop_value(self, request: str) -> None:
         raise NotImplementedError
 
-    def _clash(self, request: str, value: Value) -> str:
+    def _conflict_message(self, request: str, value: AttributeValue) -> str:
         raise NotImplementedError
 
 
 class MatchAttribute(Constraint):
     """Requires all devices to have the first device's value."""
 
-    _first: Value = (UNKNOWN, None)
+    _first_value: AttributeValue = (NON_SCALAR, None)
 
-    def _agrees(self, request: str, value: Value) -> bool:
-        return value[0] != UNKNOWN and value == self._first
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
+        return value[0] != NON_SCALAR and value == self._first_value
 
-    def _remember(self, request: str, value: Value) -> None:
-        if not self._count:
-            self._first = value
+    def _push_value(self, request: str, value: AttributeValue) -> None:
+        if not self._device_count:
+            self._first_value = value
 
-    def _forget(self, request: str) -> None:
+    def _pop_value(self, request: str) -> None:
         return
 
-    def _clash(self, request: str, value: Value) -> str:
-        return f"{self.attribute} is {value[1]}, but the devices already chosen have {self._first[1]}"
+    def _conflict_message(self, request: str, value: AttributeValue) -> str:
+        return f"{self.attribute} is {value[1]}, but the devices already chosen have {self._first_value[1]}"
 
 
-class CommonValue(Constraint):
+class MatchListAttribute(Constraint):
     """Requires all devices to share at least one value. A scalar counts as a one-element list."""
 
     def __init__(self, spec: DeviceConstraint, attribute: str) -> None:
         super().__init__(spec, attribute)
-        self._common: list[Values] = []
+        self._intersections: list[AttributeValueSet] = []
         """The running intersection after each placed device."""
 
-    def _is_known(self, value: Value) -> bool:
-        return bool(_values(value))
+    def _is_comparable(self, value: AttributeValue) -> bool:
+        return bool(_value_set(value))
 
-    def _agrees(self, request: str, value: Value) -> bool:
-        return bool(self._narrowed(value))
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
+        return bool(self._intersection_with(value))
 
-    def _remember(self, request: str, value: Value) -> None:
-        self._common.append(self._narrowed(value))
+    def _push_value(self, request: str, value: AttributeValue) -> None:
+        self._intersections.append(self._intersection_with(value))
 
-    def _forget(self, request: str) -> None:
-        self._common.pop()
+    def _pop_value(self, request: str) -> None:
+        self._intersections.pop()
 
-    def _narrowed(self, value: Value) -> Values:
-        return self._common[-1] & _values(value) if self._common else _values(value)
+    def _intersection_with(self, value: AttributeValue) -> AttributeValueSet:
+        return self._intersections[-1] & _value_set(value) if self._intersections else _value_set(value)
 
-    def _clash(self, request: str, value: Value) -> str:
+    def _conflict_message(self, request: str, value: AttributeValue) -> str:
         return f"{self.attribute} is {value[1]}, which shares no value with the devices already chosen"
 
 
@@ -127,90 +131,94 @@ class DistinctAttribute(Constraint):
 
     def __init__(self, spec: DeviceConstraint, attribute: str) -> None:
         super().__init__(spec, attribute)
-        self._values: dict[str, Value] = {}
+        self._values: dict[str, AttributeValue] = {}
 
-    def _agrees(self, request: str, value: Value) -> bool:
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
         if not self._values:
             return True
-        return value[0] != UNKNOWN and value not in self._values.values()
+        return value[0] != NON_SCALAR and value not in self._values.values()
 
-    def _remember(self, request: str, value: Value) -> None:
+    def _push_value(self, request: str, value: AttributeValue) -> None:
         self._values[request] = value
 
-    def _forget(self, request: str) -> None:
+    def _pop_value(self, request: str) -> None:
         self._values.pop(request, None)
 
-    def _clash(self, request: str, value: Value) -> str:
+    def _conflict_message(self, request: str, value: AttributeValue) -> str:
         return f"{self.attribute} is {value[1]}, the same as a device already chosen"
 
 
-class EachDistinct(DistinctAttribute):
+class DistinctPerDevice(DistinctAttribute):
     """A constraint that requires a different attribute value on each device."""
 
     def __init__(self, spec: DeviceConstraint, attribute: str) -> None:
         super().__init__(spec, attribute)
-        self._placed: list[Value] = []
+        self._placed_values: list[AttributeValue] = []
 
-    def _agrees(self, request: str, value: Value) -> bool:
-        return value[0] != UNKNOWN and value not in self._placed
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
+        return value[0] != NON_SCALAR and value not in self._placed_values
 
-    def _remember(self, request: str, value: Value) -> None:
-        self._placed.append(value)
+    def _push_value(self, request: str, value: AttributeValue) -> None:
+        self._placed_values.append(value)
 
-    def _forget(self, request: str) -> None:
-        self._placed.pop()
+    def _pop_value(self, request: str) -> None:
+        self._placed_values.pop()
 
 
-class NothingInCommon(EachDistinct):
+class DistinctListAttribute(DistinctPerDevice):
     """Requires the devices' values to be disjoint. A scalar counts as a one-element list."""
 
-    def _is_known(self, value: Value) -> bool:
-        return bool(_values(value))
+    def _is_comparable(self, value: AttributeValue) -> bool:
+        return bool(_value_set(value))
 
-    def _agrees(self, request: str, value: Value) -> bool:
-        return all(_values(value).isdisjoint(_values(old)) for old in self._placed)
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
+        return all(_value_set(value).isdisjoint(_value_set(old)) for old in self._placed_values)
 
 
 class AttributeExists(DistinctAttribute):
     """Requires only that the attribute exists."""
 
-    def _agrees(self, request: str, value: Value) -> bool:
-        return value[0] != UNKNOWN or not self._values
+    def _accepts(self, request: str, value: AttributeValue) -> bool:
+        return value[0] != NON_SCALAR or not self._values
 
 
-_DISTINCT = {
+_DISTINCT_CONSTRAINT_TYPES = {
     DistinctValues.NOTHING: AttributeExists,
     DistinctValues.LAST_OF_EACH_REQUEST: DistinctAttribute,
-    DistinctValues.EVERY_DEVICE: EachDistinct,
+    DistinctValues.EVERY_DEVICE: DistinctPerDevice,
 }
 
 
-def constraint(spec: DeviceConstraint, features: Features) -> Constraint | None:
+def new_constraint(spec: DeviceConstraint, features: Features) -> Constraint | None:
     """Return the constraint for one search, or None if its type is unknown."""
-    lists = features.list_attributes and features.allocator.lists_are_sets
+    compares_lists = features.list_attributes and features.allocator_rules.lists_are_sets
     if spec.match_attribute is not None:
-        return (CommonValue if lists else MatchAttribute)(spec, spec.match_attribute)
-    kind = NothingInCommon if lists else _DISTINCT.get(features.allocator.distinct_values)
-    if spec.distinct_attribute is None or kind is None:
+        return (MatchListAttribute if compares_lists else MatchAttribute)(spec, spec.match_attribute)
+    constraint_type = (
+        DistinctListAttribute
+        if compares_lists
+        else _DISTINCT_CONSTRAINT_TYPES.get(features.allocator_rules.distinct_values)
+    )
+    if spec.distinct_attribute is None or constraint_type is None:
         return None
-    return kind(spec, spec.distinct_attribute)
+    return constraint_type(spec, spec.distinct_attribute)
 
 
-def constraints(specs: Sequence[DeviceConstraint], features: Features) -> list[Constraint | None]:
+def new_constraints(specs: Sequence[DeviceConstraint], features: Features) -> list[Constraint | None]:
     """Return the constraints of a claim, for one search."""
-    return [constraint(spec, features) for spec in specs]
+    return [new_constraint(spec, features) for spec in specs]
 
 
-def attribute_value(device: DeviceFacts, name: str) -> Value | None:
+def attribute_value(device: DeviceSelectorInput, name: str) -> AttributeValue | None:
     """Return the attribute of a fully qualified name; the driver's own may be stored without their domain."""
-    found = device.attributes.get(name)
-    if found is None:
-        domain, _, short = name.partition("/")
-        found = device.attributes.get(short) if domain == device.driver else None
-    return None if found is None else typed(found)
+    attribute = device.attributes.get(name)
+    if attribute is None:
+        domain, _, short_name = name.partition("/")
+        attribute = device.attributes.get(short_name) if domain == device.driver else None
+    return None if attribute is None else typed_value(attribute)
 
 
-def typed(attribute: DeviceAttribute) -> Value:
+def typed_value(attribute: DeviceAttribute) -> AttributeValue:
     """Return the value of an attribute with the name of its type."""
     if attribute.string_value is not None:
         return ("string", attribute.string_value)
@@ -221,24 +229,24 @@ def typed(attribute: DeviceAttribute) -> Value:
     if attribute.version_value is not None:
         return ("version", attribute.version_value)
     lists = (attribute.int_values, attribute.bool_values, attribute.string_values, attribute.version_values)
-    return (UNKNOWN, lists)
+    return (NON_SCALAR, lists)
 
 
-def without_build(value: Value) -> Value:
+def without_build_metadata(value: AttributeValue) -> AttributeValue:
     """Remove the build metadata from versions, so that `1.0.0+a` equals `1.0.0+b`."""
     kind, content = value
     if kind == "version":
         return kind, str(content).partition("+")[0]
-    if kind != UNKNOWN:
+    if kind != NON_SCALAR:
         return value
     *others, versions = cast("tuple[Any, ...]", content)
     return kind, (*others, versions and tuple(version.partition("+")[0] for version in versions))
 
 
-def _values(value: Value) -> Values:
+def _value_set(value: AttributeValue) -> AttributeValueSet:
     """Return an attribute's values as a set of `(type, value)` pairs."""
-    kind, found = value
-    if kind != UNKNOWN:
+    kind, content = value
+    if kind != NON_SCALAR:
         return frozenset({value})
-    lists = zip(("int", "bool", "string", "version"), cast("tuple[Any, ...]", found), strict=True)
+    lists = zip(("int", "bool", "string", "version"), cast("tuple[Any, ...]", content), strict=True)
     return next((frozenset((name, item) for item in items) for name, items in lists if items), frozenset())

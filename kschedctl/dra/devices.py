@@ -10,12 +10,9 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.dra.features import Features
-from kschedctl.dra.node_match import NodeMatcher, matcher
+from kschedctl.dra.node_match import NodeMatcher, new_node_matcher
 from kschedctl.errors import InputError
-from kschedctl.objects.meta import RawQuantity
-from kschedctl.objects.node import Node
-from kschedctl.objects.quantity import Quantity, QuantityError, parse
-from kschedctl.objects.resource import (
+from kschedctl.objects.dra import (
     CapacityRequestPolicy,
     Device,
     DeviceAttribute,
@@ -23,6 +20,9 @@ from kschedctl.objects.resource import (
     DeviceTaintRule,
     ResourceSlice,
 )
+from kschedctl.objects.meta import RawQuantity
+from kschedctl.objects.node import Node
+from kschedctl.objects.quantity import Quantity, QuantityError, parse_quantity
 
 T = TypeVar("T")
 
@@ -54,7 +54,7 @@ class DeviceId(NamedTuple):
         return f"{self.driver}/{self.pool}/{self.device}"
 
 
-class DeviceFacts(Struct, frozen=True, eq=False):
+class DeviceSelectorInput(Struct, frozen=True, eq=False):
     """The device data that selectors can read. Equal devices share one instance, which serves as a cache key."""
 
     driver: str
@@ -79,7 +79,7 @@ class CapacityPolicy(Struct, frozen=True):
     range: CapacityRange | None = None
 
 
-class CapacityOffer(Struct, frozen=True, eq=False):
+class ParsedCapacity(Struct, frozen=True, eq=False):
     """One capacity of a device, with its request policy."""
 
     name: str
@@ -87,29 +87,29 @@ class CapacityOffer(Struct, frozen=True, eq=False):
     policy: CapacityPolicy
 
 
-class DeviceEntry(Struct, frozen=True, eq=False):
+class ParsedDevice(Struct, frozen=True, eq=False):
     """A parsed device from a ResourceSlice."""
 
     name: str
     spec: Device
-    facts: DeviceFacts
-    capacity: tuple[CapacityOffer, ...]
-    counters: tuple[tuple[str, tuple[tuple[str, int], ...]], ...]
+    selector_input: DeviceSelectorInput
+    capacity: tuple[ParsedCapacity, ...]
+    consumes_counters: tuple[tuple[str, tuple[tuple[str, int], ...]], ...]
     """The counters that the device consumes while allocated: `(counter set, ((counter, nano units), ...))`."""
-    groups: Mapping[str, frozenset[str]]
+    compatibility_groups: Mapping[str, frozenset[str]]
     """The device's compatibility groups in each counter set, which may be empty."""
     taints: tuple[DeviceTaint, ...]
-    content: int
+    content_id: int
     """An id shared by devices that differ only in name."""
-    rest: int
+    id_without_attributes: int
     """An id shared by devices that differ only in name and attributes."""
-    multi: bool
+    is_shareable: bool
     """Whether several claims can share the device."""
-    matcher: NodeMatcher
+    node_matcher: NodeMatcher
     """The nodes that the device serves, if its slice uses `perDeviceNodeSelection`."""
 
 
-class SliceEntry(Struct, frozen=True, eq=False):
+class ParsedSlice(Struct, frozen=True, eq=False):
     """A parsed ResourceSlice and its devices."""
 
     name: str
@@ -118,16 +118,16 @@ class SliceEntry(Struct, frozen=True, eq=False):
     generation: int
     count: int
     """The pool's `resourceSliceCount`, according to this slice."""
-    devices: tuple[DeviceEntry, ...]
+    devices: tuple[ParsedDevice, ...]
     counter_sets: tuple[tuple[str, tuple[tuple[str, int], ...]], ...]
-    matcher: NodeMatcher
-    frame: int
+    node_matcher: NodeMatcher
+    layout_id: int
     """An id shared by slices that differ only in name, node name and devices."""
 
     @property
-    def has_groups(self) -> bool:
+    def has_compatibility_groups(self) -> bool:
         """Whether any device belongs to a compatibility group."""
-        return any(any(device.groups.values()) for device in self.devices)
+        return any(any(device.compatibility_groups.values()) for device in self.devices)
 
     @property
     def skips_node_operations(self) -> bool:
@@ -135,113 +135,132 @@ class SliceEntry(Struct, frozen=True, eq=False):
         return bool(self.spec.spec.skip_node_operations)
 
     @property
-    def per_device(self) -> bool:
+    def per_device_node_selection(self) -> bool:
         """Whether the slice sets `perDeviceNodeSelection`."""
         return self.spec.spec.per_device_node_selection is True
 
-    def serves(self, node: Node) -> bool:
+    def matches_node(self, node: Node) -> bool:
         """Return whether the slice, or one of its devices, is for this node.
 
         Raises:
             NodeSelectionError: A node selector is invalid.
         """
-        if self.matcher.matches(node):
+        if self.node_matcher.matches(node):
             return True
-        return self.per_device and any(device.matcher.matches(node) for device in self.devices)
+        return self.per_device_node_selection and any(
+            device.node_matcher.matches(node) for device in self.devices
+        )
 
 
 class Interner(Struct):
     """Assigns the same small integer to equal values."""
 
-    _numbers: dict[object, int] = field(default_factory=dict)
+    _ids: dict[object, int] = field(default_factory=dict)
 
-    def number(self, content: object) -> int:
+    def intern(self, content: object) -> int:
         """Return the number for a value."""
-        return self._numbers.setdefault(content, len(self._numbers))
+        return self._ids.setdefault(content, len(self._ids))
 
 
 class SliceCompiler(Struct):
-    """Compiles ResourceSlices into entries. Equivalent devices share their facts and `content` id."""
+    """Compiles ResourceSlices into entries. Equivalent devices share their facts and `content_id` id."""
 
     features: Features
-    rules: tuple[DeviceTaintRule, ...] = ()
-    _facts: dict[bytes, DeviceFacts] = field(default_factory=dict)
-    _contents: Interner = field(default_factory=Interner)
+    taint_rules: tuple[DeviceTaintRule, ...] = ()
+    _selector_inputs: dict[bytes, DeviceSelectorInput] = field(default_factory=dict)
+    _interner: Interner = field(default_factory=Interner)
 
-    def compile(self, item: ResourceSlice) -> SliceEntry:
+    def compile(self, resource_slice: ResourceSlice) -> ParsedSlice:
         """Compile one ResourceSlice. Raise InputError if it has an invalid quantity."""
         try:
-            return self._slice(item)
+            return self._parse_slice(resource_slice)
         except QuantityError as error:
-            raise InputError(f"ResourceSlice {item.name}: {error}") from error
+            raise InputError(f"ResourceSlice {resource_slice.name}: {error}") from error
 
-    def _slice(self, item: ResourceSlice) -> SliceEntry:
-        spec = item.spec
+    def _parse_slice(self, resource_slice: ResourceSlice) -> ParsedSlice:
+        spec = resource_slice.spec
         pool = PoolId(spec.driver, spec.pool.name)
-        devices = tuple(self._device(pool, device) for device in spec.devices)
-        sets = tuple(
-            (counter_set.name, tuple((n, parse(c.value).nano) for n, c in counter_set.counters.items()))
+        devices = tuple(self._parse_device(pool, device) for device in spec.devices)
+        counter_sets = tuple(
+            (
+                counter_set.name,
+                tuple((n, parse_quantity(c.value).nano) for n, c in counter_set.counters.items()),
+            )
             for counter_set in spec.shared_counters
         )
-        where = (spec.node_name is not None, _encode(spec.node_selector), spec.per_device_node_selection)
-        content = (spec.driver, where, bool(spec.skip_node_operations))
-        return SliceEntry(
-            name=item.name,
-            spec=item,
+        node_selection = (
+            spec.node_name is not None,
+            _encode(spec.node_selector),
+            spec.per_device_node_selection,
+        )
+        content = (spec.driver, node_selection, bool(spec.skip_node_operations))
+        return ParsedSlice(
+            name=resource_slice.name,
+            spec=resource_slice,
             pool=pool,
             generation=spec.pool.generation,
             count=spec.pool.resource_slice_count,
             devices=devices,
-            counter_sets=sets,
-            matcher=matcher(spec.node_name, spec.all_nodes, spec.node_selector),
-            frame=self._contents.number(content),
+            counter_sets=counter_sets,
+            node_matcher=new_node_matcher(spec.node_name, spec.all_nodes, spec.node_selector),
+            layout_id=self._interner.intern(content),
         )
 
-    def _device(self, pool: PoolId, device: Device) -> DeviceEntry:
-        if self.features.allocator.driver_domain_is_implied:
+    def _parse_device(self, pool: PoolId, device: Device) -> ParsedDevice:
+        if self.features.allocator_rules.driver_domain_is_implied:
             attributes = without_domain(device.attributes, pool.driver)
             device = replace(
                 device, attributes=attributes, capacity=without_domain(device.capacity, pool.driver)
             )
         taints = device.taints + tuple(self._rule_taints(pool, device.name))
         nameless = replace(device, name="", taints=taints)
-        return DeviceEntry(
+        return ParsedDevice(
             name=device.name,
             spec=device,
-            facts=self._shared_facts(pool.driver, device),
+            selector_input=self._cached_selector_input(pool.driver, device),
             capacity=tuple(
-                CapacityOffer(name, parse(c.value), _policy(c.request_policy))
+                ParsedCapacity(name, parse_quantity(c.value), _parse_policy(c.request_policy))
                 for name, c in device.capacity.items()
             ),
-            counters=tuple(
-                (use.counter_set, tuple((n, parse(c.value).nano) for n, c in use.counters.items()))
-                for use in device.consumes_counters
+            consumes_counters=tuple(
+                (
+                    consumption.counter_set,
+                    tuple((n, parse_quantity(c.value).nano) for n, c in consumption.counters.items()),
+                )
+                for consumption in device.consumes_counters
             ),
-            groups={use.counter_set: frozenset(use.compatibility_groups) for use in device.consumes_counters},
+            compatibility_groups={
+                consumption.counter_set: frozenset(consumption.compatibility_groups)
+                for consumption in device.consumes_counters
+            },
             taints=taints,
-            content=self._contents.number((pool.driver, _encode(nameless))),
-            rest=self._contents.number((pool.driver, _encode(replace(nameless, attributes={})))),
-            multi=device.allow_multiple_allocations and self.features.consumable_capacity,
-            matcher=matcher(device.node_name, device.all_nodes, device.node_selector),
+            content_id=self._interner.intern((pool.driver, _encode(nameless))),
+            id_without_attributes=self._interner.intern(
+                (pool.driver, _encode(replace(nameless, attributes={})))
+            ),
+            is_shareable=device.allow_multiple_allocations and self.features.consumable_capacity,
+            node_matcher=new_node_matcher(device.node_name, device.all_nodes, device.node_selector),
         )
 
-    def _shared_facts(self, driver: str, device: Device) -> DeviceFacts:
-        sharing = device.allow_multiple_allocations and self.features.allocator.selectors_see_sharing
-        key = _encode([driver, device.attributes, device.capacity, sharing])
-        facts = self._facts.get(key)
-        if facts is None:
-            capacity = {name: parse(c.value) for name, c in device.capacity.items()}
-            facts = DeviceFacts(driver, device.attributes, capacity, sharing)
-            self._facts[key] = facts
-        return facts
+    def _cached_selector_input(self, driver: str, device: Device) -> DeviceSelectorInput:
+        allows_sharing = (
+            device.allow_multiple_allocations and self.features.allocator_rules.selectors_see_sharing
+        )
+        key = _encode([driver, device.attributes, device.capacity, allows_sharing])
+        selector_input = self._selector_inputs.get(key)
+        if selector_input is None:
+            capacity = {name: parse_quantity(c.value) for name, c in device.capacity.items()}
+            selector_input = DeviceSelectorInput(driver, device.attributes, capacity, allows_sharing)
+            self._selector_inputs[key] = selector_input
+        return selector_input
 
     def _rule_taints(self, pool: PoolId, device: str) -> Iterable[DeviceTaint]:
         if not self.features.device_taint_rules:
             return
-        for rule in self.rules:
+        for rule in self.taint_rules:
             selector = rule.spec.device_selector
             if selector is None:
-                if not self.features.rules.rule_needs_a_selector:
+                if not self.features.rules.taint_rule_requires_selector:
                     yield rule.spec.taint
             elif (
                 selector.driver in (None, pool.driver)
@@ -251,19 +270,23 @@ class SliceCompiler(Struct):
                 yield rule.spec.taint
 
 
-def _policy(policy: CapacityRequestPolicy | None) -> CapacityPolicy:
+def _parse_policy(policy: CapacityRequestPolicy | None) -> CapacityPolicy:
     if policy is None:
         return CapacityPolicy()
-    valid = policy.valid_range
+    valid_range = policy.valid_range
     return CapacityPolicy(
-        _nano(policy.default),
-        tuple(parse(value).nano for value in policy.valid_values),
-        None if valid is None else CapacityRange(_nano(valid.min), _nano(valid.max), _nano(valid.step)),
+        _parse_nano(policy.default),
+        tuple(parse_quantity(value).nano for value in policy.valid_values),
+        None
+        if valid_range is None
+        else CapacityRange(
+            _parse_nano(valid_range.min), _parse_nano(valid_range.max), _parse_nano(valid_range.step)
+        ),
     )
 
 
-def _nano(raw: RawQuantity | None) -> int | None:
-    return None if raw is None else parse(raw).nano
+def _parse_nano(raw: RawQuantity | None) -> int | None:
+    return None if raw is None else parse_quantity(raw).nano
 
 
 def _encode(value: object) -> bytes:

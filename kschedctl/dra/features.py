@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from kschedctl.dra.rules import AllocatorRules, DeviceRules, ExtendedResourceRules
+from kschedctl.dra.version_rules import AllocatorRules, DeviceRules, ExtendedResourceRules
 
 
 class Features(Struct, frozen=True, kw_only=True):
@@ -30,16 +30,16 @@ class Features(Struct, frozen=True, kw_only=True):
     workload_claims: bool
     """DRAWorkloadResourceClaims: pod groups may have their own ResourceClaims."""
     rules: DeviceRules
-    allocator: AllocatorRules
+    allocator_rules: AllocatorRules
     """The rules of the allocator implementation that supports all enabled features."""
 
     @property
-    def extended(self) -> ExtendedResourceRules:
+    def extended_rules(self) -> ExtendedResourceRules:
         """The rules for extended resources that are backed by devices."""
         return self.rules.extended
 
 
-def from_gates(enabled: Callable[[str], bool], rules: DeviceRules) -> Features:
+def features_from_gates(enabled: Callable[[str], bool], rules: DeviceRules) -> Features:
     """Build the features. `enabled` must return False for gates that the version does not have."""
     return Features(
         admin_access=enabled("DRAAdminAccess"),
@@ -58,7 +58,9 @@ def from_gates(enabled: Callable[[str], bool], rules: DeviceRules) -> Features:
         node_allocatable=enabled("DRANodeAllocatableResources"),
         workload_claims=enabled("DRAWorkloadResourceClaims"),
         rules=rules,
-        allocator=next(
-            allocator.rules for allocator in rules.allocators if not any(map(enabled, allocator.lacks))
+        allocator_rules=next(
+            allocator.rules
+            for allocator in rules.allocators
+            if not any(map(enabled, allocator.unsupported_gates))
         ),
     )

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.dra.ledger import ClaimLedger
-from kschedctl.objects.groups import PodGroup
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.dra.claim_tracker import ClaimTracker
+from kschedctl.objects.dra import ResourceClaim, ResourceClaimConsumer
 from kschedctl.objects.pod import PodResourceClaim
-from kschedctl.objects.resource import ResourceClaim, ResourceClaimConsumer
+from kschedctl.objects.pod_groups import PodGroup
 
 
 class GroupClaims(Struct, frozen=True):
@@ -30,16 +30,16 @@ class GroupClaims(Struct, frozen=True):
             api_group="scheduling.k8s.io", resource="podgroups", name=self.group.name, uid=self.uid
         )
 
-    def has(self, entry: PodResourceClaim) -> bool:
+    def shares_claim(self, entry: PodResourceClaim) -> bool:
         """Return whether the claim of a pod's entry belongs to the group: the group has the same entry."""
         return entry in self.group.spec.resource_claims
 
-    def claims(self, ledger: ClaimLedger) -> Iterator[ResourceClaim]:
+    def claims(self, ledger: ClaimTracker) -> Iterator[ResourceClaim]:
         """Yield the group's existing claims, in spec order."""
-        generated = {s.name: s.resource_claim_name for s in self.group.status.resource_claim_statuses}
+        generated_names = {s.name: s.resource_claim_name for s in self.group.status.resource_claim_statuses}
         for entry in self.group.spec.resource_claims:
-            own = entry.resource_claim_name or generated.get(entry.name)
-            claim = None if own is None else ledger.find(self.group.namespace, own)
+            claim_name = entry.resource_claim_name or generated_names.get(entry.name)
+            claim = None if claim_name is None else ledger.find(self.group.namespace, claim_name)
             owner = None if claim is None else claim.metadata.controller
             if claim is None or (
                 entry.resource_claim_name is None and (owner is None or owner.uid != self.uid)
@@ -47,14 +47,14 @@ class GroupClaims(Struct, frozen=True):
                 continue
             yield claim
 
-    def reserved(self, ledger: ClaimLedger) -> ResourceClaim | None:
+    def first_reserved_claim(self, ledger: ClaimTracker) -> ResourceClaim | None:
         """Return the first claim that is allocated, not in flight, and reserved for the group."""
         for claim in self.claims(ledger):
-            held = any(consumer.uid == self.uid for consumer in claim.status.reserved_for)
-            found = (
+            is_reserved = any(consumer.uid == self.uid for consumer in claim.status.reserved_for)
+            is_allocated = (
                 claim.status.allocation is not None and (claim.namespace, claim.name) not in ledger.in_flight
             )
-            if found and held:
+            if is_allocated and is_reserved:
                 return claim
         return None
 

@@ -35,7 +35,9 @@ class NodeMatcher(Struct, frozen=True):
         return any(term.matches(node.metadata.labels, node.name) for term in self.terms)
 
 
-def matcher(node_name: str | None, all_nodes: bool | None, selector: NodeSelector | None) -> NodeMatcher:
+def new_node_matcher(
+    node_name: str | None, all_nodes: bool | None, selector: NodeSelector | None
+) -> NodeMatcher:
     """Return the matcher for the three fields in which slices and devices name their nodes."""
     terms: tuple[NodeTerm, ...] = ()
     problem = ""
@@ -43,28 +45,28 @@ def matcher(node_name: str | None, all_nodes: bool | None, selector: NodeSelecto
         try:
             terms = parse_node_selector(selector)
         except SelectorError as error:
-            problem = f"failed to parse node selector {go_text(selector)}: {error}"
+            problem = f"failed to parse node selector {go_string(selector)}: {error}"
     return NodeMatcher(node_name or "", all_nodes is True, terms, problem)
 
 
-def only_node(name: str) -> NodeSelector:
+def single_node_selector(name: str) -> NodeSelector:
     """Return a selector for one node by name."""
     field = NodeSelectorRequirement(key="metadata.name", operator="In", values=(name,))
     return NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(field,)),))
 
 
-def go_text(selector: NodeSelector) -> str:
+def go_string(selector: NodeSelector) -> str:
     """Return the selector the way the generated code of the API prints it."""
     terms = "".join(
         "NodeSelectorTerm{"
-        f"MatchExpressions:{_requirements(term.match_expressions)},"
-        f"MatchFields:{_requirements(term.match_fields)},}},"
+        f"MatchExpressions:{_requirements_go_string(term.match_expressions)},"
+        f"MatchFields:{_requirements_go_string(term.match_fields)},}},"
         for term in selector.node_selector_terms
     )
     return f"&NodeSelector{{NodeSelectorTerms:[]NodeSelectorTerm{{{terms}}},}}"
 
 
-def _requirements(requirements: Iterable[NodeSelectorRequirement]) -> str:
+def _requirements_go_string(requirements: Iterable[NodeSelectorRequirement]) -> str:
     texts = "".join(
         f"NodeSelectorRequirement{{Key:{r.key},Operator:{r.operator},Values:[{' '.join(r.values)}],}},"
         for r in requirements

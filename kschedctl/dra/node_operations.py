@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from kschedctl.objects.dra import AllocationResult
 from kschedctl.objects.node import Node
-from kschedctl.objects.resource import AllocationResult
 
-FEATURE = "DRAOptionalNodeOperations"
+OPTIONAL_OPERATIONS_FEATURE = "DRAOptionalNodeOperations"
 """The feature that a node must declare to use such devices."""
 
 
 def declares_optional_operations(node: Node) -> bool:
     """Return whether the node declares DRAOptionalNodeOperations."""
-    return FEATURE in node.status.declared_features
+    return OPTIONAL_OPERATIONS_FEATURE in node.status.declared_features
 
 
 def needs_optional_operations(allocation: AllocationResult | None) -> bool:

@@ -10,30 +10,34 @@ from collections.abc import Iterable, Mapping
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.dra.allocator import AllocationCycle, AllocatorFailure, NoSolution, Solution
-from kschedctl.dra.binding import Readiness, readiness, timed_out
-from kschedctl.dra.claims import DeviceClaimProblem, resolve, unresolvable
-from kschedctl.dra.extended import (
-    extended_resources,
-    find_special,
-    served_by_devices,
-    wants_devices,
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.dra.allocator import AllocationCycle, AllocatorFailure, DeviceSolution, NoSolution
+from kschedctl.dra.binding_conditions import Readiness, claim_readiness, is_claim_timed_out
+from kschedctl.dra.claim_tracker import ClaimTracker
+from kschedctl.dra.claims import DeviceClaimProblem, resolve_pod_claims, unresolvable
+from kschedctl.dra.extended_resources import (
+    device_backed_resources,
+    extended_resource_requests,
+    find_extended_resource_claim,
+    has_device_backed_request,
     with_requests,
 )
 from kschedctl.dra.group_claims import GroupClaims
-from kschedctl.dra.ledger import ClaimLedger
-from kschedctl.dra.node_operations import FEATURE, declares_optional_operations, needs_optional_operations
-from kschedctl.dra.rules import DeviceRules
+from kschedctl.dra.node_operations import (
+    OPTIONAL_OPERATIONS_FEATURE,
+    declares_optional_operations,
+    needs_optional_operations,
+)
+from kschedctl.dra.version_rules import DeviceRules
+from kschedctl.objects.dra import AllocationResult, ResourceClaim, ResourceClaimStatus
 from kschedctl.objects.node import Node
-from kschedctl.objects.resource import AllocationResult, ResourceClaim, ResourceClaimStatus
 from kschedctl.objects.selectors import NodeTerm, SelectorError, parse_node_selector
 
 CANNOT_ALLOCATE = "cannot allocate all claims"
 INVALID_POOLS = "invalid resource pools were encountered"
 NOT_AVAILABLE = "resourceclaim not available on the node"
-CANNOT_SCHEDULE_SPECIAL = "cannot schedule extended resource claim"
-NOT_FOUND = "claim allocation not found for node"
+CANNOT_SCHEDULE_EXTENDED = "cannot schedule extended resource claim"
+ALLOCATION_NOT_FOUND = "claim allocation not found for node"
 
 BINDING_TIMEOUT = 600 * 10**9
 """The default binding timeout, in nanoseconds."""
@@ -43,29 +47,29 @@ class AllocatedClaim(Struct, frozen=True):
     """An allocated claim and the nodes that can use its devices."""
 
     claim: ResourceClaim
-    terms: tuple[NodeTerm, ...] | None
+    node_terms: tuple[NodeTerm, ...] | None
     """None means all nodes."""
 
     needs_optional_operations: bool = False
     """Whether nodes must declare DRAOptionalNodeOperations to use the devices."""
 
-    def reachable(self, node: Node) -> bool:
+    def is_available_on(self, node: Node) -> bool:
         """Return whether the devices can be used from a node."""
         if self.needs_optional_operations and not declares_optional_operations(node):
             return False
-        if self.terms is None:
+        if self.node_terms is None:
             return True
-        return any(term.matches(node.metadata.labels, node.name) for term in self.terms)
+        return any(term.matches(node.metadata.labels, node.name) for term in self.node_terms)
 
 
-class Special(Struct, frozen=True):
+class ExtendedResourceClaim(Struct, frozen=True):
     """The extended resource claim, and all of the pod's extended resource requests."""
 
     claim: ResourceClaim
     requests: Mapping[str, int]
 
     @property
-    def left_over(self) -> bool:
+    def is_left_over(self) -> bool:
         """Whether the claim is left over from an earlier cycle and must be deleted before the pod can schedule."""
         return bool(self.claim.spec.devices.requests)
 
@@ -77,10 +81,10 @@ class PodClaims(Struct):
     allocated: tuple[tuple[int, AllocatedClaim], ...]
     """`(index among the pod's claims, claim)` pairs."""
     pending: tuple[ResourceClaim, ...]
-    special: Special | None
+    extended_claim: ExtendedResourceClaim | None
     group: GroupClaims | None = None
     """The group with which the pod shares claims."""
-    shared: frozenset[int] = frozenset()
+    group_claim_indexes: frozenset[int] = frozenset()
     """Positions of the claims that belong to the group."""
     in_flight: tuple[tuple[int, AllocatedClaim], ...] = ()
     """`(index, claim)` for claims that another pod allocated in the same cycle."""
@@ -89,7 +93,7 @@ class PodClaims(Struct):
     cycles: dict[frozenset[str], AllocationCycle] = field(default_factory=dict)
     """Keyed by the extended resources that devices must provide on a node."""
 
-    def stored(self, index: int) -> ResourceClaim:
+    def stored_claim(self, index: int) -> ResourceClaim:
         """Return an allocated claim as the API server has it, which does not know an in-flight allocation yet."""
         if (allocated := dict(self.allocated).get(index)) is not None:
             return allocated.claim
@@ -100,33 +104,33 @@ class NodeFit(Struct, frozen=True):
     """The result for a node that can satisfy the claims."""
 
     cycle: AllocationCycle | None = None
-    solution: Solution | None = None
+    solution: DeviceSolution | None = None
     """Devices for the claims that have none yet, or None if there are no such claims."""
-    special: ResourceClaim | None = None
+    extended_claim: ResourceClaim | None = None
     """The extended resource claim with its requests. It is the last claim in the solution."""
 
 
-class NodeMisfit(Struct, frozen=True):
+class NodeRejection(Struct, frozen=True):
     """The result when a node cannot satisfy the claims, or when the pod cannot be scheduled on any node."""
 
     problem: DeviceClaimProblem
-    unavailable: tuple[int, ...] = ()
+    unavailable_claims: tuple[int, ...] = ()
     """Indices of the allocated claims whose devices are unavailable on this node. PostFilter may deallocate them."""
     cycle: AllocationCycle | None = None
     """The allocation that failed, or None if none was tried."""
     fit: NodeFit | None = None
     """The devices found for the pending claims, if only already allocated claims caused the failure."""
-    names_pool: bool = False
+    is_node_specific: bool = False
     """Whether the text may name a pool or device, and so differs between equivalent nodes."""
 
 
-NodeAnswer = NodeFit | NodeMisfit
+NodeFilterResult = NodeFit | NodeRejection
 
 
 def pre_filter(
     pod: AdmittedPod,
     requests: Mapping[str, int],
-    ledger: ClaimLedger,
+    ledger: ClaimTracker,
     group: GroupClaims | None = None,
     *,
     in_flight_anywhere: bool = False,
@@ -140,57 +144,63 @@ def pre_filter(
         group: The pod's group, if group claims are enabled.
         in_flight_anywhere: Do not restrict the pod to nodes that can reach in-flight allocations.
     """
-    claims = resolve(pod, ledger.find, ledger.features.rules, () if group is None else (group.uid,))
+    claims = resolve_pod_claims(
+        pod, ledger.find, ledger.features.rules, () if group is None else (group.uid,)
+    )
     if isinstance(claims, DeviceClaimProblem):
         return claims
-    special = None
-    extended = extended_resources(requests, ledger.features.extended)
-    if ledger.features.extended_resource and wants_devices(extended, ledger.classes):
-        special = Special(find_special(pod, ledger.claims_of(pod)), extended)
-    if not claims and special is None:
+    extended_claim = None
+    extended_requests = extended_resource_requests(requests, ledger.features.extended_rules)
+    if ledger.features.extended_resource and has_device_backed_request(extended_requests, ledger.classes):
+        extended_claim = ExtendedResourceClaim(
+            find_extended_resource_claim(pod, ledger.claims_for_pod(pod)), extended_requests
+        )
+    if not claims and extended_claim is None:
         return None
     allocated: list[tuple[int, AllocatedClaim]] = []
     in_flight: list[tuple[int, AllocatedClaim]] = []
     for i, claim in enumerate(claims):
-        found = _look_at(claim, ledger)
-        if isinstance(found, DeviceClaimProblem):
-            return found
-        if found is not None:
-            under_way = (claim.namespace, claim.name) in ledger.in_flight
-            if under_way and in_flight_anywhere:
-                found = replace(found, terms=None)
-            (in_flight if under_way else allocated).append((i, found))
-    if (special is not None or len(allocated) < len(claims)) and (text := ledger.negative_consumption()):
+        inspected = _inspect_claim(claim, ledger)
+        if isinstance(inspected, DeviceClaimProblem):
+            return inspected
+        if inspected is not None:
+            is_in_flight = (claim.namespace, claim.name) in ledger.in_flight
+            if is_in_flight and in_flight_anywhere:
+                inspected = replace(inspected, node_terms=None)
+            (in_flight if is_in_flight else allocated).append((i, inspected))
+    if (extended_claim is not None or len(allocated) < len(claims)) and (
+        text := ledger.negative_consumption_error()
+    ):
         return DeviceClaimProblem("error", f"gather allocation state: {text}")
-    known = {i for i, _ in allocated}
+    allocated_indexes = {i for i, _ in allocated}
     return PodClaims(
         pod,
         tuple(allocated),
         tuple(claim for claim in claims if claim.status.allocation is None),
-        special,
+        extended_claim,
         group=group,
-        shared=_shared(pod, group),
+        group_claim_indexes=_group_claim_indexes(pod, group),
         in_flight=tuple(in_flight),
-        unallocated=tuple((i, claim) for i, claim in enumerate(claims) if i not in known),
+        unallocated=tuple((i, claim) for i, claim in enumerate(claims) if i not in allocated_indexes),
     )
 
 
-def _shared(pod: AdmittedPod, group: GroupClaims | None) -> frozenset[int]:
+def _group_claim_indexes(pod: AdmittedPod, group: GroupClaims | None) -> frozenset[int]:
     """Return the positions of the claims that belong to the group."""
     if group is None:
         return frozenset()
-    return frozenset(i for i, entry in enumerate(pod.spec.resource_claims) if group.has(entry))
+    return frozenset(i for i, entry in enumerate(pod.spec.resource_claims) if group.shares_claim(entry))
 
 
 def filter_node(
     claims: PodClaims,
     node: Node,
     allocatable: Mapping[str, int],
-    ledger: ClaimLedger,
+    ledger: ClaimTracker,
     *,
     now: int | None = None,
     binding_timeout: int = BINDING_TIMEOUT,
-) -> NodeAnswer:
+) -> NodeFilterResult:
     """Check whether a node can satisfy the claims.
 
     Args:
@@ -204,35 +214,39 @@ def filter_node(
     Raises:
         UnsupportedError: A selector is unsupported, or the search is too large.
     """
-    served = _served(claims.special, allocatable, ledger)
-    if isinstance(served, DeviceClaimProblem):
-        return NodeMisfit(served)
-    if not served and not claims.pending and not claims.allocated and not claims.in_flight:
+    device_backed = _device_backed_resources(claims.extended_claim, allocatable, ledger)
+    if isinstance(device_backed, DeviceClaimProblem):
+        return NodeRejection(device_backed)
+    if not device_backed and not claims.pending and not claims.allocated and not claims.in_flight:
         return NodeFit()
     unavailable = tuple(
         i
         for i, claim in claims.allocated
-        if not claim.reachable(node) or not _usable(claim.claim, ledger, now, binding_timeout)
+        if not claim.is_available_on(node)
+        or not _binding_conditions_allow(claim.claim, ledger, now, binding_timeout)
     )
     for _, claim in claims.in_flight:
         if claim.needs_optional_operations and not declares_optional_operations(node):
-            text = f"resource claim {claim.claim.full_name} allocation requires {FEATURE} feature on the node"
-            return NodeMisfit(unresolvable(text))
-    answer = _allocate(claims, node, served, ledger)
-    unavailable += tuple(i for i, claim in claims.in_flight if not claim.reachable(node))
-    if isinstance(answer, NodeFit) and unavailable:
-        return NodeMisfit(unresolvable(NOT_AVAILABLE), unavailable, fit=answer)
-    return answer
+            text = (
+                f"resource claim {claim.claim.full_name} allocation requires "
+                f"{OPTIONAL_OPERATIONS_FEATURE} feature on the node"
+            )
+            return NodeRejection(unresolvable(text))
+    result = _allocate(claims, node, device_backed, ledger)
+    unavailable += tuple(i for i, claim in claims.in_flight if not claim.is_available_on(node))
+    if isinstance(result, NodeFit) and unavailable:
+        return NodeRejection(unresolvable(NOT_AVAILABLE), unavailable, fit=result)
+    return result
 
 
 def allocation_cycle(
-    claims: PodClaims, allocatable: Mapping[str, int], ledger: ClaimLedger
+    claims: PodClaims, allocatable: Mapping[str, int], ledger: ClaimTracker
 ) -> AllocationCycle | None:
     """Return the allocation for nodes with this allocatable, or None if none is needed or they are rejected."""
-    served = _served(claims.special, allocatable, ledger)
-    if isinstance(served, DeviceClaimProblem) or not (served or claims.pending):
+    device_backed = _device_backed_resources(claims.extended_claim, allocatable, ledger)
+    if isinstance(device_backed, DeviceClaimProblem) or not (device_backed or claims.pending):
         return None
-    return _cycle(claims, served, ledger)
+    return _cached_cycle(claims, device_backed, ledger)
 
 
 def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceClaimProblem:
@@ -242,56 +256,60 @@ def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceCl
     """
     if fit.cycle is None or fit.solution is None:
         return 0
-    found = [[placement.ask.result_name for placement in placed] for placed in fit.solution.placements]
-    new = fit.cycle.claims
+    new_result_names = [
+        [placement.request.result_name for placement in placed] for placed in fit.solution.placements
+    ]
+    new_claims = fit.cycle.claims
     allocated = [claim.claim for _, claim in claims.allocated]
     if rules.results_are_paired_by_position is None:
-        had = [_result_names(claim.status.allocation) for claim in allocated]
-        pairs = zip((*allocated, *new), (*had, *found), strict=True)
+        existing_result_names = [_result_names(claim.status.allocation) for claim in allocated]
+        pairs = zip((*allocated, *new_claims), (*existing_result_names, *new_result_names), strict=True)
     elif allocated:
-        text = f"number of allocations {len(found)} is smaller than number of claims"
+        text = f"number of allocations {len(new_result_names)} is smaller than number of claims"
         return DeviceClaimProblem("error", text, rules.results_are_paired_by_position)
     else:
-        pairs = zip(new, found, strict=True)
-    return sum(_preference(claim, frozenset(names)) for claim, names in pairs)
+        pairs = zip(new_claims, new_result_names, strict=True)
+    return sum(_subrequest_score(claim, frozenset(names)) for claim, names in pairs)
 
 
-def _served(
-    special: Special | None, allocatable: Mapping[str, int], ledger: ClaimLedger
+def _device_backed_resources(
+    extended_claim: ExtendedResourceClaim | None, allocatable: Mapping[str, int], ledger: ClaimTracker
 ) -> frozenset[str] | DeviceClaimProblem:
     """Return the extended resources that must come from devices on a node."""
-    if special is None:
+    if extended_claim is None:
         return frozenset()
-    if special.left_over:
-        return unresolvable(CANNOT_SCHEDULE_SPECIAL)
-    return served_by_devices(special.requests, allocatable, ledger.classes, ledger.features.extended)
+    if extended_claim.is_left_over:
+        return unresolvable(CANNOT_SCHEDULE_EXTENDED)
+    return device_backed_resources(
+        extended_claim.requests, allocatable, ledger.classes, ledger.features.extended_rules
+    )
 
 
-def _look_at(claim: ResourceClaim, ledger: ClaimLedger) -> AllocatedClaim | DeviceClaimProblem | None:
+def _inspect_claim(claim: ResourceClaim, ledger: ClaimTracker) -> AllocatedClaim | DeviceClaimProblem | None:
     """Parse an allocated claim, or validate the requests of an unallocated one."""
     allocation = claim.status.allocation
     if allocation is None:
         return _request_problem(claim, ledger)
-    optional = ledger.features.rules.alpha_fields_exist and needs_optional_operations(allocation)
+    needs_feature = ledger.features.rules.alpha_fields_exist and needs_optional_operations(allocation)
     if allocation.node_selector is None:
-        return AllocatedClaim(claim, None, optional)
+        return AllocatedClaim(claim, None, needs_feature)
     try:
-        return AllocatedClaim(claim, parse_node_selector(allocation.node_selector), optional)
+        return AllocatedClaim(claim, parse_node_selector(allocation.node_selector), needs_feature)
     except SelectorError as error:
         return DeviceClaimProblem("error", str(error))
 
 
-def _request_problem(claim: ResourceClaim, ledger: ClaimLedger) -> DeviceClaimProblem | None:
+def _request_problem(claim: ResourceClaim, ledger: ClaimTracker) -> DeviceClaimProblem | None:
     for request in claim.spec.devices.requests:
-        where = f"resource claim {claim.full_name}, request {request.name}"
+        error_prefix = f"resource claim {claim.full_name}, request {request.name}"
         classes: list[tuple[str, str]] = []
         if request.exactly is not None:
             classes = [(request.name, request.exactly.device_class_name)]
         elif not request.first_available:
-            return unresolvable(f"{where}: unknown request type")
+            return unresolvable(f"{error_prefix}: unknown request type")
         elif not ledger.features.prioritized_list:
             text = "has subrequests, but the DRAPrioritizedList feature is disabled"
-            return unresolvable(f"{where}: {text}")
+            return unresolvable(f"{error_prefix}: {text}")
         else:
             classes = [(f"{request.name}/{s.name}", s.device_class_name) for s in request.first_available]
         for name, device_class in classes:
@@ -302,53 +320,62 @@ def _request_problem(claim: ResourceClaim, ledger: ClaimLedger) -> DeviceClaimPr
     return None
 
 
-def _usable(claim: ResourceClaim, ledger: ClaimLedger, now: int | None, timeout: int) -> bool:
+def _binding_conditions_allow(
+    claim: ResourceClaim, ledger: ClaimTracker, now: int | None, timeout: int
+) -> bool:
     if not ledger.features.binding_conditions:
         return True
-    state = readiness(claim)
+    state = claim_readiness(claim)
     if state is Readiness.FAILED:
         return False
-    return state is Readiness.READY or not timed_out(claim, timeout, now)
+    return state is Readiness.READY or not is_claim_timed_out(claim, timeout, now)
 
 
-def _allocate(claims: PodClaims, node: Node, served: frozenset[str], ledger: ClaimLedger) -> NodeAnswer:
-    if not claims.pending and claims.special is None:
+def _allocate(
+    claims: PodClaims, node: Node, device_backed: frozenset[str], ledger: ClaimTracker
+) -> NodeFilterResult:
+    if not claims.pending and claims.extended_claim is None:
         return NodeFit()
-    cycle = _cycle(claims, served, ledger)
+    cycle = _cached_cycle(claims, device_backed, ledger)
     outcome = cycle.allocate(node)
     if isinstance(outcome, AllocatorFailure):
-        problem = DeviceClaimProblem("unresolvable" if outcome.node_only else "error", outcome.text)
-        return NodeMisfit(problem, cycle=cycle, names_pool=True)
+        problem = DeviceClaimProblem("unresolvable" if outcome.node_only else "error", outcome.message)
+        return NodeRejection(problem, cycle=cycle, is_node_specific=True)
     if isinstance(outcome, NoSolution):
         problem = unresolvable(INVALID_POOLS if outcome.invalid_pools else CANNOT_ALLOCATE)
-        return NodeMisfit(problem, cycle=cycle)
-    return NodeFit(cycle, outcome, cycle.claims[-1] if claims.special is not None else None)
+        return NodeRejection(problem, cycle=cycle)
+    return NodeFit(cycle, outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
 
 
-def _cycle(claims: PodClaims, served: frozenset[str], ledger: ClaimLedger) -> AllocationCycle:
-    known = claims.cycles.get(served)
-    if known is None:
-        known = claims.cycles[served] = ledger.allocator.cycle(_all_pending(claims, served, ledger))
-    return known
+def _cached_cycle(claims: PodClaims, device_backed: frozenset[str], ledger: ClaimTracker) -> AllocationCycle:
+    cycle = claims.cycles.get(device_backed)
+    if cycle is None:
+        cycle = claims.cycles[device_backed] = ledger.allocator.start_cycle(
+            _claims_to_allocate(claims, device_backed, ledger)
+        )
+    return cycle
 
 
-def _all_pending(claims: PodClaims, served: frozenset[str], ledger: ClaimLedger) -> tuple[ResourceClaim, ...]:
-    if claims.special is None:
+def _claims_to_allocate(
+    claims: PodClaims, device_backed: frozenset[str], ledger: ClaimTracker
+) -> tuple[ResourceClaim, ...]:
+    if claims.extended_claim is None:
         return claims.pending
-    rules = ledger.features.extended
-    resources = claims.special.requests if rules.own_offers_are_requested else served
-    special = with_requests(claims.special.claim, claims.pod, resources, ledger.classes, rules)
-    return (*claims.pending, special)
+    rules = ledger.features.extended_rules
+    resources = claims.extended_claim.requests if rules.requests_node_provided_too else device_backed
+    extended_claim = with_requests(claims.extended_claim.claim, claims.pod, resources, ledger.classes, rules)
+    return (*claims.pending, extended_claim)
 
 
 def _result_names(allocation: AllocationResult | None) -> Iterable[str]:
     return (result.request for result in allocation.devices.results) if allocation is not None else ()
 
 
-def _preference(claim: ResourceClaim, names: frozenset[str]) -> int:
+def _subrequest_score(claim: ResourceClaim, names: frozenset[str]) -> int:
     return sum(
+        # Upstream counts down from 8, the maximum number of alternatives in a request.
         8 - i
         for request in claim.spec.devices.requests
-        for i, sub in enumerate(request.first_available)
-        if f"{request.name}/{sub.name}" in names
+        for i, subrequest in enumerate(request.first_available)
+        if f"{request.name}/{subrequest.name}" in names
     )

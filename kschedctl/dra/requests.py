@@ -7,14 +7,12 @@ from itertools import count
 
 from msgspec import Struct
 
-from kschedctl.dra.constraints import constraint
+from kschedctl.dra.constraints import new_constraint
 from kschedctl.dra.features import Features
-from kschedctl.dra.rules import CapacityRefusal
+from kschedctl.dra.version_rules import CapacityRejectionMode
 from kschedctl.errors import InputError
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.meta import RawQuantity
-from kschedctl.objects.quantity import QuantityError, parse
-from kschedctl.objects.resource import (
+from kschedctl.objects.dra import (
     DeviceClass,
     DeviceConstraint,
     DeviceRequest,
@@ -23,15 +21,17 @@ from kschedctl.objects.resource import (
     ExactDeviceRequest,
     ResourceClaim,
 )
+from kschedctl.objects.meta import RawQuantity
+from kschedctl.objects.quantity import QuantityError, parse_quantity
 
 MAX_DEVICES = 32
 """The maximum number of devices per claim."""
-EXACT, ALL = "ExactCount", "All"
+MODE_EXACT_COUNT, MODE_ALL = "ExactCount", "All"
 
 ClassLookup = Callable[[str], DeviceClass | None]
 
 
-class AskedSelector(Struct, frozen=True):
+class RequestSelector(Struct, frozen=True):
     """One selector from a DeviceClass or a request."""
 
     owner: str
@@ -50,16 +50,16 @@ class AskedSelector(Struct, frozen=True):
         return f"selector #{self.index} of {self.owner}"
 
 
-class Ask(Struct, frozen=True, eq=False):
+class ExactRequest(Struct, frozen=True, eq=False):
     """An exact request, or one alternative of a request."""
 
-    number: int
+    serial: int
     """Position among all requests and alternatives of the pod."""
-    claim: int
+    claim_index: int
     claim_name: str
-    request: str
+    request_name: str
     """Name of the request."""
-    subrequest: str
+    subrequest_name: str
     """Name of the alternative, empty for an exact request."""
     index: int
     """Position among the alternatives, 0 for an exact request."""
@@ -67,40 +67,40 @@ class Ask(Struct, frozen=True, eq=False):
     all_devices: bool
     count: int
     """The number of devices requested. Ignored if `all_devices` is set."""
-    admin: bool
+    admin_access: bool
     tolerations: tuple[Toleration, ...]
     capacity: Mapping[str, int]
     """Requested amounts in nano units, by capacity name."""
-    selectors: tuple[AskedSelector, ...]
-    derived: Mapping[str, str]
+    selectors: tuple[RequestSelector, ...]
+    derived_attributes: Mapping[str, str]
     """The expression that computes each derived attribute for use in constraints, by attribute name."""
     problem: str
     """Why the request cannot be handled, or an empty string if it can."""
 
     @property
     def result_name(self) -> str:
-        """The name used in allocation results: `request` or `request/subrequest`."""
-        return f"{self.request}/{self.subrequest}" if self.subrequest else self.request
+        """The name used in allocation results: `request_name` or `request/subrequest`."""
+        return f"{self.request_name}/{self.subrequest_name}" if self.subrequest_name else self.request_name
 
     @property
-    def label(self) -> str:
+    def error_prefix(self) -> str:
         """The prefix for error messages. A subrequest appears without its parent's name."""
-        return f"claim {self.claim_name}, request {self.subrequest or self.request}"
+        return f"claim {self.claim_name}, request {self.subrequest_name or self.request_name}"
 
 
-class RequestAsk(Struct, frozen=True, eq=False):
+class RequestAlternatives(Struct, frozen=True, eq=False):
     """A request and its alternatives. An exact request is its own only alternative."""
 
-    asks: tuple[Ask, ...]
+    asks: tuple[ExactRequest, ...]
     problem: str
     """Why the request as a whole cannot be handled, or an empty string if it can."""
 
 
-class ClaimAsk(Struct, frozen=True, eq=False):
+class ParsedClaim(Struct, frozen=True, eq=False):
     """A claim to be allocated."""
 
     claim: ResourceClaim
-    requests: tuple[RequestAsk, ...]
+    requests: tuple[RequestAlternatives, ...]
     constraints: tuple[DeviceConstraint, ...]
     problem: str
     """Why a constraint cannot be handled, or an empty string if all can."""
@@ -108,126 +108,139 @@ class ClaimAsk(Struct, frozen=True, eq=False):
 
 def compile_claims(
     claims: Sequence[ResourceClaim], find_class: ClassLookup, features: Features
-) -> tuple[ClaimAsk, ...]:
+) -> tuple[ParsedClaim, ...]:
     """Parse a pod's unallocated claims. Raise InputError for an invalid quantity."""
-    numbers = count()
+    serials = count()
     return tuple(
-        _compile(claim, _Compiler(claim.full_name, i, find_class, features, numbers))
+        _compile_claim(claim, _RequestCompiler(claim.full_name, i, find_class, features, serials))
         for i, claim in enumerate(claims)
     )
 
 
-def _compile(claim: ResourceClaim, compiler: _Compiler) -> ClaimAsk:
+def _compile_claim(claim: ResourceClaim, compiler: _RequestCompiler) -> ParsedClaim:
     specs = claim.spec.devices.constraints
-    unknown = next((i for i, spec in enumerate(specs) if constraint(spec, compiler.features) is None), None)
+    unknown_index = next(
+        (i for i, spec in enumerate(specs) if new_constraint(spec, compiler.features) is None), None
+    )
     problem = ""
-    if unknown is not None:
+    if unknown_index is not None:
         problem = (
-            f"claim {claim.full_name}, constraint #{unknown}: empty constraint (unsupported constraint type?)"
+            f"claim {claim.full_name}, constraint #{unknown_index}: empty "
+            "constraint (unsupported constraint type?)"
         )
     features = compiler.features
-    distinct = next((i for i, spec in enumerate(specs) if spec.distinct_attribute is not None), None)
-    if distinct is not None and features.allocator.strict_constraints and not features.consumable_capacity:
+    distinct_index = next((i for i, spec in enumerate(specs) if spec.distinct_attribute is not None), None)
+    if (
+        distinct_index is not None
+        and features.allocator_rules.strict_constraints
+        and not features.consumable_capacity
+    ):
         text = "has distinctAttribute, but the DRAConsumableCapacity feature is disabled"
-        problem = f"claim {claim.full_name}, constraint #{distinct}: {text}"
-    requests = tuple(compiler.request(request) for request in claim.spec.devices.requests)
-    return ClaimAsk(claim, requests, specs, problem)
+        problem = f"claim {claim.full_name}, constraint #{distinct_index}: {text}"
+    requests = tuple(compiler.compile_request(request) for request in claim.spec.devices.requests)
+    return ParsedClaim(claim, requests, specs, problem)
 
 
-class _Compiler(Struct, frozen=True):
+class _RequestCompiler(Struct, frozen=True):
     claim_name: str
     index: int
     find_class: ClassLookup
     features: Features
-    numbers: Iterator[int]
+    serials: Iterator[int]
 
-    def request(self, request: DeviceRequest) -> RequestAsk:
+    def compile_request(self, request: DeviceRequest) -> RequestAlternatives:
         if request.first_available:
-            asks = tuple(self._ask(request.name, sub, i) for i, sub in enumerate(request.first_available))
+            alternatives = tuple(
+                self._compile_exact(request.name, sub, i) for i, sub in enumerate(request.first_available)
+            )
         else:
-            asks = (self._ask(request.name, request.exactly or ExactDeviceRequest(), 0),)
-        return RequestAsk(asks, self._request_problem(request))
+            alternatives = (self._compile_exact(request.name, request.exactly or ExactDeviceRequest(), 0),)
+        return RequestAlternatives(alternatives, self._request_problem(request))
 
     def _request_problem(self, request: DeviceRequest) -> str:
-        off = "but the {} feature is disabled"
-        label = f"claim {self.claim_name}, request {request.name}"
+        disabled_template = "but the {} feature is disabled"
+        error_prefix = f"claim {self.claim_name}, request {request.name}"
         if request.first_available and not self.features.prioritized_list:
-            return f"{label}: has subrequests, {off.format('DRAPrioritizedList')}"
-        refusal = self.features.allocator.capacity_refusal
-        if self.features.consumable_capacity or refusal is CapacityRefusal.IGNORED:
+            return f"{error_prefix}: has subrequests, {disabled_template.format('DRAPrioritizedList')}"
+        rejection_mode = self.features.allocator_rules.capacity_rejection_mode
+        if self.features.consumable_capacity or rejection_mode is CapacityRejectionMode.IGNORED:
             return ""
-        text = f"has capacity requests, {off.format('DRAConsumableCapacity')}"
+        text = f"has capacity requests, {disabled_template.format('DRAConsumableCapacity')}"
         if request.exactly is not None and request.exactly.capacity is not None:
-            return f"{label}: {text}"
-        named = next((sub.name for sub in request.first_available if sub.capacity is not None), None)
-        if named is None or refusal is CapacityRefusal.BY_REQUEST:
-            return f"{label}: {text}" if named is not None else ""
-        return f"claim {self.claim_name}, subrequest {named}: {text}"
+            return f"{error_prefix}: {text}"
+        subrequest_name = next(
+            (sub.name for sub in request.first_available if sub.capacity is not None), None
+        )
+        if subrequest_name is None or rejection_mode is CapacityRejectionMode.BY_REQUEST:
+            return f"{error_prefix}: {text}" if subrequest_name is not None else ""
+        return f"claim {self.claim_name}, subrequest {subrequest_name}: {text}"
 
-    def _ask(self, request: str, spec: ExactDeviceRequest | DeviceSubRequest, index: int) -> Ask:
+    def _compile_exact(
+        self, request: str, spec: ExactDeviceRequest | DeviceSubRequest, index: int
+    ) -> ExactRequest:
         subrequest = spec.name if isinstance(spec, DeviceSubRequest) else ""
-        admin = spec.admin_access if isinstance(spec, ExactDeviceRequest) else None
+        admin_access = spec.admin_access if isinstance(spec, ExactDeviceRequest) else None
         device_class = self.find_class(spec.device_class_name)
         capacity = spec.capacity.requests if spec.capacity is not None else {}
-        label = f"claim {self.claim_name}, request {subrequest or request}"
-        problem = self._problem(spec, admin, device_class)
-        return Ask(
-            number=next(self.numbers),
-            claim=self.index,
+        error_prefix = f"claim {self.claim_name}, request {subrequest or request}"
+        problem = self._validation_error(spec, admin_access, device_class)
+        return ExactRequest(
+            serial=next(self.serials),
+            claim_index=self.index,
             claim_name=self.claim_name,
-            request=request,
-            subrequest=subrequest,
+            request_name=request,
+            subrequest_name=subrequest,
             index=index,
             class_name=spec.device_class_name,
-            all_devices=spec.allocation_mode == ALL,
+            all_devices=spec.allocation_mode == MODE_ALL,
             count=spec.count or 1,
-            admin=admin is True,
+            admin_access=admin_access is True,
             tolerations=spec.tolerations,
-            capacity=self._amounts(capacity),
-            selectors=self._selectors(spec.selectors, device_class),
-            derived={d.name: d.expression for d in spec.derived_attributes}
+            capacity=self._parse_capacity(capacity),
+            selectors=self._collect_selectors(spec.selectors, device_class),
+            derived_attributes={d.name: d.expression for d in spec.derived_attributes}
             if self.features.derived_attributes
             else {},
-            problem=f"{label}{problem}" if problem else "",
+            problem=f"{error_prefix}{problem}" if problem else "",
         )
 
-    def _amounts(self, requests: Mapping[str, RawQuantity]) -> Mapping[str, int]:
+    def _parse_capacity(self, requests: Mapping[str, RawQuantity]) -> Mapping[str, int]:
         try:
-            return {name: parse(amount).nano for name, amount in requests.items()}
+            return {name: parse_quantity(amount).nano for name, amount in requests.items()}
         except QuantityError as error:
             raise InputError(f"ResourceClaim {self.claim_name}: {error}") from error
 
-    def _problem(
+    def _validation_error(
         self,
         spec: ExactDeviceRequest | DeviceSubRequest,
-        admin: bool | None,
+        admin_access: bool | None,
         device_class: DeviceClass | None,
     ) -> str:
-        derives = self.features.rules.alpha_fields_exist and bool(spec.derived_attributes)
-        if derives and not self.features.derived_attributes:
+        has_derived_attributes = self.features.rules.alpha_fields_exist and bool(spec.derived_attributes)
+        if has_derived_attributes and not self.features.derived_attributes:
             return ": cannot handle request with derived attributes, the feature is disabled"
-        empty = next((i for i, s in enumerate(spec.selectors) if s.cel is None), None)
-        if empty is not None:
-            return f", selector #{empty}: CEL expression empty (unsupported selector type?)"
-        if admin is not None and not self.features.admin_access:
+        empty_index = next((i for i, s in enumerate(spec.selectors) if s.cel is None), None)
+        if empty_index is not None:
+            return f", selector #{empty_index}: CEL expression empty (unsupported selector type?)"
+        if admin_access is not None and not self.features.admin_access:
             return ": admin access is requested, but the feature is disabled"
         if not spec.device_class_name:
             return ": missing device class name (unsupported request type?)"
         if device_class is None:
             missing = f'deviceclass.resource.k8s.io "{spec.device_class_name}" not found'
             return f": could not retrieve device class {spec.device_class_name}: {missing}"
-        if spec.allocation_mode not in ("", EXACT, ALL):
+        if spec.allocation_mode not in ("", MODE_EXACT_COUNT, MODE_ALL):
             return f": unsupported count mode {spec.allocation_mode}"
         return ""
 
-    def _selectors(
-        self, own: tuple[DeviceSelector, ...], device_class: DeviceClass | None
-    ) -> tuple[AskedSelector, ...]:
-        sources = [(f"claim {self.claim_name}", own)]
+    def _collect_selectors(
+        self, request_selectors: tuple[DeviceSelector, ...], device_class: DeviceClass | None
+    ) -> tuple[RequestSelector, ...]:
+        sources = [(f"claim {self.claim_name}", request_selectors)]
         if device_class is not None:
             sources.insert(0, (f"class {device_class.name}", device_class.spec.selectors))
         return tuple(
-            AskedSelector(owner, i, selector.cel.expression if selector.cel else "")
+            RequestSelector(owner, i, selector.cel.expression if selector.cel else "")
             for owner, selectors in sources
             for i, selector in enumerate(selectors)
         )

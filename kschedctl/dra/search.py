@@ -10,20 +10,20 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from kschedctl.dra.attempt import Attempt, DevicePlacement, DevicePosition, positions
-from kschedctl.dra.cel import attribute_text
-from kschedctl.dra.cel_text import with_advice
+from kschedctl.dra.cel import format_referenced_attributes
+from kschedctl.dra.cel_problem import CelProblem
+from kschedctl.dra.cel_text import with_optional_field_hint
 from kschedctl.dra.counters import AvailableCounters
-from kschedctl.dra.devices import DeviceEntry
+from kschedctl.dra.devices import ParsedDevice
 from kschedctl.dra.errors import AllocationError, NodeAllocationError
 from kschedctl.dra.features import Features
 from kschedctl.dra.node_match import NodeSelectionError
 from kschedctl.dra.node_operations import declares_optional_operations
 from kschedctl.dra.pools import PoolView
-from kschedctl.dra.problem import CelProblem
-from kschedctl.dra.requests import MAX_DEVICES, Ask, AskedSelector, ClaimAsk
-from kschedctl.dra.selection import Selection
-from kschedctl.dra.symmetry import likeness, order_is_indifferent
+from kschedctl.dra.requests import MAX_DEVICES, ExactRequest, ParsedClaim, RequestSelector
+from kschedctl.dra.search_state import CandidateDevice, DevicePlacement, SearchState, candidate_devices
+from kschedctl.dra.selector_cache import SelectorCache
+from kschedctl.dra.symmetry_pruning import equivalence_key, is_pruning_safe
 from kschedctl.dra.trace import SearchTrace, SelectorMismatch
 from kschedctl.dra.usage import PoolUsage
 from kschedctl.errors import UnsupportedError
@@ -33,12 +33,12 @@ MAX_STEPS = 2_000_000
 """The number of placements after which the search gives up. kube-scheduler times out after ten seconds."""
 
 
-class Cycle(Struct):
+class CycleContext(Struct):
     """The state shared by all nodes' searches for one pod."""
 
     features: Features
-    claims: Sequence[ClaimAsk]
-    selection: Selection
+    claims: Sequence[ParsedClaim]
+    selection: SelectorCache
     counters: AvailableCounters = field(default_factory=AvailableCounters)
 
 
@@ -47,7 +47,7 @@ class DeviceSearch:
 
     def __init__(
         self,
-        cycle: Cycle,
+        cycle: CycleContext,
         node: Node,
         pools: Sequence[PoolView],
         usages: Sequence[PoolUsage],
@@ -55,16 +55,16 @@ class DeviceSearch:
     ) -> None:
         self._cycle = cycle
         self._features = cycle.features
-        self._rules = cycle.features.allocator
+        self._rules = cycle.features.allocator_rules
         self._node = node
         self._pools = pools
         self._trace = trace
-        self._positions = list(positions(pools, usages))
-        self._lists: dict[Ask, list[DevicePosition]] = {}
-        self._attempt = Attempt(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
-        by_number = self._rules.capacity_is_of_the_nth_device and self._features.consumable_capacity
-        self._skips_equals = not by_number and order_is_indifferent(
-            cycle.claims, self._positions, self._rules
+        self._candidates = list(candidate_devices(pools, usages))
+        self._all_mode_devices: dict[ExactRequest, list[CandidateDevice]] = {}
+        self._state = SearchState(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
+        depends_on_order = self._rules.checks_nth_device_capacity and self._features.consumable_capacity
+        self._prunes_equivalent = not depends_on_order and is_pruning_safe(
+            cycle.claims, self._candidates, self._rules
         )
         self._steps = 0
 
@@ -76,205 +76,228 @@ class DeviceSearch:
             UnsupportedError: The search does not end in reasonable time.
         """
         for claim in self._cycle.claims:
-            self._prepare(claim)
+            self._validate_claim(claim)
         try:
-            return self._attempt.placements if self._request(0, 0) else None
+            return self._state.placements if self._allocate_request(0, 0) else None
         except RecursionError as error:
             raise UnsupportedError(
                 f"the claims on node {self._node.name} request too many devices"
             ) from error
 
-    def _prepare(self, claim: ClaimAsk) -> None:
+    def _validate_claim(self, claim: ParsedClaim) -> None:
         """Validate a claim's requests and list the devices for those with `allocationMode: All`."""
         total = 0
         for request in claim.requests:
             if request.problem:
                 raise AllocationError(request.problem)
-            wanted = min(self._number(ask) for ask in request.asks)
-            if self._rules.limit_names_the_request and total + wanted > MAX_DEVICES:
-                text = f"adding {wanted} devices exceeds the claim limit of {MAX_DEVICES}"
-                name = f"claim {claim.claim.full_name}, request {request.asks[0].request}"
+            min_count = min(self._requested_count(alternative) for alternative in request.asks)
+            if self._rules.limit_names_the_request and total + min_count > MAX_DEVICES:
+                text = f"adding {min_count} devices exceeds the claim limit of {MAX_DEVICES}"
+                name = f"claim {claim.claim.full_name}, request {request.asks[0].request_name}"
                 raise AllocationError(f"{name}: {text}, with {total} already accounted for")
-            total += wanted
+            total += min_count
         if total > MAX_DEVICES:
             text = f"number of requested devices {total} exceeds the claim limit of {MAX_DEVICES}"
             raise AllocationError(f"claim {claim.claim.full_name}: {text}")
         if claim.problem:
             raise AllocationError(claim.problem)
 
-    def _number(self, ask: Ask) -> int:
+    def _requested_count(self, request: ExactRequest) -> int:
         """Return how many devices a request wants."""
-        if ask.problem:
-            raise AllocationError(ask.problem)
-        if not ask.all_devices:
-            return ask.count
-        known = self._lists.get(ask)
-        if known is None:
-            known = self._lists[ask] = list(self._all_devices(ask))
-        return len(known)
+        if request.problem:
+            raise AllocationError(request.problem)
+        if not request.all_devices:
+            return request.count
+        devices = self._all_mode_devices.get(request)
+        if devices is None:
+            devices = self._all_mode_devices[request] = list(self._find_all_devices(request))
+        return len(devices)
 
-    def _all_devices(self, ask: Ask) -> Iterator[DevicePosition]:
-        at = 0
-        chooser = self._chooser(ask)
-        for view in self._pools:
-            problem = (view.incomplete and "currently being updated") or (
-                view.invalid and "currently invalid"
+    def _find_all_devices(self, request: ExactRequest) -> Iterator[CandidateDevice]:
+        offset = 0
+        selecting_request = self._selecting_request(request)
+        for pool in self._pools:
+            problem = (pool.incomplete_reason and "currently being updated") or (
+                pool.invalid_reason and "currently invalid"
             )
             if problem:
-                text = f"asks for all devices, but resource pool {view.id} is {problem}"
+                text = f"asks for all devices, but resource pool {pool.id} is {problem}"
                 error = AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
-                raise error(f"{ask.label}: {text}")
-            for position in self._positions[at : at + len(view.devices)]:
-                if self._selectable(chooser, position) and self._attempt.roomy(
-                    ask, position, unused=self._rules.all_counts_used_up_devices
+                raise error(f"{request.error_prefix}: {text}")
+            for candidate in self._candidates[offset : offset + len(pool.devices)]:
+                if self._is_selectable(selecting_request, candidate) and self._state.has_capacity(
+                    request, candidate, ignore_usage=self._rules.all_counts_used_up_devices
                 ):
-                    yield position
-            at += len(view.devices)
+                    yield candidate
+            offset += len(pool.devices)
 
-    def _chooser(self, ask: Ask) -> Ask:
+    def _selecting_request(self, alternative: ExactRequest) -> ExactRequest:
         """Return the request whose selectors apply. See `alternatives_are_mixed_up`."""
-        if not self._rules.alternatives_are_mixed_up or ask.index != 1:
-            return ask
-        request = next(r for r in self._cycle.claims[ask.claim].requests if ask in r.asks)
-        return request.asks[0] if request.asks[0].all_devices else ask
+        if not self._rules.confuses_all_mode_subrequests or alternative.index != 1:
+            return alternative
+        parent = next(
+            r for r in self._cycle.claims[alternative.claim_index].requests if alternative in r.asks
+        )
+        return parent.asks[0] if parent.asks[0].all_devices else alternative
 
-    def _request(self, claim: int, request: int) -> bool:
+    def _allocate_request(self, claim_index: int, request_index: int) -> bool:
         """Allocate devices for this request and all later ones."""
-        if claim >= len(self._cycle.claims):
+        if claim_index >= len(self._cycle.claims):
             return True
-        requests = self._cycle.claims[claim].requests
-        if request >= len(requests):
-            return self._request(claim + 1, 0)
-        return any(self._devices(request, ask, 0, 0) for ask in requests[request].asks)
+        requests = self._cycle.claims[claim_index].requests
+        if request_index >= len(requests):
+            return self._allocate_request(claim_index + 1, 0)
+        return any(
+            self._allocate_devices(request_index, alternative, 0, 0)
+            for alternative in requests[request_index].asks
+        )
 
-    def _devices(self, request: int, ask: Ask, placed: int, start: int) -> bool:
-        """Allocate a request's remaining devices, starting at number `placed`, then all later requests."""
-        number = len(self._lists[ask]) if ask.all_devices else ask.count
-        if ask.all_devices and not number:
+    def _allocate_devices(
+        self, request_index: int, alternative: ExactRequest, placed_count: int, start: int
+    ) -> bool:
+        """Allocate a request's remaining devices, starting at number `placed_count`, then all later requests."""
+        device_count = (
+            len(self._all_mode_devices[alternative]) if alternative.all_devices else alternative.count
+        )
+        if alternative.all_devices and not device_count:
             return False
-        if placed >= number:
-            return self._request(ask.claim, request + 1)
-        if self._attempt.count(ask.claim) + number - placed > MAX_DEVICES:
+        if placed_count >= device_count:
+            return self._allocate_request(alternative.claim_index, request_index + 1)
+        if self._state.count(alternative.claim_index) + device_count - placed_count > MAX_DEVICES:
             return False
-        if ask.all_devices:
-            return self._next_of_all(request, ask, placed)
-        return self._next_of_some(request, ask, placed, start)
+        if alternative.all_devices:
+            return self._allocate_next_all_mode(request_index, alternative, placed_count)
+        return self._allocate_next_exact_count(request_index, alternative, placed_count, start)
 
-    def _next_of_all(self, request: int, ask: Ask, placed: int) -> bool:
-        if self._trace is not None and not placed:
-            self._trace.require(ask, [position.place for position in self._lists[ask]])
-        position = self._lists[ask][placed]
-        if not self._place(ask, position, must=True):
+    def _allocate_next_all_mode(
+        self, request_index: int, alternative: ExactRequest, placed_count: int
+    ) -> bool:
+        if self._trace is not None and not placed_count:
+            self._trace.record_required(
+                alternative, [candidate.location for candidate in self._all_mode_devices[alternative]]
+            )
+        candidate = self._all_mode_devices[alternative][placed_count]
+        if not self._try_device(alternative, candidate, required=True):
             return False
-        follower = ask
-        if self._rules.alternatives_are_mixed_up and ask.index:
-            follower = self._cycle.claims[ask.claim].requests[request].asks[0]
-        if self._devices(request, follower, placed + 1, 0):
+        next_request = alternative
+        if self._rules.confuses_all_mode_subrequests and alternative.index:
+            next_request = self._cycle.claims[alternative.claim_index].requests[request_index].asks[0]
+        if self._allocate_devices(request_index, next_request, placed_count + 1, 0):
             return True
-        self._attempt.take_back(ask, position)
+        self._state.deallocate_device(alternative, candidate)
         return False
 
-    def _next_of_some(self, request: int, ask: Ask, placed: int, start: int) -> bool:
-        failed: set[Hashable] = set()
-        for position in self._positions[start:]:
-            if not self._usable(ask, position):
+    def _allocate_next_exact_count(
+        self, request_index: int, alternative: ExactRequest, placed_count: int, start: int
+    ) -> bool:
+        failed_keys: set[Hashable] = set()
+        for candidate in self._candidates[start:]:
+            if not self._is_pool_usable(alternative, candidate):
                 continue
             if self._trace is not None:
-                self._note_mismatch(ask, position)
-            if not self._attempt.free(ask, position):
+                self._record_mismatch(alternative, candidate)
+            if not self._state.is_available(alternative, candidate):
                 continue
-            like = self._likeness(position)
-            if like in failed:
-                self._attempt.note(ask, position, "equivalent to a device that was already tried")
+            device_key = self._equivalence_key(candidate)
+            if device_key in failed_keys:
+                self._state.record_rejection(
+                    alternative, candidate, "equivalent to a device that was already tried"
+                )
                 continue
-            if not self._selectable(ask, position):
+            if not self._is_selectable(alternative, candidate):
                 continue
-            if not self._attempt.roomy(ask, position):
+            if not self._state.has_capacity(alternative, candidate):
                 continue
-            if not self._place(ask, position, must=False):
+            if not self._try_device(alternative, candidate, required=False):
                 continue
-            following = position.index + 1 if self._rules.search_goes_on else 0
-            if self._devices(request, ask, placed + 1, following):
+            next_start = candidate.index + 1 if self._rules.resumes_after_last_device else 0
+            if self._allocate_devices(request_index, alternative, placed_count + 1, next_start):
                 return True
-            self._attempt.take_back(ask, position)
-            if like is not None:
-                failed.add(like)
+            self._state.deallocate_device(alternative, candidate)
+            if device_key is not None:
+                failed_keys.add(device_key)
         return False
 
-    def _likeness(self, position: DevicePosition) -> Hashable | None:
-        if not self._skips_equals:
+    def _equivalence_key(self, candidate: CandidateDevice) -> Hashable | None:
+        if not self._prunes_equivalent:
             return None
-        return likeness(self._cycle.selection, position, self._attempt.holders(position))
+        return equivalence_key(self._cycle.selection, candidate, self._state.holding_claims(candidate))
 
-    def _usable(self, ask: Ask, position: DevicePosition) -> bool:
-        view = position.view
-        if view.invalid and self._rules.invalid_pools_are_fatal:
-            raise AllocationError(f"pool {view.id.name} is invalid: {view.invalid}")
-        if view.invalid or (view.incomplete and not self._rules.uses_incomplete_pools):
-            self._attempt.note(ask, position, _pool_problem)
+    def _is_pool_usable(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
+        pool = candidate.pool
+        if pool.invalid_reason and self._rules.invalid_pools_are_fatal:
+            raise AllocationError(f"pool {pool.id.name} is invalid: {pool.invalid_reason}")
+        if pool.invalid_reason or (pool.incomplete_reason and not self._rules.uses_incomplete_pools):
+            self._state.record_rejection(request, candidate, _pool_problem)
             return False
         return True
 
-    def _selectable(self, ask: Ask, position: DevicePosition) -> bool:
-        device = position.device
+    def _is_selectable(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
+        device = candidate.device
         if device.spec.binding_conditions and not self._features.binding_conditions:
-            self._attempt.note(ask, position, "has binding conditions, but that feature is disabled")
+            self._state.record_rejection(
+                request, candidate, "has binding conditions, but that feature is disabled"
+            )
             return False
-        verdict = self._cycle.selection.verdict(ask, device.facts)
-        if verdict.selector >= 0:
-            selector = ask.selectors[verdict.selector]
+        verdict = self._cycle.selection.selector_result(request, device.selector_input)
+        if verdict.failed_index >= 0:
+            selector = request.selectors[verdict.failed_index]
             if verdict.problem is not None:
-                raise AllocationError(self._selector_error(selector, verdict.problem, position))
+                raise AllocationError(self._selector_error(selector, verdict.problem, candidate))
             if self._trace is not None:
-                self._note_mismatch(ask, position)
+                self._record_mismatch(request, candidate)
             return False
-        return not position.slice.per_device or self._serves(ask, position)
+        return not candidate.slice.per_device_node_selection or self._matches_node(request, candidate)
 
-    def _note_mismatch(self, ask: Ask, position: DevicePosition) -> None:
+    def _record_mismatch(self, request: ExactRequest, candidate: CandidateDevice) -> None:
         """Record a selector mismatch. It outranks "in use", because releasing such a device would not help."""
-        verdict = self._cycle.selection.verdict(ask, position.device.facts)
-        if verdict.selector >= 0 and verdict.problem is None:
-            describe = partial(_not_selected, ask.selectors[verdict.selector])
-            self._attempt.note(ask, position, SelectorMismatch(describe))
+        verdict = self._cycle.selection.selector_result(request, candidate.device.selector_input)
+        if verdict.failed_index >= 0 and verdict.problem is None:
+            describe = partial(_describe_mismatch, request.selectors[verdict.failed_index])
+            self._state.record_rejection(request, candidate, SelectorMismatch(describe))
 
-    def _selector_error(self, selector: AskedSelector, problem: CelProblem, position: DevicePosition) -> str:
-        source, text = selector.source, problem.text
+    def _selector_error(
+        self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice
+    ) -> str:
+        source, text = selector.source, problem.message
         if self._rules.selector_errors_name_the_device and problem.kind == "runtime":
-            source, text = f"{source} on device {position.id}", with_advice(text)
+            source, text = f"{source} on device {candidate.id}", with_optional_field_hint(text)
         return f"{source}: CEL {problem.kind} error: {text}"
 
-    def _serves(self, ask: Ask, position: DevicePosition) -> bool:
+    def _matches_node(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         try:
-            serves = position.device.matcher.matches(self._node)
+            is_match = candidate.device.node_matcher.matches(self._node)
         except NodeSelectionError as error:
             raise AllocationError(str(error)) from error
-        if not serves:
-            self._attempt.note(ask, position, "is for other nodes")
-        return serves
+        if not is_match:
+            self._state.record_rejection(request, candidate, "is for other nodes")
+        return is_match
 
-    def _place(self, ask: Ask, position: DevicePosition, *, must: bool) -> bool:
+    def _try_device(self, request: ExactRequest, candidate: CandidateDevice, *, required: bool) -> bool:
         self._steps += 1
         if self._steps > MAX_STEPS:
             raise UnsupportedError(
                 f"the search for devices on node {self._node.name} exceeded the step limit",
                 hint="kube-scheduler gives up after the filterTimeout of DynamicResources",
             )
-        if position.slice.skips_node_operations and self._acts_on_node():
-            self._attempt.note(ask, position, "requires a node that declares DRAOptionalNodeOperations")
+        if candidate.slice.skips_node_operations and self._requires_node_operations():
+            self._state.record_rejection(
+                request, candidate, "requires a node that declares DRAOptionalNodeOperations"
+            )
             return False
-        return self._attempt.place(ask, position, must=must)
+        return self._state.allocate_device(request, candidate, required=required)
 
-    def _acts_on_node(self) -> bool:
+    def _requires_node_operations(self) -> bool:
         """Return whether node operations cannot be skipped on this node."""
         if not self._rules.looks_at_node_operations:
             return False
         return not (self._features.optional_node_operations and declares_optional_operations(self._node))
 
 
-def _pool_problem(view: PoolView, device: DeviceEntry) -> str:
-    return f"pool {view.id}: {view.incomplete or view.invalid}"
+def _pool_problem(pool: PoolView, device: ParsedDevice) -> str:
+    return f"pool {pool.id}: {pool.incomplete_reason or pool.invalid_reason}"
 
 
-def _not_selected(selector: AskedSelector, view: PoolView, device: DeviceEntry) -> str:
-    values = attribute_text(device.facts, selector.expression)
+def _describe_mismatch(selector: RequestSelector, pool: PoolView, device: ParsedDevice) -> str:
+    values = format_referenced_attributes(device.selector_input, selector.expression)
     return f"{selector.name} is false for {values} ({selector.expression})"

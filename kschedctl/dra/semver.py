@@ -8,18 +8,18 @@ from typing import Final
 
 from msgspec import Struct
 
-_PART = r"(?:0|[1-9][0-9]*)"
-_IDENTIFIER = rf"(?:{_PART}|[0-9]*[A-Za-z-][0-9A-Za-z-]*)"
-_STRICT = re.compile(
-    rf"({_PART})\.({_PART})\.({_PART})"
+_NUMBER_PATTERN = r"(?:0|[1-9][0-9]*)"
+_IDENTIFIER = rf"(?:{_NUMBER_PATTERN}|[0-9]*[A-Za-z-][0-9A-Za-z-]*)"
+_SEMVER_PATTERN = re.compile(
+    rf"({_NUMBER_PATTERN})\.({_NUMBER_PATTERN})\.({_NUMBER_PATTERN})"
     rf"(?:-({_IDENTIFIER}(?:\.{_IDENTIFIER})*))?"
     r"(?:\+([0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*))?",
     re.ASCII,
 )
 
 
-_MOST: Final = 2**64 - 1
-_MOST_DIGITS: Final = len(str(_MOST))
+_MAX_UINT64: Final = 2**64 - 1
+_MAX_DIGITS: Final = len(str(_MAX_UINT64))
 
 
 class SemverError(ValueError):
@@ -32,30 +32,30 @@ class Semver(Struct, frozen=True, eq=False):
     major: int
     minor: int
     patch: int
-    pre: tuple[str, ...] = ()
+    prerelease: tuple[str, ...] = ()
 
-    def _key(self) -> tuple[object, ...]:
-        pre = tuple((0, int(p), "") if p.isdigit() else (1, 0, p) for p in self.pre)
-        return (self.major, self.minor, self.patch, not self.pre, pre)
+    def _sort_key(self) -> tuple[object, ...]:
+        pre = tuple((0, int(p), "") if p.isdigit() else (1, 0, p) for p in self.prerelease)
+        return (self.major, self.minor, self.patch, not self.prerelease, pre)
 
     def __eq__(self, other: object) -> bool:
-        return self._key() == other._key() if isinstance(other, Semver) else NotImplemented
+        return self._sort_key() == other._sort_key() if isinstance(other, Semver) else NotImplemented
 
     def __ne__(self, other: object) -> bool:  # a Struct would compare by identity
         return not self == other
 
     def __lt__(self, other: Semver) -> bool:
-        return self._key() < other._key()
+        return self._sort_key() < other._sort_key()
 
     def __le__(self, other: Semver) -> bool:
-        return self._key() <= other._key()
+        return self._sort_key() <= other._sort_key()
 
     def __hash__(self) -> int:
-        return hash(self._key())
+        return hash(self._sort_key())
 
     def __str__(self) -> str:
         core = f"{self.major}.{self.minor}.{self.patch}"
-        return f"{core}-{'.'.join(self.pre)}" if self.pre else core
+        return f"{core}-{'.'.join(self.prerelease)}" if self.prerelease else core
 
 
 @lru_cache(maxsize=4096)
@@ -64,15 +64,15 @@ def parse(text: str, normalize: bool = False) -> Semver:
 
     `normalize` also accepts a leading `v`, missing minor and patch numbers, and leading zeros.
     """
-    found = _STRICT.fullmatch(_normalized(text) if normalize else text)
-    if found is None:
-        raise SemverError(_problem(text))
-    major, minor, patch, pre, _ = found.groups()
-    before = tuple(pre.split(".")) if pre else ()
-    for part in (major, minor, patch, *filter(str.isdigit, before)):
-        if len(part) > _MOST_DIGITS or int(part) > _MOST:
+    match = _SEMVER_PATTERN.fullmatch(_normalized(text) if normalize else text)
+    if match is None:
+        raise SemverError(_parse_error_message(text))
+    major, minor, patch, pre, _ = match.groups()
+    prerelease = tuple(pre.split(".")) if pre else ()
+    for part in (major, minor, patch, *filter(str.isdigit, prerelease)):
+        if len(part) > _MAX_DIGITS or int(part) > _MAX_UINT64:
             raise SemverError(f'strconv.ParseUint: parsing "{part}": value out of range')
-    return Semver(int(major), int(minor), int(patch), before)
+    return Semver(int(major), int(minor), int(patch), prerelease)
 
 
 def _normalized(text: str) -> str:
@@ -84,7 +84,7 @@ def _normalized(text: str) -> str:
     return ".".join(re.sub(r"^0+(?=[0-9])", "", part) for part in parts)
 
 
-def _problem(text: str) -> str:
+def _parse_error_message(text: str) -> str:
     """Return the upstream semver library's error message, for the simple cases."""
     parts = text.split(".", 2)
     if not text:

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.dra.rules import AllocatorRules
+from kschedctl.dra.version_rules import AllocatorRules
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.resource import DeviceTaint
+from kschedctl.objects.dra import DeviceTaint
 
-_BLOCKING = ("NoSchedule", "NoExecute")
+_BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
 
-def untolerated(
+def first_untolerated_taint(
     taints: Sequence[DeviceTaint], tolerations: Sequence[Toleration], rules: AllocatorRules
 ) -> DeviceTaint | None:
     """Return the first taint that keeps a request off a device."""
     for taint in taints:
-        if not rules.every_taint_blocks and taint.effect not in _BLOCKING:
+        if not rules.every_taint_blocks and taint.effect not in _BLOCKING_EFFECTS:
             continue
         if not any(_tolerates(toleration, taint) for toleration in tolerations):
             return taint

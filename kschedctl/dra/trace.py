@@ -6,42 +6,42 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct, field
 
-from kschedctl.dra.devices import DeviceEntry, DeviceId
+from kschedctl.dra.devices import DeviceId, ParsedDevice
 from kschedctl.dra.pools import PoolView
-from kschedctl.dra.requests import Ask
+from kschedctl.dra.requests import ExactRequest
 
 IN_USE = "in use by another claim"
 """The reason for devices allocated to other pods. The holders are looked up later from the claims."""
 
-Place = tuple[int, int]
+DeviceLocation = tuple[int, int]
 """`(pool index, device index)`, which is the same on every equivalent node."""
 
-Reason = str | Callable[[PoolView, DeviceEntry], str]
+RejectionReason = str | Callable[[PoolView, ParsedDevice], str]
 """A rejection reason, or a function that builds it if the text differs between equivalent nodes."""
 
 
 class SelectorMismatch(Struct, frozen=True):
-    """The `Reason` for a device that a selector does not match."""
+    """The `RejectionReason` for a device that a selector does not match."""
 
-    describe: Callable[[PoolView, DeviceEntry], str]
+    describe: Callable[[PoolView, ParsedDevice], str]
 
-    def __call__(self, view: PoolView, device: DeviceEntry) -> str:
+    def __call__(self, pool: PoolView, device: ParsedDevice) -> str:
         """Describe the mismatch."""
-        return self.describe(view, device)
+        return self.describe(pool, device)
 
 
 class Contention(Struct, frozen=True):
-    """The `Reason` for a shortage that the allocated devices at indexes `users` of the same pool cause."""
+    """The `RejectionReason` for a shortage caused by the allocated devices at `blocker_indexes` in the same pool."""
 
     text: str
-    users: tuple[int, ...]
+    blocker_indexes: tuple[int, ...]
 
-    def __call__(self, view: PoolView, device: DeviceEntry) -> str:
+    def __call__(self, pool: PoolView, device: ParsedDevice) -> str:
         """Describe the shortage."""
         return self.text
 
 
-class RefusedDevices(Struct, frozen=True):
+class RejectedDevices(Struct, frozen=True):
     """Devices that were rejected for one reason."""
 
     reason: str
@@ -51,12 +51,12 @@ class RefusedDevices(Struct, frozen=True):
 class RequestTrace(Struct, frozen=True):
     """The devices that one request or subrequest tried on a node."""
 
-    ask: Ask
-    taken: tuple[DeviceId, ...]
+    request: ExactRequest
+    placed: tuple[DeviceId, ...]
     """Devices that were placed at least once, even if the search later backtracked."""
-    refused: tuple[tuple[DeviceId, str], ...]
+    rejected: tuple[tuple[DeviceId, str], ...]
     """The first rejection reason for each device."""
-    irrelevant: frozenset[DeviceId] = frozenset()
+    unselected: frozenset[DeviceId] = frozenset()
     """The devices that a selector does not match, if another device matches."""
     blocked_by: tuple[tuple[DeviceId, DeviceId], ...] = ()
     """Pairs of a rejected device and an allocated device, possibly the same one, that makes it unavailable."""
@@ -64,84 +64,93 @@ class RequestTrace(Struct, frozen=True):
     """The matching devices, if the request needs all of them."""
 
     @property
-    def refusals(self) -> tuple[RefusedDevices, ...]:
+    def rejections(self) -> tuple[RejectedDevices, ...]:
         """The devices that were never placed, grouped by reason in the order tried."""
-        return self._by_reason(taken=False)
+        return self._by_reason(placed=False)
 
     @property
-    def conflicts(self) -> tuple[RefusedDevices, ...]:
+    def conflicts(self) -> tuple[RejectedDevices, ...]:
         """The devices that were placed at some point but conflicted with other choices."""
-        return self._by_reason(taken=True)
+        return self._by_reason(placed=True)
 
-    def _by_reason(self, *, taken: bool) -> tuple[RefusedDevices, ...]:
+    def _by_reason(self, *, placed: bool) -> tuple[RejectedDevices, ...]:
         by_reason: dict[str, list[DeviceId]] = {}
-        for device, reason in self.refused:
-            if (device in self.taken) is taken:
+        for device, reason in self.rejected:
+            if (device in self.placed) is placed:
                 by_reason.setdefault(reason, []).append(device)
-        return tuple(RefusedDevices(reason, tuple(devices)) for reason, devices in by_reason.items())
+        return tuple(RejectedDevices(reason, tuple(devices)) for reason, devices in by_reason.items())
 
 
-class _Met(Struct):
-    taken: dict[Place, None] = field(default_factory=dict)
-    refused: dict[Place, Reason] = field(default_factory=dict)
-    required: Sequence[Place] = ()
+class _TriedDevices(Struct):
+    placed: dict[DeviceLocation, None] = field(default_factory=dict)
+    rejected: dict[DeviceLocation, RejectionReason] = field(default_factory=dict)
+    required: Sequence[DeviceLocation] = ()
 
 
 class SearchTrace(Struct):
     """The devices that each request tried, in search order. Valid for all equivalent nodes."""
 
-    _met: dict[Ask, _Met] = field(default_factory=dict)
+    _tried: dict[ExactRequest, _TriedDevices] = field(default_factory=dict)
 
-    def refuse(self, ask: Ask, place: Place, reason: Reason) -> None:
+    def record_rejected(
+        self, request: ExactRequest, location: DeviceLocation, reason: RejectionReason
+    ) -> None:
         """Record why a device was rejected."""
-        self._met.setdefault(ask, _Met()).refused.setdefault(place, reason)
+        self._tried.setdefault(request, _TriedDevices()).rejected.setdefault(location, reason)
 
-    def require(self, ask: Ask, places: Sequence[Place]) -> None:
+    def record_required(self, request: ExactRequest, locations: Sequence[DeviceLocation]) -> None:
         """Record the devices of a request with `allocationMode: All`."""
-        self._met.setdefault(ask, _Met()).required = places
+        self._tried.setdefault(request, _TriedDevices()).required = locations
 
-    def take(self, ask: Ask, place: Place) -> None:
+    def record_placed(self, request: ExactRequest, location: DeviceLocation) -> None:
         """Record that a device was placed."""
-        self._met.setdefault(ask, _Met()).taken[place] = None
+        self._tried.setdefault(request, _TriedDevices()).placed[location] = None
 
-    def on(self, pools: Sequence[PoolView]) -> Iterator[RequestTrace]:
+    def resolve(self, pools: Sequence[PoolView]) -> Iterator[RequestTrace]:
         """Resolve the trace to the devices of a node with these pools."""
-        for ask, met in self._met.items():
-            taken = tuple(device_at(pools, place) for place in met.taken)
-            refused = tuple(
-                (device_at(pools, place), _text(pools, place, reason))
-                for place, reason in met.refused.items()
+        for request, tried in self._tried.items():
+            placed = tuple(device_at(pools, location) for location in tried.placed)
+            rejected = tuple(
+                (device_at(pools, location), _reason_text(pools, location, reason))
+                for location, reason in tried.rejected.items()
             )
             # The other reasons are selector mismatches and pool problems, which prove no match.
-            matched = bool(taken) or any(isinstance(why, str | Contention) for why in met.refused.values())
+            matched = bool(placed) or any(
+                isinstance(cause, str | Contention) for cause in tried.rejected.values()
+            )
             unselected = (
-                p for p, why in met.refused.items() if matched and isinstance(why, SelectorMismatch)
+                p for p, cause in tried.rejected.items() if matched and isinstance(cause, SelectorMismatch)
             )
             blocked_by = tuple(
-                (device_at(pools, place), device_at(pools, (place[0], user)))
-                for place, why in met.refused.items()
-                for user in _users(place, why)
+                (device_at(pools, location), device_at(pools, (location[0], blocker)))
+                for location, cause in tried.rejected.items()
+                for blocker in _blocker_indexes(location, cause)
             )
-            required = tuple(device_at(pools, place) for place in met.required)
+            required = tuple(device_at(pools, location) for location in tried.required)
             yield RequestTrace(
-                ask, taken, refused, frozenset(device_at(pools, p) for p in unselected), blocked_by, required
+                request,
+                placed,
+                rejected,
+                frozenset(device_at(pools, p) for p in unselected),
+                blocked_by,
+                required,
             )
 
 
-def _users(place: Place, reason: Reason) -> tuple[int, ...]:
+def _blocker_indexes(location: DeviceLocation, reason: RejectionReason) -> tuple[int, ...]:
     if isinstance(reason, Contention):
-        return reason.users
-    return (place[1],) if reason == IN_USE else ()
+        return reason.blocker_indexes
+    return (location[1],) if reason == IN_USE else ()
 
 
-def device_at(pools: Sequence[PoolView], place: Place) -> DeviceId:
+def device_at(pools: Sequence[PoolView], location: DeviceLocation) -> DeviceId:
     """Resolve a position to a device on a node with these pools."""
-    view = pools[place[0]]
-    return DeviceId(view.id.driver, view.id.name, view.devices[place[1]][1].name)
+    pool = pools[location[0]]
+    return DeviceId(pool.id.driver, pool.id.name, pool.devices[location[1]][1].name)
 
 
-def _text(pools: Sequence[PoolView], place: Place, reason: Reason) -> str:
+def _reason_text(pools: Sequence[PoolView], location: DeviceLocation, reason: RejectionReason) -> str:
     if isinstance(reason, str):
         return reason
-    view = pools[place[0]]
-    return reason(view, view.devices[place[1]][1])
+    pool = pools[location[0]]
+    return reason(pool, pool.devices[location[1]][1])

@@ -9,14 +9,14 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct, field
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.extenders.call import CallError, ExtenderVerb, Transport
+from kschedctl.extenders.transport import ExtenderCallError, ExtenderVerb, Transport
 from kschedctl.framework.configuration import Extender
 from kschedctl.framework.scoring import ScoreColumn
 from kschedctl.framework.status import Code, Status
-from kschedctl.objects.go import wrap_int64
+from kschedctl.objects.go_semantics import wrap_int64
 from kschedctl.objects.node import Node
 
 if TYPE_CHECKING:
@@ -25,35 +25,35 @@ if TYPE_CHECKING:
 
 Ints = npt.NDArray[np.int64]
 
-EXTENDER: Final = "Extender"
+EXTENDER_PLUGIN_NAME: Final = "Extender"
 """The pseudo-plugin name recorded when an extender rejects a pod."""
 
-_SCALE: Final = 10
+_SCORE_SCALE: Final = 10
 """The factor from extender scores (0 to 10) to plugin scores (0 to 100)."""
 
 
-class Passed(Struct, frozen=True):
+class ExtenderFilterResult(Struct, frozen=True):
     """The result of filtering feasible nodes through the extenders.
 
     Attributes:
         feasible: int64 (F,), the remaining rows, in the order of the last response.
         statuses: Failure statuses by node name, with the extender as the plugin. A node can have one and
             still be feasible.
-        left_out: For each node dropped without a reason, the extender that dropped it.
-        rebuilt: Node objects returned by an extender, in the order of `feasible`. Scoring sees no pods on
+        silently_dropped: For each node dropped without a reason, the extender that dropped it.
+        returned_nodes: Node objects returned by an extender, in the order of `feasible`. Scoring sees no pods on
             them. None if the cluster's own nodes are used.
-        made_up: For each returned node that is not in the cluster, the first extender that named it. Their
+        unknown_nodes: For each returned node that is not in the cluster, the first extender that named it. Their
             rows follow those of the node table, in this order.
-        changed: Whether the number of feasible nodes changed.
+        node_count_changed: Whether the number of feasible nodes changed.
         error: The error that fails the cycle, if any.
     """
 
     feasible: Ints
     statuses: Mapping[str, Status] = field(default_factory=dict)
-    left_out: Mapping[str, str] = field(default_factory=dict)
-    rebuilt: tuple[Node, ...] | None = None
-    made_up: Mapping[str, str] = field(default_factory=dict)
-    changed: bool = False
+    silently_dropped: Mapping[str, str] = field(default_factory=dict)
+    returned_nodes: tuple[Node, ...] | None = None
+    unknown_nodes: Mapping[str, str] = field(default_factory=dict)
+    node_count_changed: bool = False
     error: str | None = None
 
 
@@ -69,7 +69,7 @@ class Extenders:
             self._clients = [client.ExtenderClient(extender, transport) for extender in extenders]
 
     @property
-    def are_called(self) -> bool:
+    def is_enabled(self) -> bool:
         """Whether there is at least one extender to call."""
         return bool(self._clients)
 
@@ -77,68 +77,73 @@ class Extenders:
     def choose(self) -> bool:
         """Whether any extender filters or scores, so that the search cannot stop at the first feasible node."""
         return any(
-            client.has(ExtenderVerb.FILTER) or client.has(ExtenderVerb.PRIORITIZE) for client in self._clients
+            client.supports(ExtenderVerb.FILTER) or client.supports(ExtenderVerb.PRIORITIZE)
+            for client in self._clients
         )
 
-    def interested(self, pod: AdmittedPod) -> list[ExtenderClient]:
+    def interested_clients(self, pod: AdmittedPod) -> list[ExtenderClient]:
         """Return the extenders that handle this pod, in order."""
         return [client for client in self._clients if client.is_interested(pod)]
 
-    def filter(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> Passed:
+    def filter(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> ExtenderFilterResult:
         """Call `filter` on each extender for the rows that passed the plugins, int64 (F,)."""
         if not self._clients:
-            return Passed(feasible)
-        statuses, left_out, made_up = dict[str, Status](), dict[str, str](), dict[str, str]()
+            return ExtenderFilterResult(feasible)
+        statuses, dropped, unknown = dict[str, Status](), dict[str, str](), dict[str, str]()
         row_of = cluster.nodes.row_of
         nodes = tuple(cluster.nodes.objects[row] for row in feasible.tolist())
-        rebuilt, asked = False, False
-        for client in self.interested(pod.pod):
-            if not client.has(ExtenderVerb.FILTER):
+        has_node_objects, was_called = False, False
+        for client in self.interested_clients(pod.pod):
+            if not client.supports(ExtenderVerb.FILTER):
                 continue
             if not nodes:
                 break
-            asked = True
+            was_called = True
             try:
                 reply = client.filter(pod.pod, nodes)
-                left, by_object = _left(client.extender, reply, nodes)
-            except CallError as error:
+                accepted, by_object = _accepted_nodes(client.extender, reply, nodes)
+            except ExtenderCallError as error:
                 if client.extender.ignorable:
                     continue
-                return Passed(feasible, statuses, left_out, error=str(error))
+                return ExtenderFilterResult(feasible, statuses, dropped, error=str(error))
             url = client.extender.url_prefix
-            statuses |= _statuses(reply, url)
-            kept = {node.name for node in left}
-            left_out |= {node.name: url for node in nodes if node.name not in kept | statuses.keys()}
-            made_up = {node.name: made_up.get(node.name, url) for node in left if node.name not in row_of}
-            nodes = left
-            rebuilt = rebuilt or by_object
-        if not asked:
-            return Passed(feasible)
-        beyond = {name: len(row_of) + i for i, name in enumerate(made_up)}
-        rows = np.array([row_of.get(n.name, beyond.get(n.name)) for n in nodes], np.int64)
+            statuses |= _failure_statuses(reply, url)
+            accepted_names = {node.name for node in accepted}
+            dropped |= {node.name: url for node in nodes if node.name not in accepted_names | statuses.keys()}
+            unknown = {node.name: unknown.get(node.name, url) for node in accepted if node.name not in row_of}
+            nodes = accepted
+            has_node_objects = has_node_objects or by_object
+        if not was_called:
+            return ExtenderFilterResult(feasible)
+        unknown_rows = {name: len(row_of) + i for i, name in enumerate(unknown)}
+        rows = np.array([row_of.get(n.name, unknown_rows.get(n.name)) for n in nodes], np.int64)
         changed = len(rows) != len(feasible)
-        return Passed(rows, statuses, left_out, nodes if rebuilt else None, made_up, changed)
+        return ExtenderFilterResult(
+            rows, statuses, dropped, nodes if has_node_objects else None, unknown, changed
+        )
 
     def prioritize(self, pod: PodRecord, nodes: Sequence[Node]) -> list[ScoreColumn]:
         """Call `prioritize` and return one score column per extender. Failed calls are ignored."""
         names = [node.name for node in nodes]
         columns = []
-        for client in self.interested(pod.pod):
+        for client in self.interested_clients(pod.pod):
             try:
-                given = client.prioritize(pod.pod, nodes)
-            except CallError:
+                host_scores = client.prioritize(pod.pod, nodes)
+            except ExtenderCallError:
                 continue
             sums: dict[str, int] = {}
-            for host, score in given:
+            for host, score in host_scores:
                 sums[host] = sums.get(host, 0) + score
             raw = np.array([wrap_int64(sums.get(name, 0)) for name in names], np.int64)
             scored = np.array([name in sums for name in names], bool)
             extender = client.extender
-            columns.append(ScoreColumn(extender.url_prefix, extender.weight, raw, raw * _SCALE, scored))
+            columns.append(ScoreColumn(extender.url_prefix, extender.weight, raw, raw * _SCORE_SCALE, scored))
         return columns
 
 
-def _left(extender: Extender, reply: FilterReply, nodes: Sequence[Node]) -> tuple[tuple[Node, ...], bool]:
+def _accepted_nodes(
+    extender: Extender, reply: FilterReply, nodes: Sequence[Node]
+) -> tuple[tuple[Node, ...], bool]:
     """Return the nodes that a response accepts, and whether they came back as full objects."""
     if extender.node_cache_capable and reply.node_names is not None:
         by_name = {node.name: node for node in nodes}
@@ -146,13 +151,13 @@ def _left(extender: Extender, reply: FilterReply, nodes: Sequence[Node]) -> tupl
             if name not in by_name:
                 url = extender.url_prefix
                 text = f'extender "{url}" claims a filtered node "{name}" which is not found in the input node list'
-                raise CallError(text)
+                raise ExtenderCallError(text)
         return tuple(by_name[name] for name in reply.node_names), False
     return reply.nodes or (), True
 
 
-def _statuses(reply: FilterReply, url: str) -> dict[str, Status]:
-    found = {node: Status(Code.UNSCHEDULABLE, (text,), url) for node, text in reply.failed.items()}
-    return found | {
+def _failure_statuses(reply: FilterReply, url: str) -> dict[str, Status]:
+    resolvable = {node: Status(Code.UNSCHEDULABLE, (text,), url) for node, text in reply.failed.items()}
+    return resolvable | {
         node: Status(Code.UNRESOLVABLE, (text,), url) for node, text in reply.unresolvable.items()
     }

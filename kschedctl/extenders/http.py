@@ -17,15 +17,17 @@ from urllib.parse import SplitResult, urlsplit
 
 from msgspec import Struct
 
-from kschedctl.extenders.call import Call, CallError, Reply
+from kschedctl.extenders.transport import ExtenderCall, ExtenderCallError, HttpReply
 from kschedctl.framework.configuration import Extender
 from kschedctl.framework.configuration.types import TlsConfig
 
-_NANOSECONDS: Final = 10**9
-_CHUNK: Final = 2**16
+_NANOSECONDS_PER_SECOND: Final = 10**9
+_CHUNK_BYTES: Final = 2**16
 _HEADERS: Final = {"Content-Type": "application/json", "User-Agent": "kschedctl"}
-_NO_HEADERS: Final = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-_NO_BODY: Final = "context deadline exceeded (Client.Timeout or context cancellation while reading body)"
+_HEADER_TIMEOUT_MESSAGE: Final = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
+_BODY_TIMEOUT_MESSAGE: Final = (
+    "context deadline exceeded (Client.Timeout or context cancellation while reading body)"
+)
 
 
 class HttpTransport:
@@ -35,7 +37,7 @@ class HttpTransport:
     """
 
     def __init__(self) -> None:
-        self._open: dict[Extender, _Connection] = {}
+        self._connections: dict[Extender, _Connection] = {}
 
     def __reduce__(self) -> tuple[type[HttpTransport], tuple[()]]:
         """Pickle without the open connections."""
@@ -43,30 +45,34 @@ class HttpTransport:
 
     def close(self) -> None:
         """Close all connections. They reopen on demand."""
-        for connection in self._open.values():
+        for connection in self._connections.values():
             connection.close()
 
-    def send(self, call: Call) -> Reply:
+    def send(self, call: ExtenderCall) -> HttpReply:
         """POST a request. Raise CallError if it fails or exceeds the extender's timeout."""
-        connection = self._open.get(call.extender)
+        connection = self._connections.get(call.extender)
         if connection is None:
-            connection = self._open[call.extender] = _Connection(call.extender)
+            connection = self._connections[call.extender] = _Connection(call.extender)
         body = json.dumps(call.request, separators=(",", ":")).encode()
         try:
             return connection.post(urlsplit(call.url), body)
         except TimeoutError as error:
-            why = _NO_BODY if str(error) == _NO_BODY else _NO_HEADERS
-            raise CallError(why if why is _NO_BODY else f'Post "{call.url}": {why}') from None
+            message = (
+                _BODY_TIMEOUT_MESSAGE if str(error) == _BODY_TIMEOUT_MESSAGE else _HEADER_TIMEOUT_MESSAGE
+            )
+            raise ExtenderCallError(
+                message if message is _BODY_TIMEOUT_MESSAGE else f'Post "{call.url}": {message}'
+            ) from None
         except (OSError, http.client.HTTPException, ValueError) as error:
-            raise CallError(f'Post "{call.url}": {_words(error)}') from error
+            raise ExtenderCallError(f'Post "{call.url}": {_go_error_message(error)}') from error
 
 
-def hosts(extenders: tuple[Extender, ...]) -> list[str]:
+def extender_hosts(extenders: tuple[Extender, ...]) -> list[str]:
     """Return the distinct `host:port` values in the extenders' URLs."""
     return list(dict.fromkeys(urlsplit(extender.url_prefix).netloc for extender in extenders))
 
 
-def _words(error: Exception) -> str:
+def _go_error_message(error: Exception) -> str:
     if isinstance(error, ConnectionRefusedError):
         return "connect: connection refused"
     if isinstance(error, ssl.SSLCertVerificationError):
@@ -82,9 +88,9 @@ class _Connection(Struct):
     extender: Extender
     _client: http.client.HTTPConnection | None = None
 
-    def post(self, url: SplitResult, body: bytes) -> Reply:
+    def post(self, url: SplitResult, body: bytes) -> HttpReply:
         """POST a request, retrying once if the server had closed the reused connection."""
-        deadline = time.monotonic() + int(self.extender.http_timeout) / _NANOSECONDS
+        deadline = time.monotonic() + int(self.extender.http_timeout) / _NANOSECONDS_PER_SECOND
         reused = self._client is not None
         try:
             return self._exchange(url, body, deadline)
@@ -97,44 +103,46 @@ class _Connection(Struct):
             self.close()
             raise
 
-    def _exchange(self, url: SplitResult, body: bytes, deadline: float) -> Reply:
+    def _exchange(self, url: SplitResult, body: bytes, deadline: float) -> HttpReply:
         client = self._client or self._connect(url, deadline)
         path = f"{url.path}?{url.query}" if url.query else url.path
         assert client.sock is not None
-        channel: socket.socket = client.sock
-        channel.settimeout(_left(deadline))
+        sock: socket.socket = client.sock
+        sock.settimeout(_seconds_left(deadline))
         client.request("POST", path, body, _HEADERS)
-        channel.settimeout(_left(deadline))
+        sock.settimeout(_seconds_left(deadline))
         response = client.getresponse()
-        parts = []
+        chunks = []
         try:
             while True:
-                channel.settimeout(_left(deadline))
-                part = response.read1(_CHUNK)
-                if not part:
+                sock.settimeout(_seconds_left(deadline))
+                chunk = response.read1(_CHUNK_BYTES)
+                if not chunk:
                     break
-                parts.append(part)
+                chunks.append(chunk)
         except TimeoutError:
-            raise TimeoutError(_NO_BODY) from None
+            raise TimeoutError(_BODY_TIMEOUT_MESSAGE) from None
         response.close()  # fully read, so the connection can be reused
         if response.will_close:
             self.close()
-        return Reply(response.status, b"".join(parts))
+        return HttpReply(response.status, b"".join(chunks))
 
     def _connect(self, url: SplitResult, deadline: float) -> http.client.HTTPConnection:
         if url.scheme not in ("http", "https") or not url.hostname:
             raise ValueError(f'unsupported protocol scheme "{url.scheme}"')
-        left = _left(deadline)
+        timeout = _seconds_left(deadline)
         if url.scheme == "https":
             tls = self.extender.tls_config or TlsConfig()
-            context = _tls_context(tls, insecure=tls.insecure or self._trusts_all(tls))
-            self._client = _NamedHttps(url.hostname, url.port, tls.server_name, context, left)
+            context = _tls_context(tls, insecure=tls.insecure or self._skips_verification(tls))
+            self._client = _ServerNameHttpsConnection(
+                url.hostname, url.port, tls.server_name, context, timeout
+            )
         else:
-            self._client = http.client.HTTPConnection(url.hostname, url.port, timeout=left)
+            self._client = http.client.HTTPConnection(url.hostname, url.port, timeout=timeout)
         self._client.connect()
         return self._client
 
-    def _trusts_all(self, tls: TlsConfig) -> bool:
+    def _skips_verification(self, tls: TlsConfig) -> bool:
         """Return whether to skip verification, as kube-scheduler does with enableHTTPS and no CA."""
         return self.extender.enable_https and not (tls.ca_file or tls.ca_data)
 
@@ -144,26 +152,26 @@ class _Connection(Struct):
             self._client = None
 
 
-def _left(deadline: float) -> float:
-    left = deadline - time.monotonic()
-    if left <= 0:
+def _seconds_left(deadline: float) -> float:
+    remaining = deadline - time.monotonic()
+    if remaining <= 0:
         raise TimeoutError
-    return left
+    return remaining
 
 
-class _NamedHttps(http.client.HTTPSConnection):
+class _ServerNameHttpsConnection(http.client.HTTPSConnection):
     """An HTTPS connection that can verify the certificate against a name other than the host name."""
 
     def __init__(
-        self, host: str, port: int | None, name: str, context: ssl.SSLContext, timeout: float
+        self, host: str, port: int | None, server_name: str, context: ssl.SSLContext, timeout: float
     ) -> None:
         super().__init__(host, port, context=context, timeout=timeout)
-        self._name, self._tls = name or host, context
+        self._server_name, self._tls = server_name or host, context
 
     def connect(self) -> None:
         """Connect, and verify the certificate against the configured server name."""
         http.client.HTTPConnection.connect(self)
-        self.sock = self._tls.wrap_socket(self.sock, server_hostname=self._name)
+        self.sock = self._tls.wrap_socket(self.sock, server_hostname=self._server_name)
 
 
 def _tls_context(tls: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
@@ -172,7 +180,7 @@ def _tls_context(tls: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     elif tls.ca_data or tls.ca_file:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        authorities = _decoded(tls.ca_data) if tls.ca_data else Path(tls.ca_file).read_bytes()
+        authorities = _decode_base64(tls.ca_data) if tls.ca_data else Path(tls.ca_file).read_bytes()
         context.load_verify_locations(cadata=authorities.decode())
     if tls.cert_data or tls.cert_file:
         with _as_file(tls.cert_data, tls.cert_file) as cert, _as_file(tls.key_data, tls.key_file) as key:
@@ -187,10 +195,10 @@ def _as_file(data: str, path: str) -> Iterator[str]:
         yield path
         return
     with tempfile.NamedTemporaryFile() as file:  # readable only by its owner
-        file.write(_decoded(data))
+        file.write(_decode_base64(data))
         file.flush()
         yield file.name
 
 
-def _decoded(data: str) -> bytes:
+def _decode_base64(data: str) -> bytes:
     return base64.b64decode(data, validate=True)

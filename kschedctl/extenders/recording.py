@@ -8,15 +8,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from kschedctl.errors import InputError, Place
-from kschedctl.extenders.call import Call, CallError, Reply, Transport
-from kschedctl.sources.foreign_json import json_value
+from kschedctl.extenders.transport import ExtenderCall, ExtenderCallError, HttpReply, Transport
+from kschedctl.sources.untrusted_json import parse_json
 
 _HEADER: Final = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ExtenderRecording"}
 
-Answer = Reply | CallError
+CallOutcome = HttpReply | ExtenderCallError
 
 
-class Recorder:
+class RecordingTransport:
     """A transport wrapper that records every exchange to `path`. Identical requests are sent only once.
 
     The file is JSON Lines: a header, then one line per exchange. The first call overwrites it.
@@ -24,27 +24,27 @@ class Recorder:
 
     def __init__(self, inner: Transport, path: Path) -> None:
         self._inner, self._path = inner, path
-        self._known: dict[str, Answer] = {}
+        self._outcomes: dict[str, CallOutcome] = {}
 
-    def send(self, call: Call) -> Reply:
+    def send(self, call: ExtenderCall) -> HttpReply:
         """Send a request and record the response.
 
         Raises:
             CallError: The call failed.
             InputError: The recording cannot be written.
         """
-        key = _key(call)
-        if key not in self._known:
-            answer: Answer
+        key = _request_hash(call)
+        if key not in self._outcomes:
+            outcome: CallOutcome
             try:
-                answer = self._inner.send(call)
-            except CallError as error:
-                answer = error
-            self._write(call, key, answer)
-            self._known[key] = answer
-        return _given(self._known[key])
+                outcome = self._inner.send(call)
+            except ExtenderCallError as error:
+                outcome = error
+            self._write(call, key, outcome)
+            self._outcomes[key] = outcome
+        return _reply_or_raise(self._outcomes[key])
 
-    def _write(self, call: Call, key: str, answer: Answer) -> None:
+    def _write(self, call: ExtenderCall, key: str, outcome: CallOutcome) -> None:
         pod = call.request["Pod"]["metadata"]
         line: dict[str, Any] = {
             "url": call.url,
@@ -52,20 +52,20 @@ class Recorder:
             "pod": f"{pod['namespace']}/{pod['name']}",
             "request": key,
         }
-        if isinstance(answer, CallError):
-            line["error"] = str(answer)
+        if isinstance(outcome, ExtenderCallError):
+            line["error"] = str(outcome)
         else:
-            line |= {"code": answer.code, "body": answer.body.decode("utf-8", "surrogateescape")}
-        lines = [line] if self._known else [_HEADER, line]
+            line |= {"code": outcome.code, "body": outcome.body.decode("utf-8", "surrogateescape")}
+        lines = [line] if self._outcomes else [_HEADER, line]
         try:
-            with self._path.open("a" if self._known else "w", encoding="utf-8") as file:
-                file.writelines(json.dumps(one) + "\n" for one in lines)
+            with self._path.open("a" if self._outcomes else "w", encoding="utf-8") as file:
+                file.writelines(json.dumps(entry) + "\n" for entry in lines)
         except OSError as error:
             text = f"cannot write the extender recording: {error.strerror}"
             raise InputError(text, place=Place(file=str(self._path))) from error
 
 
-class Recorded:
+class ReplayTransport:
     """A transport that replays a recording and makes no network calls.
 
     Raises:
@@ -74,60 +74,60 @@ class Recorded:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._answers = _read(path)
+        self._outcomes = _read_recording(path)
 
-    def send(self, call: Call) -> Reply:
+    def send(self, call: ExtenderCall) -> HttpReply:
         """Return the recorded response.
 
         Raises:
             CallError: The recorded call failed.
             InputError: The request is not in the recording.
         """
-        answer = self._answers.get(_key(call))
-        if answer is None:
+        outcome = self._outcomes.get(_request_hash(call))
+        if outcome is None:
             pod = call.request["Pod"]["metadata"]
             text = f"no recorded response from {call.url} for pod {pod['namespace']}/{pod['name']} on these nodes"
             hint = "Use --allow-extenders to call the extenders and overwrite the recording."
             raise InputError(text, place=Place(file=str(self._path)), hint=hint)
-        return _given(answer)
+        return _reply_or_raise(outcome)
 
 
-def _given(answer: Answer) -> Reply:
-    if isinstance(answer, CallError):
-        raise CallError(str(answer))
-    return answer
+def _reply_or_raise(outcome: CallOutcome) -> HttpReply:
+    if isinstance(outcome, ExtenderCallError):
+        raise ExtenderCallError(str(outcome))
+    return outcome
 
 
-def _key(call: Call) -> str:
+def _request_hash(call: ExtenderCall) -> str:
     """Hash a request's URL and body."""
     text = json.dumps([call.url, call.request], sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _read(path: Path) -> dict[str, Answer]:
+def _read_recording(path: Path) -> dict[str, CallOutcome]:
     try:
         lines = path.read_text(encoding="utf-8").splitlines()
     except (OSError, UnicodeDecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
-        raise InputError(f"cannot be read: {why}", place=Place(file=str(path))) from error
-    answers: dict[str, Answer] = {}
-    for number, text in enumerate(lines, 1):
+        reason = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
+        raise InputError(f"cannot be read: {reason}", place=Place(file=str(path))) from error
+    outcomes: dict[str, CallOutcome] = {}
+    for line_number, text in enumerate(lines, 1):
         try:
-            line = json_value(text)
-            if number == 1:
+            line = parse_json(text)
+            if line_number == 1:
                 _check_header(line)
             elif "error" in line:
-                answers[line["request"]] = CallError(line["error"])
+                outcomes[line["request"]] = ExtenderCallError(line["error"])
             else:
                 body = line["body"].encode("utf-8", "surrogateescape")
-                answers[line["request"]] = Reply(int(line["code"]), body)
+                outcomes[line["request"]] = HttpReply(int(line["code"]), body)
         except (ValueError, KeyError, TypeError, AttributeError, OverflowError) as error:
-            place = Place(file=str(path), line=number)
-            raise InputError("not an extender recording", place=place, hint=_HINT) from error
-    return answers
+            place = Place(file=str(path), line=line_number)
+            raise InputError("not an extender recording", place=place, hint=_RECORDING_HINT) from error
+    return outcomes
 
 
-_HINT: Final = "Create one with --allow-extenders --extender-recording FILE."
+_RECORDING_HINT: Final = "Create one with --allow-extenders --extender-recording FILE."
 
 
 def _check_header(line: Any) -> None:

@@ -8,7 +8,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from kschedctl.errors import Place
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 
@@ -34,7 +34,7 @@ def blocker_if(is_proven: bool) -> Weight:
     return Weight.BLOCKER if is_proven else Weight.UNKNOWN
 
 
-class Check(Struct, frozen=True):
+class CheckResult(Struct, frozen=True):
     """One kind of finding.
 
     Attributes:
@@ -76,15 +76,15 @@ class Finding(Struct, frozen=True):
         weight: Its effect on the verdict.
         message: The evidence, as a sentence.
         objects: The objects that it concerns. Empty if it concerns the whole result.
-        place: The location of the first object in the manifests.
+        source_location: The location of the first object in the manifests.
         blocks: The workloads that get no running pods because of it.
     """
 
-    check: Check
+    check: CheckResult
     weight: Weight
     message: str
     objects: tuple[WorkloadKey, ...] = ()
-    place: Place | None = None
+    source_location: Place | None = None
     blocks: tuple[WorkloadKey, ...] = ()
 
     @property
@@ -93,4 +93,4 @@ class Finding(Struct, frozen=True):
         if self.weight is Weight.NOTE and self.check.weight is not Weight.NOTE:
             return ""
         names = [str(key) for key in self.objects]
-        return self.check.summary.replace("{}", names_text(names, 2) if names else "an object")
+        return self.check.summary.replace("{}", format_names(names, 2) if names else "an object")

@@ -9,12 +9,12 @@ from pkgutil import iter_modules
 from typing import Any, Final, TypeVar
 
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.finding import Check, Finding, Weight
+from kschedctl.findings.finding import CheckResult, Finding, Weight
 from kschedctl.findings.subjects import Subject
 from kschedctl.simulation.stages import Stage
 
 _PACKAGE: Final = "kschedctl.findings.checks"
-_CHECKS: Final[dict[str, Check]] = {}
+_CHECKS: Final[dict[str, CheckResult]] = {}
 _RUNNERS: Final[dict[type[Subject], list[Callable[[Any], Iterable[Finding]]]]] = {}
 
 S = TypeVar("S", bound=Subject)
@@ -30,10 +30,12 @@ def register(
     next_step: str = "",
     *,
     is_mistake: bool = False,
-) -> Check:
-    """Define a check. See `Check` for the arguments."""
+) -> CheckResult:
+    """Define a check. See `CheckResult` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
-    check = _CHECKS[check_id] = Check(check_id, stage, weight, description, summary, next_step, is_mistake)
+    check = _CHECKS[check_id] = CheckResult(
+        check_id, stage, weight, description, summary, next_step, is_mistake
+    )
     return check
 
 
@@ -50,7 +52,7 @@ def runs_on(subject: type[S]) -> Callable[[Runner[S]], Runner[S]]:
 
 
 @cache
-def all_checks() -> Mapping[str, Check]:
+def all_checks() -> Mapping[str, CheckResult]:
     """Return every check by id."""
     for module in iter_modules(import_module(_PACKAGE).__path__):
         import_module(f"{_PACKAGE}.{module.name}")

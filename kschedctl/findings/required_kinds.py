@@ -11,22 +11,22 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.configuration import PodTopologySpreadArgs
-from kschedctl.framework.configuration.args import SYSTEM_DEFAULTING
+from kschedctl.framework.configuration.plugin_args import SYSTEM_DEFAULTING
 from kschedctl.objects import storage
 from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, PodDisruptionBudget, PriorityClass, Service
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.objects.resource import (
+from kschedctl.objects.dra import (
     DeviceClass,
     DeviceTaintRule,
     ResourceClaim,
     ResourceClaimTemplate,
     ResourceSlice,
 )
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.plugins.dynamic_resources import DynamicResources
 from kschedctl.plugins.inter_pod_affinity import InterPodAffinity
 from kschedctl.plugins.node_volume_limits import NodeVolumeLimits
@@ -34,10 +34,10 @@ from kschedctl.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.plugins.volume_binding import VolumeBinding
 from kschedctl.plugins.volume_restrictions import VolumeRestrictions
 from kschedctl.plugins.volume_zone import VolumeZone
-from kschedctl.scheduling.cycle import Scheduler
-from kschedctl.volumes.attachments import AttachmentError, attachments_of, may_attach
+from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.volumes.attachments import AttachmentError, attachable_volumes, may_attach
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.in_tree import COUNTED_PLUGINS
+from kschedctl.volumes.csi_migration import COUNTED_PLUGINS
 
 _CONTROLLERS: Final[Mapping[tuple[str, str], type[TopLevel]]] = {
     ("v1", "ReplicationController"): ReplicationController,
@@ -169,12 +169,14 @@ def _backed(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, unknown
         return
     if not unknown and not cluster.objects.all(DeviceClass):
         return
-    from kschedctl.dra.classes import may_be_backed  # loaded only where devices are
     from kschedctl.dra.cluster_devices import ClusterDevices
+    from kschedctl.dra.device_classes import may_be_device_backed  # loaded only where devices are
 
-    classes = ClusterDevices.of(cluster).classes(scheduler.configuration.version.facts.devices.extended)
+    classes = ClusterDevices.for_cluster(cluster).class_index(
+        scheduler.configuration.version.facts.devices.extended
+    )
     for name in pod_requests(pod.pod.spec):
-        if classes.backing(name) or (unknown and may_be_backed(name)):
+        if classes.class_for_resource(name) or (unknown and may_be_device_backed(name)):
             yield name
 
 
@@ -202,7 +204,7 @@ def _attaches(pod: PodRecord, cluster: ClusterState) -> bool:
         return True  # its PVC may not exist yet, but will be provisioned
     catalog = ClusterStorage.of(cluster).catalog
     try:
-        return bool(attachments_of(pod.pod, catalog, COUNTED_PLUGINS, strict=False))
+        return bool(attachable_volumes(pod.pod, catalog, COUNTED_PLUGINS, strict=False))
     except AttachmentError:
         return False  # refused in words of its own
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec import Struct
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.unread_kinds import (
     Gaps,
@@ -23,12 +23,12 @@ from kschedctl.findings.unread_kinds import (
 )
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.simulation.replacement import running_pod, successor
-from kschedctl.workloads import WORKLOADS
-from kschedctl.workloads.controllers import is_daemon, is_static
+from kschedctl.simulation.replacement import replacement_pod, running_pod
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pods import PodRecord
+    from kschedctl.cluster.pod_table import PodRecord
     from kschedctl.framework.configuration import SchedulerConfiguration
     from kschedctl.objects.meta import TopLevel
     from kschedctl.scheduling.decision import Decision
@@ -38,14 +38,14 @@ if TYPE_CHECKING:
     from kschedctl.sources.snapshot import Header
     from kschedctl.sources.unknown_fields import UnknownField
     from kschedctl.whatif.changes.changes import Change
-    from kschedctl.whatif.disruption.drain import DrainPlan
-    from kschedctl.whatif.disruption.survival import Survival
-    from kschedctl.whatif.disruption.upgrade import UpgradePlan
+    from kschedctl.whatif.disruption.drain import DrainSimulation
+    from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+    from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
     from kschedctl.whatif.evaluation.candidates import PodCandidates
-    from kschedctl.whatif.manifests import Release
+    from kschedctl.whatif.manifests import ManifestSet
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-    from kschedctl.whatif.scenarios.checks import ExpectationResult
-    from kschedctl.whatif.scenarios.scenario import Drainable, Expectations
+    from kschedctl.whatif.scenarios.check_results import ExpectationResult
+    from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
     from kschedctl.whatif.simulate import SimulationResult
     from kschedctl.workloads import Workload, WorkloadKey
 
@@ -113,7 +113,7 @@ class AppliedObjects(Subject, frozen=True):
     """Manifests as a whole. `candidates` is set if only one pod of each workload is evaluated."""
 
     cluster: ClusterInput
-    release: Release
+    release: ManifestSet
     candidates: PodCandidates | None = None
 
 
@@ -137,14 +137,14 @@ class AppliedRelease(Subject, frozen=True):
     """Manifests with all their workloads. See `AppliedWorkloads` for `with_new_pods`."""
 
     cluster: ClusterInput
-    release: Release
+    release: ManifestSet
     with_new_pods: Collection[WorkloadKey] | None = None
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
         yield (manifests := AppliedObjects(self.cluster, self.release))
-        workloads = [obj for obj in self.release.objects if isinstance(obj, (Pod, *WORKLOADS))]
-        yield AppliedWorkloads(manifests, workloads, self.release.unknown, self.with_new_pods)
+        workloads = [obj for obj in self.release.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
+        yield AppliedWorkloads(manifests, workloads, self.release.unknown_fields, self.with_new_pods)
 
 
 class CreatedPods(Subject, frozen=True):
@@ -198,7 +198,7 @@ class SinglePod(Subject, frozen=True):
 
     cluster: ClusterInput
     pod: Pod | PodRecord
-    result: Decision | Invalid
+    result: Decision | AdmissionRejection
     node_results: Callable[[Decision], Iterable[NodeResult]]
     victims: Sequence[PodRecord] | None = None
     with_groups: bool = False
@@ -208,7 +208,7 @@ class SinglePod(Subject, frozen=True):
     @property
     def decision(self) -> Decision | None:
         """The scheduler's decision, unless the pod was rejected."""
-        return None if isinstance(self.result, Invalid) else self.result
+        return None if isinstance(self.result, AdmissionRejection) else self.result
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
@@ -245,7 +245,7 @@ class SettledCluster(Subject, frozen=True):
 
     cluster: ClusterInput
     result: SimulationResult
-    release: Release | None = None
+    release: ManifestSet | None = None
     further: Effects = Effects()
     is_preparation: bool = False
 
@@ -257,7 +257,7 @@ class SettledCluster(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        result, plan, further = self.result, self.result.plan, self.further
+        result, plan, further = self.result, self.result.spec, self.further
         if self.release is not None:
             yield AppliedRelease(self.cluster, self.release, {task.workload for task in result.tasks})
         from kschedctl.whatif.changes.changes import DrainNodes
@@ -279,7 +279,7 @@ class SettledCluster(Subject, frozen=True):
             result.simulator,
             with_groups=result.group_messages is not None,
             with_resizes=self.is_preparation
-            or bool(result.simulator.informer.resizing)
+            or bool(result.simulator.informer.resizing_pods)
             or not result.session.deferred_resizes,
         )
 
@@ -287,7 +287,7 @@ class SettledCluster(Subject, frozen=True):
 class DrainedNodes(Subject, frozen=True):
     """The end of a drain or an upgrade, with the `--timeout` and `--skip-wait-for-delete-timeout` of kubectl."""
 
-    result: DrainPlan
+    result: DrainSimulation
     timeout: float | None = None
     skip_wait_seconds: int = 0
 
@@ -295,7 +295,7 @@ class DrainedNodes(Subject, frozen=True):
 class UpgradedPools(Subject, frozen=True):
     """The end of a node pool upgrade."""
 
-    result: UpgradePlan
+    result: UpgradeSimulation
 
 
 class PlannedNodes(Subject, frozen=True):
@@ -306,7 +306,7 @@ class PlannedNodes(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        effects = Effects(new_nodes=adds_nodes(self.result.plan.changes))
+        effects = Effects(new_nodes=adds_nodes(self.result.spec.changes))
         yield CreatedPods(self.cluster, self.result.session, (), effects, with_resizes=True, is_trial=True)
 
 
@@ -315,25 +315,27 @@ class Disruptions(Subject, frozen=True):
 
     cluster: ClusterInput
     result: SimulationResult
-    survival: Survival
-    drains: Sequence[Drainable] = ()
+    survival: FailureTolerance
+    drains: Sequence[DrainableExpectation] = ()
 
     @cached_property
     def displaced(self) -> list[PodRecord]:
         """The pods that one of the disruptions would have to replace."""
-        world, state = self.result.world, self.result.session.cluster
+        world, state = self.result.api_state, self.result.session.cluster
         targets = (drain.nodes for drain in self.drains)
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
-        nodes = world.nodes if self.survival.asked else find_nodes_to_drain(world, *targets)
+        nodes = world.nodes if self.survival.is_required else find_nodes_to_drain(world, *targets)
         bound = (
             state.pods.records[pod] for n in nodes for pod in state.usage.pods[state.nodes.row_of[n.name]]
         )
-        return [r for r in bound if not (r.pod.is_terminating or is_daemon(r.pod) or is_static(r.pod))]
+        return [
+            r for r in bound if not (r.pod.is_terminating or is_daemon_set_pod(r.pod) or is_static_pod(r.pod))
+        ]
 
     def parts(self) -> Iterator[Subject]:
         """Yield one replacement for each kind of displaced pod."""
-        if not (self.survival.asked or self.drains):
+        if not (self.survival.is_required or self.drains):
             return
         session = self.result.session
         models = {
@@ -341,9 +343,11 @@ class Disruptions(Subject, frozen=True):
         }
         with session.cluster.fork():
             admitted = (
-                session.admit(successor(running_pod(pod, "")), existing=True) for pod in models.values()
+                session.admit(replacement_pod(running_pod(pod, "")), existing=True) for pod in models.values()
             )
-            pods = [session.cluster.add_pod(pod) for pod in admitted if not isinstance(pod, Invalid)]
+            pods = [
+                session.cluster.add_pod(pod) for pod in admitted if not isinstance(pod, AdmissionRejection)
+            ]
             effects = Effects(changes=True)
             yield CreatedPods(
                 self.cluster, session, pods, effects, with_groups=True, with_resizes=True, is_trial=True
@@ -361,8 +365,8 @@ class CheckedScenario(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        from kschedctl.whatif.disruption.survival import Survival
-        from kschedctl.whatif.scenarios.scenario import Drainable
+        from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+        from kschedctl.whatif.scenarios.scenario import DrainableExpectation
 
         expected = self.expectations
         for outcome in self.outcomes:
@@ -371,8 +375,10 @@ class CheckedScenario(Subject, frozen=True):
             if outcome.with_new_nodes is not None:
                 yield PlannedNodes(self.cluster, outcome.with_new_nodes)
         drains = [expected.drainable] if expected.drainable else []
-        drains += [Drainable(expected.upgradable.nodes, together=True)] if expected.upgradable else []
-        survival = Survival(expected.survives_nodes, expected.survives_zones, expected.fail_mode)
+        drains += (
+            [DrainableExpectation(expected.upgradable.nodes, together=True)] if expected.upgradable else []
+        )
+        survival = FailureTolerance(expected.survives_nodes, expected.survives_zones, expected.fail_mode)
         yield Disruptions(self.cluster, self.result, survival, drains)
 
 

@@ -10,16 +10,16 @@ from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.findings.required_kinds import Effects, Reading, readings_of
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import KINDS, Kind, kind_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
 
 _NAMED: Final = 3
@@ -97,13 +97,13 @@ class NodeResult(Protocol):
         """Every failure, if all filters were run."""
 
 
-def unevaluated_pods(gaps: Gaps, session: Session, tasks: Iterable[Task]) -> dict[str, str]:
+def unevaluated_pods(gaps: Gaps, session: Session, tasks: Iterable[TrackedPod]) -> dict[str, str]:
     """Map each pending pod whose result depends on the gaps to the cause."""
     causes = {task.name: _cause_of(task, gaps, session) for task in tasks if task.pending} if gaps else {}
     return {name: cause for name, cause in causes.items() if cause is not None}
 
 
-def _cause_of(task: Task, gaps: Gaps, session: Session) -> str | None:
+def _cause_of(task: TrackedPod, gaps: Gaps, session: Session) -> str | None:
     if task.record is None:
         return why_rejected(gaps, task.pod)
     return why_inspected(gaps, session, [task.record], task.inspected)
@@ -156,5 +156,5 @@ def _because(gaps: Gaps, kinds: Iterable[type[TopLevel]]) -> str:
             texts.append(gap.text)
         else:
             by_reason.setdefault(gap.reason, []).append(gap.kind.resource)
-    causes = (f"{names_text(names, _NAMED)} could not be read ({why})" for why, names in by_reason.items())
+    causes = (f"{format_names(names, _NAMED)} could not be read ({why})" for why, names in by_reason.items())
     return "; ".join([*causes, *texts])

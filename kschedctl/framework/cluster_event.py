@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Struct
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pods import PodRecord
+    from kschedctl.cluster.pod_table import PodRecord
     from kschedctl.cluster.state import ClusterState
 else:  # help() evaluates field annotations
     PodRecord = ClusterState = object
@@ -99,7 +99,7 @@ class ClusterEvent(Struct, frozen=True):
     name: str = ""
 
 
-Hint = Callable[["PodRecord", ClusterEvent, "ClusterState"], bool]
+QueueingHintFn = Callable[["PodRecord", ClusterEvent, "ClusterState"], bool]
 """A queueing hint: whether the event may make a rejected pod schedulable. It sees the updated cluster."""
 
 
@@ -116,7 +116,7 @@ class Interest(Struct, frozen=True):
 
     resource: Resource
     actions: Action
-    hint: Hint | None = None
+    hint: QueueingHintFn | None = None
     labels: Callable[[PodRecord], Collection[tuple[str, str]] | None] | None = None
 
     def covers(self, event: ClusterEvent) -> bool:

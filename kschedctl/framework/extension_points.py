@@ -32,6 +32,6 @@ class ExtensionPoint(StrEnum):
         return f"{self.value[0].upper()}{self.value[1:]}Plugin"
 
 
-Points = frozenset[ExtensionPoint]
-PointsByPlugin = Mapping[str, Points]
+ExtensionPoints = frozenset[ExtensionPoint]
+PointsByPlugin = Mapping[str, ExtensionPoints]
 """The extension points that each registered plugin implements, by plugin name."""

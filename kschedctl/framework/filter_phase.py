@@ -11,7 +11,7 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.cluster.bounded_cache import array_bytes
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.status import Code, Detail, Status
 from kschedctl.framework.verdicts import Codes, Mask, Verdicts
@@ -24,34 +24,34 @@ class FilterPhase:
         rows: The rows.
         codes: uint8 (R,), the code of the first failing plugin in profile order, or 0.
         verdicts: The plugins that rejected any row, in profile order, with their verdicts.
-        among: bool (R,), the rows that were evaluated.
+        evaluated: bool (R,), the rows that were evaluated.
     """
 
-    def __init__(self, rows: Rows, among: Mask) -> None:
+    def __init__(self, rows: Rows, evaluated: Mask) -> None:
         self.rows = rows
         self.codes: Codes = np.zeros(len(rows), np.uint8)
         self.verdicts: list[tuple[AnyPlugin, Verdicts]] = []
-        self.among = among
-        self._first = np.full(len(rows), -1, np.int16)
-        self._for_rivals: RefusalsForRivals | None = None
+        self.evaluated = evaluated
+        self._first_failing_plugin = np.full(len(rows), -1, np.int16)
+        self._nominated_rejections: NominatedPodRejections | None = None
         self._has_errors: bool | None = None
-        self._rejecting: set[str] | None = None
+        self._rejecting_plugins: set[str] | None = None
 
-    def merge(self, plugin: AnyPlugin, verdicts: Verdicts, alive: Mask) -> None:
-        """Add the next plugin's verdicts, and clear the rows that it rejects from `alive`."""
+    def merge(self, plugin: AnyPlugin, verdicts: Verdicts, undecided: Mask) -> None:
+        """Add the next plugin's verdicts, and clear the rows that it rejects from `undecided`."""
         assert verdicts.codes is not None
-        hit = alive & (verdicts.codes != 0)
-        self._first[hit] = len(self.verdicts)
-        np.putmask(self.codes, hit, verdicts.codes)
+        rejected = undecided & (verdicts.codes != 0)
+        self._first_failing_plugin[rejected] = len(self.verdicts)
+        np.putmask(self.codes, rejected, verdicts.codes)
         self.verdicts.append((plugin, verdicts))
-        alive ^= hit
-        self._has_errors = self._rejecting = None
+        undecided ^= rejected
+        self._has_errors = self._rejecting_plugins = None
 
-    def refuse_for_rivals(self, refusals: RefusalsForRivals) -> None:
+    def apply_nominated_rejections(self, rejections: NominatedPodRejections) -> None:
         """Override the status of rows that fail once their nominated pods are added."""
-        self._for_rivals = refusals
-        self.codes[refusals.rows] = refusals.filters.codes[refusals.at]
-        self._has_errors = self._rejecting = None
+        self._nominated_rejections = rejections
+        self.codes[rejections.rows] = rejections.filters.codes[rejections.positions]
+        self._has_errors = self._rejecting_plugins = None
 
     @property
     def has_errors(self) -> bool:
@@ -62,56 +62,68 @@ class FilterPhase:
 
     def first_rejections(self) -> Iterator[tuple[AnyPlugin, Mask]]:
         """Yield each plugin with the rows that it rejects first, bool (R,), ignoring nominated pods."""
-        for place, (plugin, _) in enumerate(self.verdicts):
-            rejected = self._first == place
+        for position, (plugin, _) in enumerate(self.verdicts):
+            rejected = self._first_failing_plugin == position
             if rejected.any():
                 yield plugin, rejected
 
     @property
     def nbytes(self) -> int:
         """The size of its arrays."""
-        verdicts = [(found.codes, found.reasons) for _, found in self.verdicts]
-        own = array_bytes(self.codes, self.among, self._first, verdicts)
-        return own if self._for_rivals is None else own + self._for_rivals.filters.nbytes
+        verdicts = [(plugin_verdicts.codes, plugin_verdicts.reasons) for _, plugin_verdicts in self.verdicts]
+        own_bytes = array_bytes(self.codes, self.evaluated, self._first_failing_plugin, verdicts)
+        return (
+            own_bytes
+            if self._nominated_rejections is None
+            else own_bytes + self._nominated_rejections.filters.nbytes
+        )
 
     @property
     def feasible(self) -> Mask:
         """The rows that were evaluated and passed, bool (R,)."""
-        return np.asarray((self.codes == 0) & self.among)
+        return np.asarray((self.codes == 0) & self.evaluated)
 
-    def status_of(self, row: int) -> Status | None:
+    def row_status(self, row: int) -> Status | None:
         """Return a row's status from the first failing plugin, as kube-scheduler does, or None if it passes."""
-        if self._for_rivals is not None and row in self._for_rivals.place_of:
-            return self._for_rivals.filters.status_of(self._for_rivals.place_of[row])
-        first = int(self._first[row])
+        if self._nominated_rejections is not None and row in self._nominated_rejections.position_by_row:
+            return self._nominated_rejections.filters.row_status(
+                self._nominated_rejections.position_by_row[row]
+            )
+        first = int(self._first_failing_plugin[row])
         if first < 0:
             return None
         plugin, verdicts = self.verdicts[first]
         return Status(Code(int(self.codes[row])), verdicts.reasons_of(row), plugin.name)
 
-    def failures_of(self, row: int) -> tuple[Status, ...]:
+    def row_failures(self, row: int) -> tuple[Status, ...]:
         """Return all rejections of a row, in profile order. Complete only if filters ran with `every`."""
-        own = tuple(
+        failures = tuple(
             Status(Code(v.codes.item(row)), v.reasons_of(row), plugin.name)
             for plugin, v in self.verdicts
             if v.codes is not None and v.codes.item(row)
         )
-        if own or self._for_rivals is None or row not in self._for_rivals.place_of:
-            return own
-        status = self.status_of(row)
+        if (
+            failures
+            or self._nominated_rejections is None
+            or row not in self._nominated_rejections.position_by_row
+        ):
+            return failures
+        status = self.row_status(row)
         return () if status is None else (status,)
 
-    def details_of(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
+    def row_details(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
         """Return the objects and numbers behind every rejection of one row, from the states of PreFilter by plugin."""
-        own = tuple(
+        details = tuple(
             detail
             for plugin, verdicts in self.verdicts
             if verdicts.codes is not None and verdicts.codes[row]
-            for detail in self._details(plugin, verdicts, states, np.array([row]))[0]
+            for detail in self._plugin_details(plugin, verdicts, states, np.array([row]))[0]
         )
-        return own or (() if self._for_rivals is None else self._for_rivals.details_of(row, states))
+        return details or (
+            () if self._nominated_rejections is None else self._nominated_rejections.row_details(row, states)
+        )
 
-    def _details(
+    def _plugin_details(
         self, plugin: AnyPlugin, verdicts: Verdicts, states: Mapping[str, Any], index: npt.NDArray[np.int64]
     ) -> list[tuple[Detail, ...]]:
         """Return details for the rows at `index`, int64 (k,). A plugin without state has only its error text."""
@@ -120,21 +132,25 @@ class FilterPhase:
         reasons = [verdicts.reasons_of(row) for row in index.tolist()]
         return [tuple(Detail(plugin.name, text, text, text) for text in texts) for texts in reasons]
 
-    def alike(self) -> list[bytes]:
+    def equivalence_keys(self) -> list[bytes]:
         """Return a key for each row. Rows with equal keys have equal statuses and failures."""
-        columns: list[npt.NDArray[np.generic]] = [self._first.astype("<i2").view(np.uint8).reshape(-1, 2)]
-        apart = np.zeros(len(self.rows), np.int64)  # rows with their own text
-        if self._for_rivals is not None:
-            apart[self._for_rivals.rows] = 1
+        columns: list[npt.NDArray[np.generic]] = [
+            self._first_failing_plugin.astype("<i2").view(np.uint8).reshape(-1, 2)
+        ]
+        has_own_text = np.zeros(len(self.rows), np.int64)  # rows with their own text
+        if self._nominated_rejections is not None:
+            has_own_text[self._nominated_rejections.rows] = 1
         for _, verdicts in self.verdicts:
             if verdicts.codes is not None:
                 columns.append(verdicts.codes)
             for mask, reason in verdicts.reasons:
                 columns.append(mask)
                 if not isinstance(reason, str):
-                    apart[mask] = 1
-        own = np.where(apart, np.arange(1, len(apart) + 1), 0)
-        table = np.column_stack([*columns, own.astype("<i8").view(np.uint8).reshape(-1, 8)]).astype(np.uint8)
+                    has_own_text[mask] = 1
+        unique_ids = np.where(has_own_text, np.arange(1, len(has_own_text) + 1), 0)
+        table = np.column_stack([*columns, unique_ids.astype("<i8").view(np.uint8).reshape(-1, 8)]).astype(
+            np.uint8
+        )
         return list(np.ascontiguousarray(table).view(f"V{table.shape[1]}").ravel().tolist())
 
     def details_by_plugin(
@@ -144,93 +160,100 @@ class FilterPhase:
 
         Rows with equal details share one tuple. Rows rejected only because of nominated pods are omitted.
         """
-        found = {}
+        by_plugin = {}
         for plugin, verdicts in self.verdicts:
             if verdicts.codes is not None:
                 index = np.flatnonzero((verdicts.codes != 0) & rows)
-                details = self._details(plugin, verdicts, states, index)
-                found[plugin.name] = dict(zip(index.tolist(), details, strict=True))
-        return found
+                details = self._plugin_details(plugin, verdicts, states, index)
+                by_plugin[plugin.name] = dict(zip(index.tolist(), details, strict=True))
+        return by_plugin
 
-    def rejecting(self, rows: Mask) -> set[str]:
+    def rejecting_plugins(self, rows: Mask) -> set[str]:
         """Return the plugins that are the first to reject any of `rows`, bool (R,)."""
-        whole = bool(rows.all())
-        if whole and self._rejecting is not None:
-            return self._rejecting
-        plain, crowded = self._apart(rows)
-        firsts = set(self._first[plain].tolist()) - {-1}
-        found = {self.verdicts[first][0].name for first in firsts}
-        if self._for_rivals is not None:
-            found |= self._for_rivals.filters.rejecting(crowded)
-        if whole:
-            self._rejecting = found
-        return found
+        is_all_rows = bool(rows.all())
+        if is_all_rows and self._rejecting_plugins is not None:
+            return self._rejecting_plugins
+        plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
+        plugin_positions = set(self._first_failing_plugin[plain_rows].tolist()) - {-1}
+        plugin_names = {self.verdicts[first][0].name for first in plugin_positions}
+        if self._nominated_rejections is not None:
+            plugin_names |= self._nominated_rejections.filters.rejecting_plugins(nominated_rows)
+        if is_all_rows:
+            self._rejecting_plugins = plugin_names
+        return plugin_names
 
-    def histogram(self, rows: Mask) -> dict[str, int]:
+    def reason_counts(self, rows: Mask) -> dict[str, int]:
         """Count the failed `rows`, bool (R,), by reason, using only the first failing plugin."""
-        plain, crowded = self._apart(rows)
-        counts = {} if self._for_rivals is None else self._for_rivals.filters.histogram(crowded)
+        plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
+        counts = (
+            {}
+            if self._nominated_rejections is None
+            else self._nominated_rejections.filters.reason_counts(nominated_rows)
+        )
         for position, (_, verdicts) in enumerate(self.verdicts):
-            mine = plain & (self._first == position)
+            plugin_rows = plain_rows & (self._first_failing_plugin == position)
             for mask, reason in verdicts.reasons:
-                hit = mask & mine
+                reason_rows = mask & plugin_rows
                 if isinstance(reason, str):
-                    if found := int(np.count_nonzero(hit)):
-                        counts[reason] = counts.get(reason, 0) + found
+                    if row_count := int(np.count_nonzero(reason_rows)):
+                        counts[reason] = counts.get(reason, 0) + row_count
                     continue
-                for row in np.flatnonzero(hit).tolist():
-                    made = reason(row)
-                    counts[made] = counts.get(made, 0) + 1
+                for row in np.flatnonzero(reason_rows).tolist():
+                    message = reason(row)
+                    counts[message] = counts.get(message, 0) + 1
         return counts
 
-    def _apart(self, rows: Mask) -> tuple[Mask, Mask]:
+    def _split_by_nominated_pass(self, rows: Mask) -> tuple[Mask, Mask]:
         """Split `rows` into a mask of those with their own status and a mask into the nominated-pod pass."""
-        if self._for_rivals is None:
+        if self._nominated_rejections is None:
             return rows, np.zeros(0, bool)
-        plain, crowded = rows.copy(), np.zeros(len(self._for_rivals.filters.codes), bool)
-        plain[self._for_rivals.rows] = False
-        crowded[self._for_rivals.at] = rows[self._for_rivals.rows]
-        return plain, crowded
+        plain_rows, nominated_rows = (
+            rows.copy(),
+            np.zeros(len(self._nominated_rejections.filters.codes), bool),
+        )
+        plain_rows[self._nominated_rejections.rows] = False
+        nominated_rows[self._nominated_rejections.positions] = rows[self._nominated_rejections.rows]
+        return plain_rows, nominated_rows
 
-    def error_of(self, row: int) -> str | None:
+    def row_error(self, row: int) -> str | None:
         """Return the message with which a row's error fails the cycle, or None if it has no error."""
         if self.codes[row] != Code.ERROR:
             return None
-        status = self.status_of(row)
+        status = self.row_status(row)
         assert status is not None
         return f'running "{status.plugin}" filter plugin: {status.message}'
 
 
-class RefusalsForRivals(Struct, frozen=True, dict=True):
+class NominatedPodRejections(Struct, frozen=True, dict=True):
     """Rows that reject a pod once their nominated pods (rivals) are added.
 
     Attributes:
         rows: int64 (k,), the rejected rows.
         filters: The verdicts for all rows that have rivals, with the rivals added.
-        at: int64 (k,), the positions of the rejected rows in `filters`.
-        rivals: int64 (depth, rows with rivals), the rivals' ids, padded with -1.
+        positions: int64 (k,), the positions of the rejected rows in `filters`.
+        nominated_pods: int64 (depth, rows with rivals), the rivals' ids, padded with -1.
     """
 
     rows: npt.NDArray[np.int64]
     filters: FilterPhase
-    at: npt.NDArray[np.int64]
-    rivals: npt.NDArray[np.int64]
+    positions: npt.NDArray[np.int64]
+    nominated_pods: npt.NDArray[np.int64]
 
     @cached_property
-    def place_of(self) -> dict[int, int]:
+    def position_by_row(self) -> dict[int, int]:
         """Each rejected row's index in `filters`."""
-        return dict(zip(self.rows.tolist(), self.at.tolist(), strict=True))
+        return dict(zip(self.rows.tolist(), self.positions.tolist(), strict=True))
 
-    def details_of(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
+    def row_details(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
         """Return a row's details, naming the nominated pods because the figures include them."""
-        place = self.place_of.get(row)
-        if place is None:
+        position = self.position_by_row.get(row)
+        if position is None:
             return ()
         records = self.filters.rows.cluster.pods.records
-        pods = [records[pod] for pod in self.rivals[:, place].tolist() if pod >= 0]
+        pods = [records[pod] for pod in self.nominated_pods[:, position].tolist() if pod >= 0]
         names, noun = " and ".join(pod.full_name for pod in pods), "pods" if pods[1:] else "pod"
         return tuple(
             Detail(detail.plugin, detail.reason, text, text, cause=detail.cause)
-            for detail in self.filters.details_of(place, states)
+            for detail in self.filters.row_details(position, states)
             for text in [f"{detail.text} (counting nominated {noun} {names})"]
         )

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-NO_NODES = "no nodes available to schedule pods"
+ERR_NO_NODES_AVAILABLE = "no nodes available to schedule pods"
 
 
-def fit_error(nodes: int, reasons: Mapping[str, int], *, pre_filter: str = "", post_filter: str = "") -> str:
+def fit_error_message(
+    nodes: int, reasons: Mapping[str, int], *, pre_filter: str = "", post_filter: str = ""
+) -> str:
     """Build the message for an unschedulable pod (upstream `FitError.Error`).
 
     Args:

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 import numpy as np
 import numpy.typing as npt
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.resources import ResourceIndex
-from kschedctl.cluster.rows import Rows
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.resource_index import ResourceIndex
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin import Plugin, PreFilterResult, PreScoreResult, Scores
 from kschedctl.framework.status import Code
@@ -65,8 +65,12 @@ class NodeInfo:
 
     def _amount(self, column: npt.NDArray[np.int64], resource: str) -> int:
         index: ResourceIndex = self._rows.cluster.resources
-        at = index.find(resource)
-        return int(column[self._row, at]) if at is not None and at < column.shape[1] else 0
+        resource_column = index.find(resource)
+        return (
+            int(column[self._row, resource_column])
+            if resource_column is not None and resource_column < column.shape[1]
+            else 0
+        )
 
 
 class NodePlugin(Plugin[PodRecord, PodRecord]):
@@ -99,15 +103,15 @@ class NodePlugin(Plugin[PodRecord, PodRecord]):
 
     def filter(self, state: PodRecord, rows: Rows) -> Verdicts:
         """Call `filter_node` for each wanted row."""
-        said: dict[int, str] = {}
+        reason_by_row: dict[int, str] = {}
         for row in range(len(rows)) if rows.wanted is None else np.flatnonzero(rows.wanted).tolist():
             if (reason := self.filter_node(state.pod, NodeInfo(rows, row))) is not None:
-                said[row] = reason
-        if not said:
+                reason_by_row[row] = reason
+        if not reason_by_row:
             return Verdicts(None)
         codes = np.zeros(len(rows), np.uint8)
         masks: dict[str, Mask] = {}
-        for row, reason in said.items():
+        for row, reason in reason_by_row.items():
             codes[row] = Code.UNRESOLVABLE if isinstance(reason, Never) else Code.UNSCHEDULABLE
             masks.setdefault(str(reason), np.zeros(len(rows), bool))[row] = True
         return Verdicts(codes, tuple((mask, reason) for reason, mask in masks.items()))

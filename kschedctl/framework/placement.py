@@ -12,7 +12,7 @@ from msgspec import Struct
 from kschedctl.framework.status import Status
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pods import PodRecord
+    from kschedctl.cluster.pod_table import PodRecord
     from kschedctl.objects.pod import PodResourceClaim
 
 Ints = npt.NDArray[np.int64]
@@ -30,34 +30,34 @@ class Placement(Struct, frozen=True, eq=False):
     rows: Ints
 
 
-class GroupScope(Struct, frozen=True):
+class PodGroupInfo(Struct, frozen=True):
     """The view of a pod group that plugins receive.
 
     Attributes:
         key: Namespace and name.
         topology_key: The label whose values name the placements, None for no constraint.
-        scheduled: Members that are on a node before the cycle, in order of arrival.
+        scheduled_pods: Members that are on a node before the cycle, in order of arrival.
         is_composite: Whether it has child groups instead of members.
         claims: The claims that its members share.
     """
 
     key: tuple[str, str]
     topology_key: str | None
-    scheduled: Sequence[PodRecord]
+    scheduled_pods: Sequence[PodRecord]
     is_composite: bool = False
     claims: Sequence[PodResourceClaim] = ()
 
 
-class GroupChange(Struct, frozen=True):
+class GroupPostFilterResult(Struct, frozen=True):
     """The result of a PodGroupPostFilter plugin.
 
     Attributes:
         status: The plugin's status.
-        carry_out: Applies the plugin's changes through the cluster's journal.
+        apply: Applies the plugin's changes through the cluster's journal.
     """
 
     status: Status
-    carry_out: Callable[[], None]
+    apply: Callable[[], None]
 
 
 class PlacementTrial(Struct, frozen=True):
@@ -65,10 +65,10 @@ class PlacementTrial(Struct, frozen=True):
 
     Attributes:
         placement: The nodes.
-        scheduled: The number of members that were on a node before the cycle.
-        placed: The members that were assigned a node in this placement.
+        scheduled_count: The number of members that were on a node before the cycle.
+        placed_pods: The members that were assigned a node in this placement.
     """
 
     placement: Placement
-    scheduled: int
-    placed: Sequence[PodRecord]
+    scheduled_count: int
+    placed_pods: Sequence[PodRecord]

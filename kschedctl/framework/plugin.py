@@ -18,19 +18,19 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.framework.cause import Cause
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.placement import GroupChange, GroupScope, Placement, PlacementTrial
+from kschedctl.framework.placement import GroupPostFilterResult, Placement, PlacementTrial, PodGroupInfo
 from kschedctl.framework.plugin_spec import PluginSpec
+from kschedctl.framework.rejection_cause import Cause
 from kschedctl.framework.status import Background, Detail, Status
 from kschedctl.framework.verdicts import PASS, Mask, Verdicts
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pods import PodRecord
-    from kschedctl.cluster.rows import Rows
+    from kschedctl.cluster.node_rows import Rows
+    from kschedctl.cluster.pod_table import PodRecord
     from kschedctl.cluster.state import ClusterState
-    from kschedctl.framework.versions import Facts, FeatureGates
+    from kschedctl.framework.versions import FeatureGates, VersionBehavior
 
 Scores = npt.NDArray[np.int64]
 
@@ -41,19 +41,19 @@ ScoreState = TypeVar("ScoreState")
 
 
 class NoState(Enum):
-    """The type of the `MISSING` sentinel."""
+    """The type of the `MISSING_STATE` sentinel."""
 
     STATE = auto()
 
 
-MISSING: Final = NoState.STATE
+MISSING_STATE: Final = NoState.STATE
 """The state of a plugin whose PreFilter or PreScore was never run for this pod."""
 
 
 class PluginContext(Struct, frozen=True):
     """A plugin's configuration: its arguments, version-specific behavior and feature gates."""
 
-    facts: Facts
+    facts: VersionBehavior
     gates: FeatureGates
     args: Any
     """The plugin's typed arguments with defaults applied, or None if it takes none."""
@@ -124,7 +124,7 @@ PERMITTED: Final = PermitResult()
 class RowState(Protocol):
     """The per-row state of a plugin with row hooks, for hypothetical rows."""
 
-    def take(self, at: npt.NDArray[np.int64]) -> RowState:
+    def take(self, positions: npt.NDArray[np.int64]) -> RowState:
         """Return an independent copy for some of the rows, positions int64 (k,)."""
 
 
@@ -260,8 +260,8 @@ class Plugin(Generic[FilterState, ScoreState]):
         return None
 
     def group_post_filter(
-        self, group: GroupScope, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
-    ) -> GroupChange | None:
+        self, group: PodGroupInfo, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
+    ) -> GroupPostFilterResult | None:
         """Run PodGroupPostFilter for an unschedulable group, or return None to do nothing.
 
         DefaultPreemption is handled separately.
@@ -274,7 +274,7 @@ class Plugin(Generic[FilterState, ScoreState]):
         return None
 
     def generate_placements(
-        self, group: GroupScope, cluster: ClusterState, rows: npt.NDArray[np.int64]
+        self, group: PodGroupInfo, cluster: ClusterState, rows: npt.NDArray[np.int64]
     ) -> tuple[Placement, ...] | Status:
         """Return the placements to try for a group, sorted by name, or an error that ends its cycle.
 
@@ -302,9 +302,9 @@ class Plugin(Generic[FilterState, ScoreState]):
         self, state: FilterState, rows: Rows, index: npt.NDArray[np.int64]
     ) -> list[tuple[Detail, ...]]:
         """Return `details` for the rows at `index`, int64 (k,). Equal details share one tuple."""
-        shared: dict[tuple[Detail, ...], tuple[Detail, ...]] = {}
-        found = [self.details(state, rows, row) for row in index.tolist()]
-        return [shared.setdefault(details, details) for details in found]
+        interned: dict[tuple[Detail, ...], tuple[Detail, ...]] = {}
+        row_details = [self.details(state, rows, row) for row in index.tolist()]
+        return [interned.setdefault(details, details) for details in row_details]
 
     def background(
         self,
@@ -350,7 +350,7 @@ AnyPlugin = Plugin[Any, Any]
 """A plugin with any state types. The runner passes states along without inspecting them."""
 
 
-def select(mask: Mask, wanted: Mask | None) -> npt.NDArray[np.int64]:
+def wanted_rows(mask: Mask, wanted_mask: Mask | None) -> npt.NDArray[np.int64]:
     """Return the rows of `mask` that are wanted, int64, for filters that search row by row."""
-    chosen = mask if wanted is None else mask & wanted
+    chosen = mask if wanted_mask is None else mask & wanted_mask
     return np.flatnonzero(chosen).astype(np.int64)

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from kschedctl.framework.extension_points import Points
+from kschedctl.framework.extension_points import ExtensionPoints
 
 if TYPE_CHECKING:
-    from kschedctl.framework.configuration.args import PluginArgs
+    from kschedctl.framework.configuration.plugin_args import PluginArgs
 else:  # help() evaluates field annotations
     PluginArgs = object
 
@@ -60,7 +60,7 @@ class PluginSpec(Struct, frozen=True, kw_only=True):
     """
 
     name: str
-    points: Points
+    points: ExtensionPoints
     args: type[PluginArgs] | None = None
     reads: Reads = Reads.ANYTHING
     ignores_pods: bool = False

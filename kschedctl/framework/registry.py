@@ -10,18 +10,18 @@ from kschedctl.framework.extension_points import PointsByPlugin
 from kschedctl.framework.plugin import AnyPlugin
 
 if TYPE_CHECKING:
-    from kschedctl.framework.configuration.args import PluginArgs
+    from kschedctl.framework.configuration.plugin_args import PluginArgs
 
 
 class Registry(Mapping[str, type[AnyPlugin]]):
     """Plugin classes by name. Duplicate names raise ValueError."""
 
     def __init__(self, plugins: Iterable[type[AnyPlugin]]) -> None:
-        found: dict[str, type[AnyPlugin]] = {}
+        by_name: dict[str, type[AnyPlugin]] = {}
         for plugin in plugins:
-            if found.setdefault(plugin.spec.name, plugin) is not plugin:
+            if by_name.setdefault(plugin.spec.name, plugin) is not plugin:
                 raise ValueError(f"two plugins have the name {plugin.spec.name}")
-        self._plugins = found
+        self._plugins = by_name
 
     def __getitem__(self, name: str) -> type[AnyPlugin]:
         return self._plugins[name]

@@ -7,8 +7,8 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from kschedctl.framework.cause import Cause, HeldDevice
-from kschedctl.objects.fault import Fault
+from kschedctl.framework.rejection_cause import Cause, HeldDevice
+from kschedctl.objects.upstream_bug import UpstreamBug
 
 
 class Code(IntEnum):
@@ -22,10 +22,10 @@ class Code(IntEnum):
     @property
     def upstream(self) -> str:
         """The name that kube-scheduler prints."""
-        return _UPSTREAM[self]
+        return _UPSTREAM_CODE_NAMES[self]
 
 
-_UPSTREAM = {
+_UPSTREAM_CODE_NAMES = {
     Code.SUCCESS: "Success",
     Code.ERROR: "Error",
     Code.UNSCHEDULABLE: "Unschedulable",
@@ -42,7 +42,7 @@ class Status(Struct, frozen=True):
     code: Code
     reasons: tuple[str, ...] = ()
     plugin: str = ""
-    fault: Fault | None = None
+    fault: UpstreamBug | None = None
     """The known kube-scheduler bug that caused this status, if any."""
 
     @property
@@ -77,7 +77,7 @@ Cell: TypeAlias = str | int | float | bool | None
 """A cell in a `Background` table. None is an empty cell."""
 
 
-class BackgroundOf(StrEnum):
+class BackgroundPhase(StrEnum):
     """The extension point that a `Background` table explains."""
 
     FILTER = "Filter"
@@ -89,7 +89,7 @@ class Background(Struct, frozen=True):
 
     Attributes:
         plugin: The plugin name.
-        asked: Whether the table explains filtering or scoring.
+        phase: Whether the table explains filtering or scoring.
         title: The subject, such as `spread of app=web in shop over topology.kubernetes.io/zone`.
         columns: Column names in camelCase, because they become keys in the JSON report.
         rows: The cells, most relevant rows first.
@@ -97,7 +97,7 @@ class Background(Struct, frozen=True):
     """
 
     plugin: str
-    asked: BackgroundOf
+    phase: BackgroundPhase
     title: str
     columns: tuple[str, ...] = ()
     rows: tuple[tuple[Cell, ...], ...] = ()

@@ -15,7 +15,7 @@ from kschedctl.framework.registry import Registry
 P = ParamSpec("P")
 R = TypeVar("R")
 
-_METHODS: Final = {
+_EXTENSION_POINT_BY_METHOD: Final = {
     "pre_enqueue": "PreEnqueue",
     "pre_filter": "PreFilter",
     "filter": "Filter",
@@ -33,28 +33,28 @@ _METHODS: Final = {
 _ADD_POD: Final = "PreFilterExtensionAddPod"
 _REMOVE_POD: Final = "PreFilterExtensionRemovePod"
 
-BOUNDS: Final = tuple(0.0001 * 2**i for i in range(12))
+BUCKET_BOUNDS: Final = tuple(0.0001 * 2**i for i in range(12))
 """The bucket upper bounds, in seconds, of kube-scheduler's scheduler_framework_extension_point_duration_seconds."""
 
 
-class Series(Struct):
+class DurationHistogram(Struct):
     """A histogram of durations.
 
     Attributes:
         count: The number of observations.
         total: Their sum in seconds.
-        buckets: The non-cumulative count for each of `BOUNDS`.
+        buckets: The non-cumulative count for each of `BUCKET_BOUNDS`.
     """
 
     count: int = 0
     total: float = 0.0
-    buckets: list[int] = field(default_factory=lambda: [0] * len(BOUNDS))
+    buckets: list[int] = field(default_factory=lambda: [0] * len(BUCKET_BOUNDS))
 
     def observe(self, seconds: float) -> None:
         """Record one duration."""
         self.count += 1
         self.total += seconds
-        for i, bound in enumerate(BOUNDS):
+        for i, bound in enumerate(BUCKET_BOUNDS):
             if seconds <= bound:
                 self.buckets[i] += 1
                 break
@@ -72,65 +72,67 @@ class Timings:
     """
 
     def __init__(self, clock: Callable[[], float] = time.perf_counter) -> None:
-        self.plugins: dict[tuple[str, str], Series] = {}
-        self.points: dict[tuple[str, str], Series] = {}
-        self.attempts: dict[tuple[str, str], Series] = {}
+        self.plugins: dict[tuple[str, str], DurationHistogram] = {}
+        self.points: dict[tuple[str, str], DurationHistogram] = {}
+        self.attempts: dict[tuple[str, str], DurationHistogram] = {}
         self.pending: dict[str, int] = {}
         self._clock = clock
-        self._inner = 0.0
-        self._in_attempt: dict[str, float] = {}
+        self._nested_seconds = 0.0
+        self._attempt_seconds: dict[str, float] = {}
 
-    def around(self, point: str, plugin: str, call: Callable[P, R]) -> Callable[P, R]:
+    def wrap(self, point: str, plugin: str, call: Callable[P, R]) -> Callable[P, R]:
         """Wrap `call` to record its duration."""
 
         @functools.wraps(call)
         def measured(*args: P.args, **kwargs: P.kwargs) -> R:
-            outer, self._inner = self._inner, 0.0
+            outer_seconds, self._nested_seconds = self._nested_seconds, 0.0
             start = self._clock()
             try:
                 return call(*args, **kwargs)
             finally:
-                took = self._clock() - start
-                own = took - self._inner
-                self._inner = outer + took
-                _series(self.plugins, (point, plugin)).observe(own)
-                self._in_attempt[point] = self._in_attempt.get(point, 0.0) + own
+                elapsed = self._clock() - start
+                own_seconds = elapsed - self._nested_seconds
+                self._nested_seconds = outer_seconds + elapsed
+                _get_histogram(self.plugins, (point, plugin)).observe(own_seconds)
+                self._attempt_seconds[point] = self._attempt_seconds.get(point, 0.0) + own_seconds
 
         return measured
 
-    def attempt(self, profile: str, result: str, seconds: float) -> None:
+    def record_attempt(self, profile: str, result: str, seconds: float) -> None:
         """Record a finished attempt, attributing to it all plugin calls since the previous one."""
-        _series(self.attempts, (profile, result)).observe(seconds)
-        for point, took in self._in_attempt.items():
-            _series(self.points, (profile, point)).observe(took)
-        self._in_attempt.clear()
+        _get_histogram(self.attempts, (profile, result)).observe(seconds)
+        for point, elapsed in self._attempt_seconds.items():
+            _get_histogram(self.points, (profile, point)).observe(elapsed)
+        self._attempt_seconds.clear()
 
     def now(self) -> float:
         """Return the current clock time in seconds."""
         return self._clock()
 
 
-def _series(found: dict[tuple[str, str], Series], key: tuple[str, str]) -> Series:
-    return found.setdefault(key, Series())
+def _get_histogram(
+    histograms: dict[tuple[str, str], DurationHistogram], key: tuple[str, str]
+) -> DurationHistogram:
+    return histograms.setdefault(key, DurationHistogram())
 
 
-def timed(registry: Registry, timings: Timings) -> Registry:
+def timed_registry(registry: Registry, timings: Timings) -> Registry:
     """Return a registry of subclasses whose calls are timed."""
-    return Registry(_timed(plugin, timings) for plugin in registry.values())
+    return Registry(_timed_plugin_class(plugin, timings) for plugin in registry.values())
 
 
-def _timed(plugin: type[AnyPlugin], timings: Timings) -> type[AnyPlugin]:
-    name, measured = plugin.spec.name, dict[str, Any](__module__=plugin.__module__)
-    for method, point in _METHODS.items():
-        own = getattr(plugin, method)
-        if own is not getattr(Plugin, method):
-            measured[method] = timings.around(point, name, own)
+def _timed_plugin_class(plugin: type[AnyPlugin], timings: Timings) -> type[AnyPlugin]:
+    name, members = plugin.spec.name, dict[str, Any](__module__=plugin.__module__)
+    for method, point in _EXTENSION_POINT_BY_METHOD.items():
+        implementation = getattr(plugin, method)
+        if implementation is not getattr(Plugin, method):
+            members[method] = timings.wrap(point, name, implementation)
     if plugin.change is not Plugin.change:
-        added = timings.around(_ADD_POD, name, plugin.change)
-        removed = timings.around(_REMOVE_POD, name, plugin.change)
+        timed_add = timings.wrap(_ADD_POD, name, plugin.change)
+        timed_remove = timings.wrap(_REMOVE_POD, name, plugin.change)
 
         def change(self: AnyPlugin, state: Any, row_state: Any, rows: Any, pods: Any, sign: int) -> None:
-            (added if sign > 0 else removed)(self, state, row_state, rows, pods, sign)
+            (timed_add if sign > 0 else timed_remove)(self, state, row_state, rows, pods, sign)
 
-        measured["change"] = change
-    return type(plugin.__name__, (plugin,), measured)
+        members["change"] = change
+    return type(plugin.__name__, (plugin,), members)

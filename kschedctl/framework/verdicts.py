@@ -48,14 +48,14 @@ PASS = Verdicts(None)
 """Every row passes."""
 
 
-def first_of(*steps: Verdicts) -> Verdicts:
+def first_failures(*checks: Verdicts) -> Verdicts:
     """Combine a filter's checks over the same rows, so that each row reports the first that fails."""
-    failing = [step for step in steps if step.codes is not None]
+    failing = [check for check in checks if check.codes is not None]
     if len(failing) < 2:
         return failing[0] if failing else PASS
     codes, reasons = np.asarray(failing[0].codes), list(failing[0].reasons)
-    for step in failing[1:]:
-        fresh = codes == 0
-        codes = codes | np.asarray(step.codes) * fresh
-        reasons.extend((mask & fresh, reason) for mask, reason in step.reasons)
+    for check in failing[1:]:
+        still_passing = codes == 0
+        codes = codes | np.asarray(check.codes) * still_passing
+        reasons.extend((mask & still_passing, reason) for mask, reason in check.reasons)
     return Verdicts(codes, tuple(reasons))

@@ -11,23 +11,23 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct, field
 
-from kschedctl.cluster.group_members import GroupKey, GroupMembers
-from kschedctl.cluster.journal import Mark
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GroupKey, GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
+from kschedctl.cluster.undo_journal import Mark
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.placement import GroupScope
+from kschedctl.framework.placement import PodGroupInfo
 from kschedctl.framework.runtime import Framework
-from kschedctl.framework.versions import Facts, GroupCycle
+from kschedctl.framework.versions import GroupCycle, VersionBehavior
 from kschedctl.gangs.decision import GroupCondition
-from kschedctl.gangs.group import Group
-from kschedctl.gangs.status import UNSCHEDULABLE
-from kschedctl.objects.groups import PodGroup
+from kschedctl.gangs.group import QueuedGroup
+from kschedctl.gangs.status import GROUP_UNSCHEDULABLE_MESSAGE
+from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.plugins.gang_scheduling import GangScheduling
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduling.schedule_one import Scheduler
 
-Inspect = Callable[[Decision], Any]
+DecisionInspector = Callable[[Decision], Any]
 
 
 class GroupContext(Struct, frozen=True, eq=False, dict=True):
@@ -46,23 +46,27 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
     framework: Framework
     cluster: ClusterState
     conditions: Mapping[GroupKey, GroupCondition] = field(default_factory=dict)
-    inspect: Inspect | None = None
+    inspect: DecisionInspector | None = None
     node_ranks: Callable[[], npt.NDArray[np.int64]] | None = None
 
     def condition(self, group: PodGroup) -> GroupCondition | None:
         """Return a group's current scheduling condition, from an earlier cycle or from its status."""
-        written = self.conditions.get((group.namespace, group.name))
-        if written is not None:
-            return written
-        stated = next((c for c in group.status.conditions if c.type == self.facts.group_condition), None)
-        return None if stated is None else GroupCondition(stated.status, stated.reason, stated.message)
+        from_cycle = self.conditions.get((group.namespace, group.name))
+        if from_cycle is not None:
+            return from_cycle
+        from_status = next((c for c in group.status.conditions if c.type == self.facts.group_condition), None)
+        return (
+            None
+            if from_status is None
+            else GroupCondition(from_status.status, from_status.reason, from_status.message)
+        )
 
     @property
-    def facts(self) -> Facts:
+    def facts(self) -> VersionBehavior:
         """Version-specific behavior."""
         return self.scheduler.configuration.version.facts
 
-    def enabled(self, gate: str) -> bool:
+    def is_gate_enabled(self, gate: str) -> bool:
         """Return whether a feature gate is on."""
         return self.scheduler.configuration.gates.enabled(gate)
 
@@ -72,78 +76,80 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
         return self.scheduler.options.preemption
 
     @property
-    def gangs(self) -> bool:
+    def enforces_min_count(self) -> bool:
         """Whether the profile enables GangScheduling, which enforces minCount."""
         if ExtensionPoint.PLACEMENT_FEASIBLE in self.facts.unknown_points:
-            return self.framework.has(GangScheduling.spec.name)
-        return self.framework.runs(GangScheduling.spec.name, ExtensionPoint.PLACEMENT_FEASIBLE)
+            return self.framework.has_plugin(GangScheduling.spec.name)
+        return self.framework.runs_plugin_at(GangScheduling.spec.name, ExtensionPoint.PLACEMENT_FEASIBLE)
 
     @property
     def failure_prefix(self) -> str:
         """The text that precedes the reasons of a group that does not fit."""
-        return "" if self.facts.groups.failures_name_the_parent else UNSCHEDULABLE
+        return "" if self.facts.groups.failure_messages_name_parent else GROUP_UNSCHEDULABLE_MESSAGE
 
     @property
-    def tests_feasibility(self) -> bool:
+    def checks_feasibility(self) -> bool:
         """Whether a group fails as soon as minCount is unreachable, and preempts as a unit (1.37)."""
         return self.facts.group_cycle is GroupCycle.OF_GROUPS
 
     @property
-    def by_placement(self) -> bool:
+    def is_topology_aware(self) -> bool:
         """Whether groups are tried in one topology domain at a time."""
-        return self.enabled("TopologyAwareWorkloadScheduling")
+        return self.is_gate_enabled("TopologyAwareWorkloadScheduling")
 
-    def scheduled(self, group: GroupKey) -> int:
+    def scheduled_count(self, group: GroupKey) -> int:
         """Return how many members are on a node, in this trial or before."""
-        return len(GroupMembers.of(self.cluster).scheduled(group))
+        return len(GroupMembers.for_cluster(self.cluster).scheduled_pod_ids(group))
 
-    def scope_of(self, group: Group) -> GroupScope:
+    def pod_group_info(self, group: QueuedGroup) -> PodGroupInfo:
         """Return the view of a group that plugins receive."""
-        records, members = self.cluster.pods.records, GroupMembers.of(self.cluster)
-        scheduled = [records[pod] for leaf in group.leaves() for pod in members.scheduled(leaf.key)]
-        claims = group.spec_of.spec.resource_claims if isinstance(group.spec_of, PodGroup) else ()
-        return GroupScope(group.key, group.topology_key, scheduled, group.is_composite, claims)
+        records, members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
+        scheduled = [records[pod] for leaf in group.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
+        claims = group.api_object.spec.resource_claims if isinstance(group.api_object, PodGroup) else ()
+        return PodGroupInfo(group.key, group.topology_key, scheduled, group.is_composite, claims)
 
     def node_name(self, row: int) -> str:
         """Return the name of a node."""
         return self.cluster.nodes.names[row]
 
-    def take_back(self, mark: Mark) -> None:
+    def undo_keeping_search_start(self, mark: Mark) -> None:
         """Undo all changes since `mark`, except the start index of the next node search."""
         start = self.cluster.next_start
         self.cluster.undo_to(mark)
         self.cluster.advance_start(start - self.cluster.next_start)
 
-    def overlook(self, pod: PodRecord) -> None:
-        """Hide a newly placed member's affinity terms if its node is not in `listed`, as 1.36 does."""
-        terms, unlisted = pod.pod_class.terms, self.cluster.unlisted
+    def hide_affinity_terms(self, pod: PodRecord) -> None:
+        """Hide a newly placed member's affinity terms if its node is not in `known_rows`, as 1.36 does."""
+        terms, hidden = pod.pod_class.terms, self.cluster.unlisted
         row = int(self.cluster.pods.node[pod.id])
-        for has, listed, overlooked in (
-            (terms.has_affinity, self.listed[0], unlisted.terms),
-            (bool(terms.required_anti), self.listed[1], unlisted.anti),
+        for has_terms, known_rows, overlooked in (
+            (terms.has_affinity, self.affinity_rows[0], hidden.with_affinity),
+            (bool(terms.required_anti), self.affinity_rows[1], hidden.with_required_anti_affinity),
         ):
-            if has and row not in listed:
+            if has_terms and row not in known_rows:
                 overlooked.add(pod.id)
                 self.cluster.journal.record(partial(overlooked.discard, pod.id))
 
-    def note_lists(self) -> None:
-        """Capture `listed` before any member is placed."""
-        _ = self.listed
+    def capture_affinity_rows(self) -> None:
+        """Capture `affinity_rows` before any member is placed."""
+        _ = self.affinity_rows
 
     @cached_property
-    def listed(self) -> tuple[frozenset[int], frozenset[int]]:
+    def affinity_rows(self) -> tuple[frozenset[int], frozenset[int]]:
         """The rows with affinity pods and the rows with required anti-affinity pods, at the start of the cycle."""
         table = self.cluster.pods
-        found: tuple[set[int], set[int]] = (set(), set())
-        wanted = {
+        rows: tuple[set[int], set[int]] = (set(), set())
+        has_anti_by_class = {
             pod_class.index: bool(pod_class.terms.required_anti) for pod_class in table.classes.with_affinity
         }
-        for pod in np.flatnonzero((table.node >= 0) & np.isin(table.pod_class, list(wanted))).tolist():
+        for pod in np.flatnonzero(
+            (table.node >= 0) & np.isin(table.pod_class, list(has_anti_by_class))
+        ).tolist():
             row = int(table.node[pod])
-            found[0].add(row)
-            if wanted[int(table.pod_class[pod])]:
-                found[1].add(row)
-        return frozenset(found[0]), frozenset(found[1])
+            rows[0].add(row)
+            if has_anti_by_class[int(table.pod_class[pod])]:
+                rows[1].add(row)
+        return frozenset(rows[0]), frozenset(rows[1])
 
     @contextmanager
     def in_flight(self, pods: Iterable[PodRecord]) -> Iterator[None]:
@@ -155,13 +161,13 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
             self.cluster.in_flight = frozenset()
 
     @contextmanager
-    def trial(self, *, searches: bool = True) -> Iterator[None]:
-        """Undo all changes on exit. With `searches`, keep the advanced start index of the node search."""
+    def trial(self, *, keep_search_start: bool = True) -> Iterator[None]:
+        """Undo all changes on exit. With `keep_search_start`, keep the advanced start index of the node search."""
         mark = self.cluster.mark()
         try:
             yield
         finally:
-            if searches:
-                self.take_back(mark)
+            if keep_search_start:
+                self.undo_keeping_search_start(mark)
             else:
                 self.cluster.undo_to(mark)

@@ -7,11 +7,11 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from kschedctl.cluster.group_members import GroupMembers
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.runtime import Framework
-from kschedctl.gangs.group import Group
+from kschedctl.gangs.group import QueuedGroup
 from kschedctl.gangs.result import MemberAttempt, PlacementResult
 from kschedctl.plugins.gang_scheduling import GangScheduling
 
@@ -34,9 +34,9 @@ class MemberDecision(Struct, frozen=True, eq=False):
     Attributes:
         pod: The member.
         attempt: Its evaluation, or None if it was not evaluated.
-        selected: The row that it is bound to, if any.
-        text: The failure message. Empty for a bound member.
-        own: Whether the message comes from its own evaluation rather than from the group.
+        selected_row: The row that it is bound to, if any.
+        message: The failure message. Empty for a bound member.
+        is_own_failure: Whether the message comes from its own evaluation rather than from the group.
         error: Whether the failure is an error.
         nomination: Its new nominated node. An empty string clears the nomination, and None leaves it
             unchanged.
@@ -44,9 +44,9 @@ class MemberDecision(Struct, frozen=True, eq=False):
 
     pod: PodRecord
     attempt: MemberAttempt | None
-    selected: int | None = None
-    text: str = ""
-    own: bool = False
+    selected_row: int | None = None
+    message: str = ""
+    is_own_failure: bool = False
     error: bool = False
     nomination: str | None = None
 
@@ -72,7 +72,7 @@ class GroupVerdict(Struct, frozen=True, eq=False):
         members: The members, in evaluation order.
     """
 
-    group: Group
+    group: QueuedGroup
     outcome: GroupOutcome
     message: str
     condition: GroupCondition | None = None
@@ -89,31 +89,34 @@ class GroupDecision(Struct, frozen=True, eq=False):
         cluster: The cluster that the decision was made in.
         framework: The profile, or None if validation ended the cycle.
         verdicts: The root first, then composite groups by name, then leaves by name.
-        preemption: The group preemption message, or None if preemption did not run.
+        preemption_message: The group preemption message, or None if preemption did not run.
         victims: Ids of all pods to evict, in no particular order.
-        carry_out: Applies other journaled effects, such as deallocating ResourceClaims.
+        apply_side_effects: Applies other journaled effects, such as deallocating ResourceClaims.
     """
 
-    root: Group
+    root: QueuedGroup
     cluster: ClusterState
     framework: Framework | None
     verdicts: tuple[GroupVerdict, ...]
-    preemption: str | None = None
+    preemption_message: str | None = None
     victims: tuple[int, ...] = ()
-    carry_out: Callable[[], None] | None = None
+    apply_side_effects: Callable[[], None] | None = None
 
     @property
-    def verdict(self) -> GroupVerdict:
+    def root_verdict(self) -> GroupVerdict:
         """The root group's verdict."""
         return self.verdicts[0]
 
-    def waits_on_permit(self, group: Group) -> bool:
+    def waits_on_permit(self, group: QueuedGroup) -> bool:
         """Return whether a newly placed member must wait at Permit because minCount is not yet reached."""
-        gangs = self.framework is not None and self.framework.has(GangScheduling.spec.name)
-        minimum = group.minimum if gangs else None
-        return minimum is not None and len(GroupMembers.of(self.cluster).scheduled(group.key)) < minimum
+        has_gang_plugin = self.framework is not None and self.framework.has_plugin(GangScheduling.spec.name)
+        minimum = group.min_count if has_gang_plugin else None
+        return (
+            minimum is not None
+            and len(GroupMembers.for_cluster(self.cluster).scheduled_pod_ids(group.key)) < minimum
+        )
 
-    def outranked_nominees(self) -> list[PodRecord]:
+    def lower_priority_nominated_pods(self) -> list[PodRecord]:
         """Return the lower-priority pods that lose their nominations to this group's preemption."""
         if not (
             self.victims

@@ -7,27 +7,27 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.cluster.group_members import GroupKey, group_of
-from kschedctl.cluster.group_tree import AnyGroup, children
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GroupKey, pod_group_key
+from kschedctl.cluster.pod_group_tree import AnyGroup, child_groups
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.objects.groups import CompositePodGroup, PodGroup
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
 
 
-class Group(Struct, frozen=True, eq=False):
+class QueuedGroup(Struct, frozen=True, eq=False):
     """A leaf, which has members, or a composite group, which has children.
 
     Attributes:
         key: Namespace and name.
-        spec_of: The object, or None if it is not in the cluster.
+        api_object: The object, or None if it is not in the cluster.
         members: Queued members in the order in which they are evaluated; none for a composite group.
         children: Its child groups in the order in which they are evaluated; None for a leaf.
     """
 
     key: GroupKey
-    spec_of: PodGroup | CompositePodGroup | None
+    api_object: PodGroup | CompositePodGroup | None
     members: tuple[PodRecord, ...] = ()
-    children: tuple[Group, ...] | None = None
+    children: tuple[QueuedGroup, ...] | None = None
 
     @property
     def full_name(self) -> str:
@@ -42,47 +42,49 @@ class Group(Struct, frozen=True, eq=False):
     @property
     def priority(self) -> int:
         """`spec.priority` of the object."""
-        return 0 if self.spec_of is None else self.spec_of.spec.priority or 0
+        return 0 if self.api_object is None else self.api_object.spec.priority or 0
 
     @property
     def topology_key(self) -> str | None:
         """The label whose value all its nodes must share."""
-        return None if self.spec_of is None else self.spec_of.spec.topology_key
+        return None if self.api_object is None else self.api_object.spec.topology_key
 
     @property
-    def minimum(self) -> int | None:
+    def min_count(self) -> int | None:
         """How many members or children must be scheduled together, or None if it is not a gang."""
-        match self.spec_of:
+        match self.api_object:
             case PodGroup():
-                return self.spec_of.spec.min_count
+                return self.api_object.spec.min_count
             case CompositePodGroup():
-                return self.spec_of.spec.min_group_count
+                return self.api_object.spec.min_group_count
             case None:
                 return None
 
-    def by_age(self) -> Group:
+    def sorted_by_age(self) -> QueuedGroup:
         """Return the hierarchy with each group's children ordered by creation time, name and kind."""
 
-        def order(child: Group) -> tuple[str, GroupKey, bool]:
-            created = child.spec_of.metadata.creation_timestamp if child.spec_of else None
+        def order(child: QueuedGroup) -> tuple[str, GroupKey, bool]:
+            created = child.api_object.metadata.creation_timestamp if child.api_object else None
             return created or "", child.key, not child.is_composite
 
         if self.children is None:
             return self
-        return replace(self, children=tuple(child.by_age() for child in sorted(self.children, key=order)))
+        return replace(
+            self, children=tuple(child.sorted_by_age() for child in sorted(self.children, key=order))
+        )
 
-    def walk(self) -> Iterator[Group]:
+    def walk(self) -> Iterator[QueuedGroup]:
         """Yield this group and its descendants, parents first."""
         yield self
         for child in self.children or ():
             yield from child.walk()
 
-    def listed(self) -> list[Group]:
+    def in_verdict_order(self) -> list[QueuedGroup]:
         """Return this group, then the other composite groups by name, then the leaves by name."""
-        rest = [group for group in self.walk() if group is not self]
-        return [self, *sorted(rest, key=lambda group: (not group.is_composite, group.key))]
+        descendants = [group for group in self.walk() if group is not self]
+        return [self, *sorted(descendants, key=lambda group: (not group.is_composite, group.key))]
 
-    def leaves(self) -> Iterator[Group]:
+    def leaves(self) -> Iterator[QueuedGroup]:
         """Yield the groups with members, this one included."""
         return (group for group in self.walk() if not group.is_composite)
 
@@ -92,10 +94,14 @@ class Group(Struct, frozen=True, eq=False):
             yield from leaf.members
 
 
-def group_of_members(found: AnyGroup, pods: Sequence[PodRecord], cluster: ClusterState) -> Group:
+def build_group_hierarchy(
+    api_group: AnyGroup, pods: Sequence[PodRecord], cluster: ClusterState
+) -> QueuedGroup:
     """Build a group hierarchy and assign `pods` to their leaf groups, keeping their order."""
-    key = (found.namespace, found.name)
-    if isinstance(found, CompositePodGroup):
-        below = tuple(group_of_members(child, pods, cluster) for child in children(cluster, found))
-        return Group(key, found, children=below)
-    return Group(key, found, tuple(pod for pod in pods if group_of(pod) == key))
+    key = (api_group.namespace, api_group.name)
+    if isinstance(api_group, CompositePodGroup):
+        subgroups = tuple(
+            build_group_hierarchy(child, pods, cluster) for child in child_groups(cluster, api_group)
+        )
+        return QueuedGroup(key, api_group, children=subgroups)
+    return QueuedGroup(key, api_group, tuple(pod for pod in pods if pod_group_key(pod) == key))

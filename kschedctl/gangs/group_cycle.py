@@ -7,49 +7,56 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.status import Code
-from kschedctl.gangs.composite import Tree, run_tree
+from kschedctl.gangs.composite import HierarchyResult, try_place_hierarchy
 from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
-from kschedctl.gangs.group import Group
+from kschedctl.gangs.group import QueuedGroup
+from kschedctl.gangs.group_conditions import condition_to_write, outcome_from_status, validation_failure
 from kschedctl.gangs.placements import NO_PLACEMENTS
 from kschedctl.gangs.preemption import GroupPreemption, preempt_for_assignments, with_node_ranks
 from kschedctl.gangs.result import GroupResult, MemberAttempt
-from kschedctl.gangs.status import UNSCHEDULABLE, GroupStatus, failed, unschedulable
-from kschedctl.gangs.submission import condition_of, outcome_of, rejected_before
-from kschedctl.gangs.validation import problem_of_members
+from kschedctl.gangs.status import (
+    GROUP_UNSCHEDULABLE_MESSAGE,
+    GroupStatus,
+    error_status,
+    unschedulable_status,
+)
+from kschedctl.gangs.validation import validate_pod_group
 from kschedctl.plugins.default_preemption import DefaultPreemption
 
 
-def decide_group(context: GroupContext, root: Group) -> GroupDecision:
+def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecision:
     """Run the cycle. Only the cluster's search start index changes."""
     if context.facts.groups.children_by_age:
-        root = root.by_age()
-    if (text := problem_of_members(context, root)) is not None:
-        return rejected_before(context, root, text, told=True)
+        root = root.sorted_by_age()
+    if (text := validate_pod_group(context, root)) is not None:
+        return validation_failure(context, root, text, write_conditions=True)
     with context.in_flight(root.pods()):
-        return _decide(context, root)
+        return _run_cycle(context, root)
 
 
-def _decide(context: GroupContext, root: Group) -> GroupDecision:
-    tree = run_tree(context, root)
-    first = tree.results[root].status
-    code = first.code
-    if context.facts.groups.failures_name_the_parent:
-        tree.blame_ancestors(root)
+def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
+    tree = try_place_hierarchy(context, root)
+    root_status = tree.results[root].status
+    code = root_status.code
+    if context.facts.groups.failure_messages_name_parent:
+        tree.propagate_ancestor_failure(root)
     else:
-        tree.complete()
-    copies = {group: result.status.copy() for group, result in tree.results.items()}
-    asks = code is Code.UNSCHEDULABLE and context.may_preempt
-    preemption = _post_filter(context, root, tree) if asks else None
+        tree.propagate_statuses()
+    original_statuses = {group: result.status.copy() for group, result in tree.results.items()}
+    runs_post_filter = code is Code.UNSCHEDULABLE and context.may_preempt
+    preemption = _run_group_post_filter_plugins(context, root, tree) if runs_post_filter else None
     if preemption is not None and (preemption.status.message or context.failure_prefix):
-        _append(tree, preemption.status)
-    waits = preemption is not None and preemption.status.succeeded
+        _append_preemption_message(tree, preemption.status)
+    preempts = preemption is not None and preemption.status.succeeded
     verdicts = tuple(
-        _verdict(context, tree.results[group], copies[group], preemption if waits else None)
-        for group in root.listed()
+        _group_verdict(
+            context, tree.results[group], original_statuses[group], preemption if preempts else None
+        )
+        for group in root.in_verdict_order()
     )
     if context.facts.groups.failures_clear_nominations:
         verdicts = tuple(
@@ -62,7 +69,7 @@ def _decide(context: GroupContext, root: Group) -> GroupDecision:
         verdicts,
         None if preemption is None else preemption.status.message,
         () if preemption is None else preemption.victims,
-        None if preemption is None else preemption.carry_out,
+        None if preemption is None else preemption.apply_side_effects,
     )
 
 
@@ -72,118 +79,142 @@ def _with_nominations(verdict: GroupVerdict, *, root_failed: bool) -> GroupVerdi
     return replace(verdict, members=tuple(members))
 
 
-def _append(tree: Tree, said: GroupStatus) -> None:
+def _append_preemption_message(tree: HierarchyResult, preemption_status: GroupStatus) -> None:
     """Append the preemption message to every group's status. A shared status gets it once per group."""
     for result in tree.results.values():
-        if said.code is Code.ERROR:
-            result.status = said
+        if preemption_status.code is Code.ERROR:
+            result.status = preemption_status
         else:
-            result.status.reasons.append(said.message)
+            result.status.reasons.append(preemption_status.message)
 
 
-def _post_filter(context: GroupContext, root: Group, tree: Tree) -> GroupPreemption:
+def _run_group_post_filter_plugins(
+    context: GroupContext, root: QueuedGroup, tree: HierarchyResult
+) -> GroupPreemption:
     """Run the PodGroupPostFilter plugins in order."""
     reasons: list[str] = []
-    freed: list[Callable[[], None]] = []
+    side_effects: list[Callable[[], None]] = []
     for name in context.framework.profile.plugins(ExtensionPoint.POD_GROUP_POST_FILTER):
         if name == DefaultPreemption.spec.name:
-            found = preempt_for_assignments(
-                context, root, partial(_again, with_node_ranks(context, root), root)
+            result = preempt_for_assignments(
+                context, root, partial(_retry_placement, with_node_ranks(context, root), root)
             )
         else:
-            found = _other(context, root, tree, name)
-        if found.carry_out is not None:
-            freed.append(found.carry_out)
-        if found.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
-            return replace(found, carry_out=_all(freed))
-        if found.status.code is Code.ERROR:
-            text = f'error in "{name}" PodGroupPostFilter plugins: {found.status.message}'
-            return GroupPreemption(failed(text))
-        reasons += found.status.reasons
-    return GroupPreemption(unschedulable(*reasons), carry_out=_all(freed))
+            result = _run_post_filter_plugin(context, root, tree, name)
+        if result.apply_side_effects is not None:
+            side_effects.append(result.apply_side_effects)
+        if result.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
+            return replace(result, apply_side_effects=_chain_callbacks(side_effects))
+        if result.status.code is Code.ERROR:
+            text = f'error in "{name}" PodGroupPostFilter plugins: {result.status.message}'
+            return GroupPreemption(error_status(text))
+        reasons += result.status.reasons
+    return GroupPreemption(unschedulable_status(*reasons), apply_side_effects=_chain_callbacks(side_effects))
 
 
-def _all(steps: Sequence[Callable[[], None]]) -> Callable[[], None]:
-    def carry_out() -> None:
-        for step in steps:
-            step()
+def _chain_callbacks(callbacks: Sequence[Callable[[], None]]) -> Callable[[], None]:
+    def run_all() -> None:
+        for callback in callbacks:
+            callback()
 
-    return carry_out
+    return run_all
 
 
-def _other(context: GroupContext, root: Group, tree: Tree, name: str) -> GroupPreemption:
+def _run_post_filter_plugin(
+    context: GroupContext, root: QueuedGroup, tree: HierarchyResult, name: str
+) -> GroupPreemption:
     plugin = context.framework.plugin(name)
-    found = plugin.group_post_filter(context.scope_of(root), tree.states(name), context.cluster)
-    if found is None:
-        return GroupPreemption(unschedulable())
+    result = plugin.group_post_filter(context.pod_group_info(root), tree.plugin_states(name), context.cluster)
+    if result is None:
+        return GroupPreemption(unschedulable_status())
     return GroupPreemption(
-        GroupStatus(found.status.code, list(found.status.reasons)), carry_out=found.carry_out
+        GroupStatus(result.status.code, list(result.status.reasons)), apply_side_effects=result.apply
     )
 
 
-def _again(context: GroupContext, root: Group) -> tuple[GroupStatus, Sequence[MemberAttempt]]:
-    tree = run_tree(context, root)
-    return tree.results[root].status, tree.found() if context.node_ranks is None else tree.placed()
+def _retry_placement(context: GroupContext, root: QueuedGroup) -> tuple[GroupStatus, Sequence[MemberAttempt]]:
+    tree = try_place_hierarchy(context, root)
+    return tree.results[
+        root
+    ].status, tree.assigned_members() if context.node_ranks is None else tree.placed_members()
 
 
-def _verdict(
-    context: GroupContext, result: GroupResult, before: GroupStatus, room: GroupPreemption | None
+def _group_verdict(
+    context: GroupContext,
+    result: GroupResult,
+    original_status: GroupStatus,
+    preemption: GroupPreemption | None,
 ) -> GroupVerdict:
     group, status = result.group, result.status
     members = tuple(
-        _member(
-            context, result, before, room, pod, result.attempts[at] if at < len(result.attempts) else None
+        _member_decision(
+            context,
+            result,
+            original_status,
+            preemption,
+            pod,
+            result.attempts[index] if index < len(result.attempts) else None,
         )
-        for at, pod in enumerate(group.members)
+        for index, pod in enumerate(group.members)
     )
-    waits = room is not None
+    preempts = preemption is not None
     return GroupVerdict(
         group=group,
-        outcome=outcome_of(status, waits=waits),
+        outcome=outcome_from_status(status, waits_for_preemption=preempts),
         message=status.message,
-        condition=condition_of(context, group, status),
-        placement=result.chosen.name if result.chosen is not None and status.succeeded else "",
-        placements=[tried for tried in result.placements if tried.placement.name],
+        condition=condition_to_write(context, group, status),
+        placement=result.chosen_placement.name
+        if result.chosen_placement is not None and status.succeeded
+        else "",
+        placements=[
+            placement_result for placement_result in result.placements if placement_result.placement.name
+        ],
         members=members,
     )
 
 
-def _member(
+def _member_decision(
     context: GroupContext,
     result: GroupResult,
-    before: GroupStatus,
-    room: GroupPreemption | None,
+    original_status: GroupStatus,
+    preemption: GroupPreemption | None,
     pod: PodRecord,
     attempt: MemberAttempt | None,
 ) -> MemberDecision:
     status, parent = result.status, f'parent pod group "{result.group.key[1]}"'
-    names_parent = context.facts.groups.failures_name_the_parent
+    names_parent = context.facts.groups.failure_messages_name_parent
     if status.code is Code.ERROR:
-        of_group = f"{parent} encountered an error" if names_parent else status.message
-        own = attempt is not None and attempt.code is Code.ERROR
-        text = attempt.text if attempt is not None and own else of_group
-        return MemberDecision(pod, attempt, text=text, own=own, error=True, nomination="")
-    nomination = _nomination(context, room, pod)
-    blameless = attempt.fits if attempt is not None else before.message != NO_PLACEMENTS
-    if names_parent and blameless and not status.succeeded:
-        return MemberDecision(pod, attempt, text=f"{parent} is unschedulable", nomination=nomination)
+        group_message = f"{parent} encountered an error" if names_parent else status.message
+        is_own_error = attempt is not None and attempt.code is Code.ERROR
+        text = attempt.message if attempt is not None and is_own_error else group_message
+        return MemberDecision(
+            pod, attempt, message=text, is_own_failure=is_own_error, error=True, nomination=""
+        )
+    nomination = _nominated_node(context, preemption, pod)
+    fits_alone = attempt.fits if attempt is not None else original_status.message != NO_PLACEMENTS
+    if names_parent and fits_alone and not status.succeeded:
+        return MemberDecision(pod, attempt, message=f"{parent} is unschedulable", nomination=nomination)
     if attempt is None:
-        return MemberDecision(pod, None, text=before.message, nomination=nomination)
+        return MemberDecision(pod, None, message=original_status.message, nomination=nomination)
     if not attempt.fits:
-        kept = attempt.refused is None and attempt.decision.keeps_nomination
-        stays = nomination if nomination is not None or kept else ""
-        return MemberDecision(pod, attempt, text=attempt.text, own=True, nomination=stays)
+        keeps_nomination = attempt.reserve_rejection is None and attempt.decision.keeps_nomination
+        new_nomination = nomination if nomination is not None or keeps_nomination else ""
+        return MemberDecision(
+            pod, attempt, message=attempt.message, is_own_failure=True, nomination=new_nomination
+        )
     if status.succeeded:
-        return MemberDecision(pod, attempt, selected=attempt.placed)
-    if room is not None:
-        return MemberDecision(pod, attempt, text=status.message, nomination=nomination)
-    return MemberDecision(pod, attempt, text=f"{UNSCHEDULABLE}, {status.message}", nomination="")
+        return MemberDecision(pod, attempt, selected_row=attempt.placed_row)
+    if preemption is not None:
+        return MemberDecision(pod, attempt, message=status.message, nomination=nomination)
+    return MemberDecision(
+        pod, attempt, message=f"{GROUP_UNSCHEDULABLE_MESSAGE}, {status.message}", nomination=""
+    )
 
 
-def _nomination(context: GroupContext, room: GroupPreemption | None, pod: PodRecord) -> str | None:
+def _nominated_node(context: GroupContext, preemption: GroupPreemption | None, pod: PodRecord) -> str | None:
     """Return the node that group preemption nominates for a member, or None to leave it unchanged."""
-    if room is None:
+    if preemption is None:
         return None
-    if room.keeps_nominations:
+    if preemption.keeps_nominations:
         return context.cluster.node_to_try_first(pod) or None
-    return context.node_name(room.nodes[pod.id]) if pod.id in room.nodes else None
+    return context.node_name(preemption.nodes[pod.id]) if pod.id in preemption.nodes else None

@@ -4,139 +4,166 @@ from __future__ import annotations
 
 from functools import partial
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import Placement
 from kschedctl.framework.status import Code
 from kschedctl.gangs.context import GroupContext
 from kschedctl.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
-from kschedctl.gangs.group import Group
-from kschedctl.gangs.members import place_all
-from kschedctl.gangs.placements import NOT_FOUND, on_placements
+from kschedctl.gangs.group import QueuedGroup
+from kschedctl.gangs.group_conditions import condition_to_write, outcome_from_status, validation_failure
+from kschedctl.gangs.member_placement import place_all_members
+from kschedctl.gangs.placements import GROUP_NOT_FOUND_TEMPLATE, find_best_placement
 from kschedctl.gangs.preemption import GroupPreemption, preempt_by_rescheduling
 from kschedctl.gangs.result import GroupResult, MemberAttempt
-from kschedctl.gangs.status import UNSCHEDULABLE, failed, unschedulable
-from kschedctl.gangs.submission import condition_of, outcome_of, rejected_before
-from kschedctl.gangs.validation import other_scheduler
+from kschedctl.gangs.status import GROUP_UNSCHEDULABLE_MESSAGE, error_status, unschedulable_status
+from kschedctl.gangs.validation import scheduler_name_mismatch
 from kschedctl.plugins.default_preemption import DefaultPreemption
-from kschedctl.scheduling.post_filter import ASK_NOBODY, PostFilterRule
+from kschedctl.scheduling.post_filter import SKIP_POST_FILTER, PostFilterMode
 
 PLACEMENT_LIMITATION = "not eligible due to placement-based pod group scheduling limitation"
 GROUP_NOT_FOUND = "pod group for pod not found"
-LEFT_TO_THE_GROUP = "not eligible due to workload aware preemption enabled"
-NOT_WITH_CONSTRAINTS = "workload aware preemption is not supported for pod groups with scheduling constraints"
-NOT_REGISTERED = "default preemption plugin is not registered, workload aware preemption is disabled"
+REASON_WORKLOAD_AWARE_PREEMPTION = "not eligible due to workload aware preemption enabled"
+REASON_CONSTRAINTS_UNSUPPORTED = (
+    "workload aware preemption is not supported for pod groups with scheduling constraints"
+)
+REASON_PREEMPTION_NOT_REGISTERED = (
+    "default preemption plugin is not registered, workload aware preemption is disabled"
+)
 
 
-def decide_group(context: GroupContext, root: Group) -> GroupDecision:
+def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecision:
     """Run the cycle. Only the cluster's search start index changes."""
-    if (text := other_scheduler(root)) is not None:
-        return rejected_before(context, root, text, told=False)
-    context.note_lists()
+    if (text := scheduler_name_mismatch(root)) is not None:
+        return validation_failure(context, root, text, write_conditions=False)
+    context.capture_affinity_rows()
     with context.in_flight(root.members):
-        return _decide(context, root)
+        return _run_cycle(context, root)
 
 
-def _decide(context: GroupContext, root: Group) -> GroupDecision:
-    result = _algorithm(context, root, PostFilterRule(no_preemption=_no_preemption(context, root)))
+def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
+    result = _pod_group_scheduling_algorithm(
+        context, root, PostFilterMode(skip_preemption_message=_member_preemption_blocker(context, root))
+    )
     preemption: GroupPreemption | None = None
-    asks = context.enabled("WorkloadAwarePreemption") and context.may_preempt
-    if asks and result.status.code is Code.UNSCHEDULABLE:
-        preemption = _preemption(context, root)
+    may_preempt = context.is_gate_enabled("WorkloadAwarePreemption") and context.may_preempt
+    if may_preempt and result.status.code is Code.UNSCHEDULABLE:
+        preemption = _run_workload_aware_preemption(context, root)
         if preemption.status.succeeded:
-            result.waits = True
+            result.waits_for_preemption = True
         elif preemption.status.code is Code.ERROR:
             result.status = preemption.status
         else:
             result.status.reasons.append(preemption.status.message)
     members = tuple(
-        _member(context, result, pod, result.attempts[at] if at < len(result.attempts) else None)
-        for at, pod in enumerate(root.members)
+        _member_decision(
+            context, result, pod, result.attempts[index] if index < len(result.attempts) else None
+        )
+        for index, pod in enumerate(root.members)
     )
     verdict = GroupVerdict(
         group=root,
-        outcome=outcome_of(result.status, waits=result.waits),
+        outcome=outcome_from_status(result.status, waits_for_preemption=result.waits_for_preemption),
         message=result.status.message,
-        condition=condition_of(context, root, result.status),
-        placement=result.chosen.name if result.chosen is not None and result.feasible else "",
-        placements=[tried for tried in result.placements if tried.placement.name],
+        condition=condition_to_write(context, root, result.status),
+        placement=result.chosen_placement.name
+        if result.chosen_placement is not None and result.feasible
+        else "",
+        placements=[
+            placement_result for placement_result in result.placements if placement_result.placement.name
+        ],
         members=members,
     )
     victims = list(preemption.victims) if preemption is not None else []
-    victims += (pod for attempt in result.attempts if attempt.preempts for pod in _victims_of(attempt))
-    said = None if preemption is None else preemption.status.message
+    victims += (pod for attempt in result.attempts if attempt.preempts for pod in _member_victims(attempt))
+    preemption_message = None if preemption is None else preemption.status.message
     return GroupDecision(
-        root, context.cluster, context.framework, (verdict,), said, tuple(dict.fromkeys(victims))
+        root,
+        context.cluster,
+        context.framework,
+        (verdict,),
+        preemption_message,
+        tuple(dict.fromkeys(victims)),
     )
 
 
-def _algorithm(context: GroupContext, root: Group, post_filter: PostFilterRule) -> GroupResult:
+def _pod_group_scheduling_algorithm(
+    context: GroupContext, root: QueuedGroup, post_filter: PostFilterMode
+) -> GroupResult:
     """Try to place the group, undo the changes, and return the result."""
-    place = partial(place_all, context, root, post_filter=post_filter)
-    if not context.by_placement:
+    place_members = partial(place_all_members, context, root, post_filter=post_filter)
+    if not context.is_topology_aware:
         with context.trial():
-            return place(None)
+            return place_members(None)
 
-    def trial(placement: Placement) -> GroupResult:
-        return place(placement.rows)
+    def try_placement(placement: Placement) -> GroupResult:
+        return place_members(placement.rows)
 
     rows = context.cluster.present.order
-    return on_placements(context, root, rows, trial, lambda result: result.assigned)
+    return find_best_placement(context, root, rows, try_placement, lambda result: result.assigned)
 
 
-def _no_preemption(context: GroupContext, root: Group) -> str:
+def _member_preemption_blocker(context: GroupContext, root: QueuedGroup) -> str:
     """Return why individual members may not preempt, or an empty string if they may."""
-    if context.by_placement:
-        if root.spec_of is None:
+    if context.is_topology_aware:
+        if root.api_object is None:
             return GROUP_NOT_FOUND
-        if root.spec_of.spec.scheduling_constraints is not None:
+        if root.api_object.spec.scheduling_constraints is not None:
             return PLACEMENT_LIMITATION
-    return LEFT_TO_THE_GROUP if context.enabled("WorkloadAwarePreemption") else ""
+    return REASON_WORKLOAD_AWARE_PREEMPTION if context.is_gate_enabled("WorkloadAwarePreemption") else ""
 
 
-def _preemption(context: GroupContext, root: Group) -> GroupPreemption:
-    if not context.framework.runs(DefaultPreemption.spec.name, ExtensionPoint.POST_FILTER):
-        return GroupPreemption(unschedulable(NOT_REGISTERED))
-    if root.spec_of is None:
-        text = f"failed to get pod group object: {NOT_FOUND.format(root.key[1])}"
-        return GroupPreemption(failed(text))
+def _run_workload_aware_preemption(context: GroupContext, root: QueuedGroup) -> GroupPreemption:
+    if not context.framework.runs_plugin_at(DefaultPreemption.spec.name, ExtensionPoint.POST_FILTER):
+        return GroupPreemption(unschedulable_status(REASON_PREEMPTION_NOT_REGISTERED))
+    if root.api_object is None:
+        text = f"failed to get pod group object: {GROUP_NOT_FOUND_TEMPLATE.format(root.key[1])}"
+        return GroupPreemption(error_status(text))
     if root.topology_key is not None:
-        return GroupPreemption(unschedulable(NOT_WITH_CONSTRAINTS))
-    return preempt_by_rescheduling(context, root, lambda: _algorithm(context, root, ASK_NOBODY))
+        return GroupPreemption(unschedulable_status(REASON_CONSTRAINTS_UNSUPPORTED))
+    return preempt_by_rescheduling(
+        context, root, lambda: _pod_group_scheduling_algorithm(context, root, SKIP_POST_FILTER)
+    )
 
 
-def _victims_of(attempt: MemberAttempt) -> tuple[int, ...]:
-    found = attempt.decision.preemption
-    assert found is not None
-    assert found.nominated is not None
-    return found.candidates[found.nominated].victims
+def _member_victims(attempt: MemberAttempt) -> tuple[int, ...]:
+    preemption = attempt.decision.preemption
+    assert preemption is not None
+    assert preemption.nominated is not None
+    return preemption.candidates[preemption.nominated].victims
 
 
-def _member(
+def _member_decision(
     context: GroupContext, result: GroupResult, pod: PodRecord, attempt: MemberAttempt | None
 ) -> MemberDecision:
     status = result.status
     if status.code is Code.ERROR:
-        own = attempt is not None and attempt.code is Code.ERROR
-        text = attempt.text if attempt is not None and own else status.message
-        return MemberDecision(pod, attempt, text=text, own=own, error=True, nomination="")
+        is_own_error = attempt is not None and attempt.code is Code.ERROR
+        text = attempt.message if attempt is not None and is_own_error else status.message
+        return MemberDecision(
+            pod, attempt, message=text, is_own_failure=is_own_error, error=True, nomination=""
+        )
     if attempt is None:
-        return MemberDecision(pod, None, text=status.message)
+        return MemberDecision(pod, None, message=status.message)
     if attempt.fits:
         if status.succeeded:
-            return MemberDecision(pod, attempt, selected=attempt.placed)
-        if result.waits:
-            assert attempt.placed is not None
-            node = context.cluster.nodes.names[attempt.placed]
-            return MemberDecision(pod, attempt, text=status.message, nomination=node)
-    elif not attempt.preempts or result.waits:
-        return MemberDecision(pod, attempt, text=attempt.text, own=True, nomination=_own_nomination(attempt))
-    return MemberDecision(pod, attempt, text=f"{UNSCHEDULABLE}, {attempt.permit}", nomination="")
+            return MemberDecision(pod, attempt, selected_row=attempt.placed_row)
+        if result.waits_for_preemption:
+            assert attempt.placed_row is not None
+            node = context.cluster.nodes.names[attempt.placed_row]
+            return MemberDecision(pod, attempt, message=status.message, nomination=node)
+    elif not attempt.preempts or result.waits_for_preemption:
+        return MemberDecision(
+            pod, attempt, message=attempt.message, is_own_failure=True, nomination=_own_nomination(attempt)
+        )
+    return MemberDecision(
+        pod, attempt, message=f"{GROUP_UNSCHEDULABLE_MESSAGE}, {attempt.permit_wait_reason}", nomination=""
+    )
 
 
 def _own_nomination(attempt: MemberAttempt) -> str | None:
     """Return the nomination from the member's own PostFilter, in the form of `MemberDecision.nomination`."""
     if attempt.preempts:
         return attempt.decision.selected_node
-    cleared = attempt.refused is not None or not attempt.decision.keeps_nomination
+    cleared = attempt.reserve_rejection is not None or not attempt.decision.keeps_nomination
     return "" if cleared else None

@@ -7,11 +7,11 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.framework.fit_error import fit_error
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.framework.fit_error import fit_error_message
 from kschedctl.framework.placement import Placement
 from kschedctl.framework.status import Code, Status
-from kschedctl.gangs.group import Group
+from kschedctl.gangs.group import QueuedGroup
 from kschedctl.gangs.status import GroupStatus
 from kschedctl.scheduling.decision import Decision, Outcome
 
@@ -21,18 +21,18 @@ class MemberAttempt(Struct, frozen=True, eq=False):
 
     Attributes:
         decision: The member's decision.
-        placed: The row on which later members see it, if any.
+        placed_row: The row on which later members see it, if any.
         preempts: Whether it needs its own preemption to fit there.
-        refused: The status with which Reserve rejected the selected node.
-        permit: Why it waits at Permit, or an empty string.
+        reserve_rejection: The status with which Reserve rejected the selected node.
+        permit_wait_reason: Why it waits at Permit, or an empty string.
         inspected: The result of `GroupContext.inspect` for an unschedulable member.
     """
 
     decision: Decision
-    placed: int | None = None
+    placed_row: int | None = None
     preempts: bool = False
-    refused: Status | None = None
-    permit: str = ""
+    reserve_rejection: Status | None = None
+    permit_wait_reason: str = ""
     inspected: Any = None
 
     @property
@@ -43,25 +43,25 @@ class MemberAttempt(Struct, frozen=True, eq=False):
     @property
     def fits(self) -> bool:
         """Whether it was placed without preemption."""
-        return self.placed is not None and not self.preempts
+        return self.placed_row is not None and not self.preempts
 
     @property
     def code(self) -> Code:
         """The member's own status code."""
         if self.fits:
             return Code.SUCCESS
-        if self.refused is not None:
-            return Code.ERROR if self.refused.code is Code.ERROR else Code.UNSCHEDULABLE
+        if self.reserve_rejection is not None:
+            return Code.ERROR if self.reserve_rejection.code is Code.ERROR else Code.UNSCHEDULABLE
         return Code.ERROR if self.decision.outcome is Outcome.ERROR else Code.UNSCHEDULABLE
 
     @property
-    def text(self) -> str:
+    def message(self) -> str:
         """The member's own failure message."""
-        if self.refused is None:
+        if self.reserve_rejection is None:
             return self.decision.event or self.decision.message
-        if self.refused.code is Code.ERROR:
-            return self.refused.message
-        return fit_error(1, dict.fromkeys(self.refused.reasons, 1))
+        if self.reserve_rejection.code is Code.ERROR:
+            return self.reserve_rejection.message
+        return fit_error_message(1, dict.fromkeys(self.reserve_rejection.reasons, 1))
 
 
 class PlacementResult(Struct, frozen=True, eq=False):
@@ -89,26 +89,26 @@ class GroupResult(Struct, eq=False):
         group: The group.
         status: The group's status.
         attempts: The evaluated members, in order. Later members may be missing.
-        waits: Whether it fits once its members' victims have terminated.
+        waits_for_preemption: Whether it fits once its members' victims have terminated.
         any_placed: Whether any member was assigned a node in this cycle.
-        chosen: The selected placement, if placements were tried and one was feasible.
+        chosen_placement: The selected placement, if placements were tried and one was feasible.
         placements: The placements that were tried.
     """
 
-    group: Group
+    group: QueuedGroup
     status: GroupStatus
     attempts: list[MemberAttempt] = field(default_factory=list)
-    waits: bool = False
+    waits_for_preemption: bool = False
     any_placed: bool = False
-    chosen: Placement | None = None
+    chosen_placement: Placement | None = None
     placements: list[PlacementResult] = field(default_factory=list)
 
     @property
     def feasible(self) -> bool:
         """Whether the group can be placed here, either immediately or after its members preempt other pods."""
-        return self.status.succeeded or self.waits
+        return self.status.succeeded or self.waits_for_preemption
 
     @property
     def assigned(self) -> list[MemberAttempt]:
         """The members that were assigned a node, in order."""
-        return [attempt for attempt in self.attempts if attempt.placed is not None]
+        return [attempt for attempt in self.attempts if attempt.placed_row is not None]

@@ -6,7 +6,7 @@ from msgspec import Struct, field
 
 from kschedctl.framework.status import Code
 
-UNSCHEDULABLE = "pod group is unschedulable"
+GROUP_UNSCHEDULABLE_MESSAGE = "pod group is unschedulable"
 
 
 class GroupStatus(Struct, eq=False):
@@ -47,11 +47,11 @@ class GroupStatus(Struct, eq=False):
         return GroupStatus(self.code, list(self.reasons), self.error)
 
 
-def unschedulable(*reasons: str, error: str = "") -> GroupStatus:
+def unschedulable_status(*reasons: str, error: str = "") -> GroupStatus:
     """Return an Unschedulable status, which preemption may resolve."""
     return GroupStatus(Code.UNSCHEDULABLE, list(reasons), error)
 
 
-def failed(text: str) -> GroupStatus:
+def error_status(text: str) -> GroupStatus:
     """Return an Error status."""
     return GroupStatus(Code.ERROR, [], text)

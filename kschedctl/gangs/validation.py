@@ -4,32 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kschedctl.admission.priority import DEFAULT_POLICY
-from kschedctl.cluster.group_members import GroupMembers
-from kschedctl.cluster.group_tree import MAX_DEPTH, AnyGroup, entity_key
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.priority import DEFAULT_PREEMPTION_POLICY
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_group_tree import MAX_DEPTH, AnyGroup, entity_key
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.gangs.context import GroupContext
-from kschedctl.gangs.group import Group
+from kschedctl.gangs.group import QueuedGroup
 
 
-def other_scheduler(root: Group) -> str | None:
+def scheduler_name_mismatch(root: QueuedGroup) -> str | None:
     """Return an error if the members do not all have the same `schedulerName` (1.36)."""
     pods = list(root.pods())
     first = pods[0].pod.spec.scheduler_name
     return next((text for pod in pods if (text := _scheduler_problem(pod, first))), None)
 
 
-def problem_of_members(context: GroupContext, root: Group) -> str | None:
+def validate_pod_group(context: GroupContext, root: QueuedGroup) -> str | None:
     """Return an error if a queued or bound member differs in scheduler, priority or preemption policy."""
     if context.facts.groups.validates_hierarchy:
         return next(_hierarchy_problems(context, root, root, None), None)
-    records, members = context.cluster.pods.records, GroupMembers.of(context.cluster)
+    records, members = context.cluster.pods.records, GroupMembers.for_cluster(context.cluster)
     queued = list(root.pods())
-    running = [records[pod] for leaf in root.leaves() for pod in members.scheduled(leaf.key)]
+    running = [records[pod] for leaf in root.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
     first = queued[0].pod
     policy: str | None = None
-    if context.enabled("PodGroupPreemptionPolicy"):
-        policy = (root.spec_of and root.spec_of.spec.preemption_policy) or DEFAULT_POLICY
+    if context.is_gate_enabled("PodGroupPreemptionPolicy"):
+        policy = (root.api_object and root.api_object.spec.preemption_policy) or DEFAULT_PREEMPTION_POLICY
     for pod in (*queued, *running):
         text = (
             _scheduler_problem(pod, first.spec.scheduler_name)
@@ -42,30 +42,30 @@ def problem_of_members(context: GroupContext, root: Group) -> str | None:
 
 
 def _hierarchy_problems(
-    context: GroupContext, root: Group, group: Group, parent: AnyGroup | None, depth: int = 1
+    context: GroupContext, root: QueuedGroup, group: QueuedGroup, parent: AnyGroup | None, depth: int = 1
 ) -> Iterator[str]:
     """Yield the errors of a group and its descendants (upstream `validatePodGroupSubtree`)."""
-    assert root.spec_of is not None
-    assert group.spec_of is not None
+    assert root.api_object is not None
+    assert group.api_object is not None
     first = next(root.pods()).pod
-    policy = root.spec_of.spec.preemption_policy or first.preemption_policy
+    policy = root.api_object.spec.preemption_policy or first.preemption_policy
     if group.is_composite and depth == MAX_DEPTH:
-        yield f'hierarchy depth exceeds maximum allowed depth {MAX_DEPTH} at "{entity_key(group.spec_of)}"'
+        yield f'hierarchy depth exceeds maximum allowed depth {MAX_DEPTH} at "{entity_key(group.api_object)}"'
     if parent is not None:
-        yield from _child_problems(group.spec_of, parent, root.spec_of, policy)
+        yield from _child_problems(group.api_object, parent, root.api_object, policy)
     for child in group.children or ():
-        yield from _hierarchy_problems(context, root, child, group.spec_of, depth + 1)
-    running = () if group.is_composite else context.scope_of(group).scheduled
-    same = "all pods in a pod group hierarchy should have the same"
+        yield from _hierarchy_problems(context, root, child, group.api_object, depth + 1)
+    running = () if group.is_composite else context.pod_group_info(group).scheduled_pods
+    prefix = "all pods in a pod group hierarchy should have the same"
     for pod in (record.pod for record in (*group.members, *running)):
         if pod.spec.scheduler_name != first.spec.scheduler_name:
             got = " and ".join(f'"{p.spec.scheduler_name}" ("{p.name}")' for p in (pod, first))
-            yield f"{same} .spec.schedulerName set, got: {got}"
+            yield f"{prefix} .spec.schedulerName set, got: {got}"
         if pod.priority != root.priority:
-            got = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.spec_of)}")'
-            yield f"{same} priority as the root pod group's priority, got {got}"
+            got = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
+            yield f"{prefix} priority as the root pod group's priority, got {got}"
         if pod.preemption_policy != policy:
-            yield f'{same} preemption policy, got {pod.preemption_policy} ("{pod.name}") and {policy}'
+            yield f'{prefix} preemption policy, got {pod.preemption_policy} ("{pod.name}") and {policy}'
 
 
 def _child_problems(child: AnyGroup, parent: AnyGroup, root: AnyGroup, policy: str) -> Iterator[str]:
@@ -74,19 +74,19 @@ def _child_problems(child: AnyGroup, parent: AnyGroup, root: AnyGroup, policy: s
     if workloads[0] != workloads[1]:
         got = f'"{workloads[0]}" ({name}) and "{workloads[1]}" ({root_name})'
         yield f"pod group workload does not match root workload, got: {got}"
-    same = "all pod groups in a hierarchy should have the same"
+    prefix = "all pod groups in a hierarchy should have the same"
     if child.spec.priority != root.spec.priority:
         got = f"{child.spec.priority} ({name}) and {root.spec.priority} ({root_name})"
-        yield f"{same} priority as the root pod group's priority, got {got}"
+        yield f"{prefix} priority as the root pod group's priority, got {got}"
     if child.spec.preemption_policy not in (None, policy):
-        yield f"{same} preemption policy, got {child.spec.preemption_policy} ({name}) and {policy}"
+        yield f"{prefix} preemption policy, got {child.spec.preemption_policy} ({name}) and {policy}"
     if parent.spec.scheduling_policy.gang is not None and child.spec.scheduling_policy.gang is None:
         yield f"gang parent {parent_name} cannot have basic child {name}"
     if parent.spec.disrupted_together and not child.spec.disrupted_together:
         yield f"parent {parent_name} with All disruption mode cannot have child {name} with Single disruption mode"
 
 
-def _priority_problem(pod: PodRecord, root: Group) -> str | None:
+def _priority_problem(pod: PodRecord, root: QueuedGroup) -> str | None:
     if pod.priority == root.priority:
         return None
     return (
@@ -95,21 +95,24 @@ def _priority_problem(pod: PodRecord, root: Group) -> str | None:
     )
 
 
-def _policy_problem(pod: PodRecord, of_group: str | None, of_first: str) -> str | None:
-    own = pod.pod.preemption_policy
-    if own == (of_group or of_first):
+def _policy_problem(pod: PodRecord, group_policy: str | None, first_policy: str) -> str | None:
+    pod_policy = pod.pod.preemption_policy
+    if pod_policy == (group_policy or first_policy):
         return None
-    wanted = "the same preemption policy"
-    if of_group is not None:
-        wanted += " as the pod group's preemption policy"
-    return f"all pods in a single pod group should have {wanted}, got {own} and {of_group or of_first}"
+    expectation = "the same preemption policy"
+    if group_policy is not None:
+        expectation += " as the pod group's preemption policy"
+    return (
+        f"all pods in a single pod group should have {expectation}, got "
+        f"{pod_policy} and {group_policy or first_policy}"
+    )
 
 
-def _scheduler_problem(pod: PodRecord, first: str) -> str | None:
-    own = pod.pod.spec.scheduler_name
-    if own == first:
+def _scheduler_problem(pod: PodRecord, first_scheduler_name: str) -> str | None:
+    scheduler_name = pod.pod.spec.scheduler_name
+    if scheduler_name == first_scheduler_name:
         return None
     return (
         "all pods in a single pod group should have the same .spec.schedulerName set, "
-        f'got: "{own}" and "{first}"'
+        f'got: "{scheduler_name}" and "{first_scheduler_name}"'
     )

@@ -2,6 +2,6 @@
 
 from kschedctl.live.connection import Connection, connect
 from kschedctl.live.read import read_cluster
-from kschedctl.live.take import TakeOptions, take_snapshot
+from kschedctl.live.snapshot import TakeOptions, take_snapshot
 
 __all__ = ["Connection", "TakeOptions", "connect", "read_cluster", "take_snapshot"]

@@ -41,13 +41,17 @@ def proxy_for(server: SplitResult, proxy_url: str, environment: Mapping[str, str
     variable = f"{server.scheme.upper()}_PROXY"
     proxy, no_proxy = (environment.get(n) or environment.get(n.lower(), "") for n in (variable, "NO_PROXY"))
     host, port = server.hostname or "", server.port or (443 if server.scheme == "https" else 80)
-    direct = ["127.0.0.0/8", "::1", *no_proxy.lower().split(",")]
-    if not proxy or host == "localhost" or any(_matches(entry.strip(), host, port) for entry in direct):
+    bypass_entries = ["127.0.0.0/8", "::1", *no_proxy.lower().split(",")]
+    if (
+        not proxy
+        or host == "localhost"
+        or any(_matches_no_proxy(entry.strip(), host, port) for entry in bypass_entries)
+    ):
         return None
     return parse_url(proxy, variable, _PROXY_SCHEMES)
 
 
-def _matches(entry: str, host: str, port: int) -> bool:
+def _matches_no_proxy(entry: str, host: str, port: int) -> bool:
     """Match one NO_PROXY entry: `*`, a CIDR block, or an address or domain with an optional port."""
     if entry == "*":
         return True

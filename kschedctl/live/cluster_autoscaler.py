@@ -6,44 +6,46 @@ from collections.abc import Iterable
 
 import msgspec
 
-from kschedctl.live.decoders import UNREADABLE
+from kschedctl.live.decoders import DECODE_ERRORS
+from kschedctl.live.errors import Unavailable, decode_status
 from kschedctl.live.listing import Listing
-from kschedctl.live.patience import PatientReader
-from kschedctl.live.trouble import Unavailable, status_of
+from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources import access
-from kschedctl.sources.auxiliary import decode_auxiliary, malformed_note
-from kschedctl.sources.reduction import reduced
-from kschedctl.sources.shape import ShapeError
+from kschedctl.sources import missing_kinds
+from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
+from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import MissingKind
+from kschedctl.sources.typed_decoding import SchemaMismatchError
 
 
-def get_config_maps(reader: PatientReader, objects: Iterable[TopLevel]) -> tuple[Listing, MissingKind | None]:
+def get_config_maps(
+    reader: RetryingReader, objects: Iterable[TopLevel]
+) -> tuple[Listing, MissingKind | None]:
     """Return the ConfigMaps that the autoscaler among `objects`, or a managed one, uses, and why any is missing."""
     kind, listing, missing = AUTOSCALER_CONFIG_MAPS, Listing(), None
-    for path in _paths(objects):
+    for path in _config_map_paths(objects):
         try:
             response = reader.get(path, {}, optional=True)
             data = msgspec.json.decode(response.body) if response.status == 200 else None
-        except (Unavailable, *UNREADABLE) as error:
-            return listing, access.unavailable(kind, str(error))
+        except (Unavailable, *DECODE_ERRORS) as error:
+            return listing, missing_kinds.unavailable(kind, str(error))
         if response.status == 403:
-            missing = access.forbidden(kind, status_of(response.body).message)
+            missing = missing_kinds.forbidden(kind, decode_status(response.body).message)
         elif isinstance(data, dict) and (data.get("apiVersion"), data.get("kind")) == ("v1", kind.kind):
             try:
-                listing.objects.append(reduced(decode_auxiliary(data, kind)))
-            except ShapeError as error:
+                listing.objects.append(reduce_object(decode_auxiliary(data, kind)))
+            except SchemaMismatchError as error:
                 listing.notes.append(malformed_note(data, kind, error))
         elif response.status != 404:
-            missing = access.unavailable(kind, f"unexpected response with status {response.status}")
+            missing = missing_kinds.unavailable(kind, f"unexpected response with status {response.status}")
     return listing, missing
 
 
-def _paths(objects: Iterable[TopLevel]) -> list[str]:
+def _config_map_paths(objects: Iterable[TopLevel]) -> list[str]:
     commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
     default = AutoscalerFlags()
     return sorted(

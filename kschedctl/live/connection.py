@@ -15,12 +15,12 @@ from kschedctl._version import __version__
 from kschedctl.errors import ClusterError
 from kschedctl.live.addresses import parse_url, proxy_for, without_credentials
 from kschedctl.live.credentials import Credentials, impersonation_headers
+from kschedctl.live.errors import IncompleteResponse, NoConnection, tls_trouble
 from kschedctl.live.exec_plugin import ExecRunner
 from kschedctl.live.kubeconfig import SelectedContext, default_environment, select_context
 from kschedctl.live.kubeconfig_file import ClusterEntry, UserEntry
 from kschedctl.live.masking import SecretMask
 from kschedctl.live.transport import connection_pool, tls_context
-from kschedctl.live.trouble import LostAnswer, NoConnection, tls_trouble
 
 _CONNECT_SECONDS = 10.0
 _CHUNK_BYTES = 2**18
@@ -41,7 +41,7 @@ class Connection:
         server: The server URL, without credentials.
         context: The kubeconfig context; empty for a pod's service account.
         namespace: The context's namespace; empty if it has none.
-        acts_as: The impersonated user and groups; empty if there are none.
+        impersonated: The impersonated user and groups; empty if there are none.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class Connection:
         self.server = without_credentials(url)
         self.context = context.name
         self.namespace = context.namespace
-        self.acts_as = ", ".join(filter(None, (user.as_user, *user.as_groups)))
+        self.impersonated = ", ".join(filter(None, (user.as_user, *user.as_groups)))
         self._mask = mask
         self._proxy = proxy_for(url, cluster.proxy_url, environment)
         mask.add(url.password or "", (self._proxy and self._proxy.password) or "")
@@ -94,7 +94,7 @@ class Connection:
         """Mask credentials in a response body that will be quoted. Some gateways echo request headers."""
         return self._mask.apply(body.decode(errors="replace")).encode()
 
-    def get(self, path: str, query: Mapping[str, str], seconds: float) -> Response:
+    def get(self, path: str, query: Mapping[str, str], timeout: float) -> Response:
         """Send one GET request and read the whole response.
 
         Raises:
@@ -103,19 +103,19 @@ class Connection:
             ClusterError: The request failed in a way that retrying cannot fix.
         """
         try:
-            return self._get(self.server + path + ("?" + urlencode(query) if query else ""), seconds)
-        except (ClusterError, LostAnswer):
+            return self._get(self.server + path + ("?" + urlencode(query) if query else ""), timeout)
+        except (ClusterError, IncompleteResponse):
             raise
         except Exception as error:
-            failure = self._failure(error)
+            failure = self._translate_error(error)
         # Raised outside the handler so that no traceback shows the original, which may quote a header.
         raise failure
 
-    def _failure(self, error: Exception) -> Exception:
+    def _translate_error(self, error: Exception) -> Exception:
         from urllib3.exceptions import HTTPError, NewConnectionError, ProxyError, SSLError
 
         if isinstance(error, NewConnectionError | ProxyError):
-            reason = self._mask.apply(_reason(getattr(error, "original_error", error)))
+            reason = self._mask.apply(_os_error_reason(getattr(error, "original_error", error)))
             return NoConnection(
                 f"proxy {without_credentials(self._proxy)}: {reason}" if self._proxy else reason
             )
@@ -123,21 +123,21 @@ class Connection:
         if isinstance(error, SSLError):
             return tls_trouble(self.server, reason)
         if isinstance(error, HTTPError | OSError) and not isinstance(error, ValueError):
-            return LostAnswer(reason)
+            return IncompleteResponse(reason)
         return ClusterError(f"request to {self} failed: {reason}")
 
-    def _get(self, url: str, seconds: float) -> Response:
+    def _get(self, url: str, timeout: float) -> Response:
         from urllib3 import HTTPHeaderDict, Timeout
 
         headers = HTTPHeaderDict(self._headers)
         if authorization := self._authorization() or self._url_auth:
             headers["Authorization"] = authorization
-        end = time.monotonic() + seconds
+        deadline = time.monotonic() + timeout
         response = self._pool.request(
             "GET",
             url,
             headers=headers,
-            timeout=Timeout(connect=min(_CONNECT_SECONDS, seconds), read=seconds),
+            timeout=Timeout(connect=min(_CONNECT_SECONDS, timeout), read=timeout),
             retries=False,
             redirect=False,
             preload_content=False,
@@ -146,8 +146,8 @@ class Connection:
         try:
             while chunk := response.read(_CHUNK_BYTES, decode_content=True):
                 body += chunk
-                if time.monotonic() > end:
-                    raise LostAnswer(f"received only {len(body)} bytes in {seconds:g}s")
+                if time.monotonic() > deadline:
+                    raise IncompleteResponse(f"received only {len(body)} bytes in {timeout:g}s")
         except BaseException:
             response.close()  # a connection with unread data cannot be reused
             raise
@@ -173,7 +173,7 @@ class _KubeconfigConnection(Connection):
         return self._credentials.authorization()
 
 
-def _reason(error: Exception) -> str:
+def _os_error_reason(error: Exception) -> str:
     """Return the operating system's reason for a failed connection, if it gave one."""
     cause = error.__cause__ or error.__context__ or error
     cause = getattr(cause, "socket_err", None) or cause  # PySocks wraps it again

@@ -74,14 +74,14 @@ class Resources(msgspec.Struct, frozen=True):
     resources: tuple[_Resource, ...] = ()
 
 
-OBJECTS: Final[dict[type[TopLevel], msgspec.json.Decoder[TopLevel]]] = {
+OBJECT_DECODERS: Final[dict[type[TopLevel], msgspec.json.Decoder[TopLevel]]] = {
     kind.type: msgspec.json.Decoder(kind.type) for kind in KINDS
 }
-UNREADABLE: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 """The exceptions that decoding raises for malformed input."""
 
-PAGE: Final = msgspec.json.Decoder(Page)
-STATUS: Final = msgspec.json.Decoder(ApiStatus)
-SERVER_VERSION: Final = msgspec.json.Decoder(ServerVersion)
-GROUP: Final = msgspec.json.Decoder(ApiGroup)
-RESOURCES: Final = msgspec.json.Decoder(Resources)
+PAGE_DECODER: Final = msgspec.json.Decoder(Page)
+STATUS_DECODER: Final = msgspec.json.Decoder(ApiStatus)
+VERSION_DECODER: Final = msgspec.json.Decoder(ServerVersion)
+GROUP_DECODER: Final = msgspec.json.Decoder(ApiGroup)
+RESOURCES_DECODER: Final = msgspec.json.Decoder(Resources)

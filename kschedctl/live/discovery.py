@@ -7,38 +7,40 @@ from typing import TypeVar
 import msgspec
 
 from kschedctl.live.decoders import (
-    GROUP,
-    RESOURCES,
-    SERVER_VERSION,
-    UNREADABLE,
+    DECODE_ERRORS,
+    GROUP_DECODER,
+    RESOURCES_DECODER,
+    VERSION_DECODER,
     ApiGroup,
     Resources,
     ServerVersion,
 )
-from kschedctl.live.patience import PatientReader
-from kschedctl.live.trouble import Unavailable
+from kschedctl.live.errors import Unavailable
+from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.kinds import Kind
 
 _T = TypeVar("_T")
 
 
-def server_version(reader: PatientReader) -> str:
+def server_version(reader: RetryingReader) -> str:
     """Return the server version, or an empty string if a proxy blocks `/version`."""
-    return _read(reader, "/version", SERVER_VERSION, ServerVersion()).text
+    return _read(reader, "/version", VERSION_DECODER, ServerVersion()).text
 
 
-def versions_of(reader: PatientReader, kind: Kind) -> tuple[str, ...]:
+def unsupported_versions(reader: RetryingReader, kind: Kind) -> tuple[str, ...]:
     """Return the served API versions of a kind that kschedctl does not support."""
-    group = _read(reader, f"/apis/{kind.group}", GROUP, ApiGroup(), optional=True)
+    group = _read(reader, f"/apis/{kind.group}", GROUP_DECODER, ApiGroup(), optional=True)
     served = []
     for version in (entry.version for entry in group.versions if entry.version not in kind.versions):
-        resources = _read(reader, f"/apis/{kind.group}/{version}", RESOURCES, Resources(), optional=True)
+        resources = _read(
+            reader, f"/apis/{kind.group}/{version}", RESOURCES_DECODER, Resources(), optional=True
+        )
         if any(resource.name == kind.plural for resource in resources.resources):
             served.append(version)
     return tuple(served)
 
 
-def lacks_group(reader: PatientReader, kind: Kind) -> bool:
+def is_group_missing(reader: RetryingReader, kind: Kind) -> bool:
     """Return whether the kind's API group is known not to be installed."""
     try:
         return reader.get(f"/apis/{kind.group}", optional=True).status == 404
@@ -47,15 +49,15 @@ def lacks_group(reader: PatientReader, kind: Kind) -> bool:
 
 
 def _read(
-    reader: PatientReader,
+    reader: RetryingReader,
     path: str,
     decoder: msgspec.json.Decoder[_T],
-    nothing: _T,
+    default: _T,
     *,
     optional: bool = False,
 ) -> _T:
-    answer = reader.get(path, optional=optional)
+    response = reader.get(path, optional=optional)
     try:
-        return decoder.decode(answer.body)
-    except UNREADABLE:
-        return nothing
+        return decoder.decode(response.body)
+    except DECODE_ERRORS:
+        return default

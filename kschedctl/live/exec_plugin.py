@@ -116,7 +116,7 @@ class ExecRunner(Struct, frozen=True):
         for name, value in environment.items():
             if len(value) >= 16:  # inherited secrets, but not switches such as USE_KEYRING=1
                 self.mask.add_named(name, value)
-        environment["KUBERNETES_EXEC_INFO"] = json.dumps(self._info(plugin, interactive), default=str)
+        environment["KUBERNETES_EXEC_INFO"] = json.dumps(self._exec_info(plugin, interactive), default=str)
         try:
             process = subprocess.Popen(
                 [shutil.which(plugin.command) or plugin.command, *plugin.args],  # finds .cmd files on Windows
@@ -146,7 +146,7 @@ class ExecRunner(Struct, frozen=True):
                 raise
         return process.returncode, output, log or ""
 
-    def _info(self, plugin: ExecEntry, interactive: bool) -> dict[str, Any]:
+    def _exec_info(self, plugin: ExecEntry, interactive: bool) -> dict[str, Any]:
         spec: dict[str, Any] = {"interactive": interactive}
         if plugin.provide_cluster_info:
             cluster = msgspec.to_builtins(self.cluster)

@@ -16,7 +16,7 @@ from msgspec import Struct
 from kschedctl.errors import ClusterError
 from kschedctl.live.kubeconfig_file import ClusterEntry, UserEntry, read_kubeconfig
 
-NO_CLUSTER = "name a cluster with --kubeconfig FILE or --context NAME"
+NO_CLUSTER_HINT = "name a cluster with --kubeconfig FILE or --context NAME"
 
 
 class SelectedContext(Struct, frozen=True):
@@ -55,11 +55,11 @@ def select_context(
     if name not in contexts:
         raise ClusterError(
             f"context {name!r} not found" if name else "the kubeconfig has no current-context",
-            hint=f"use --context with one of {', '.join(sorted(contexts))}" if contexts else NO_CLUSTER,
+            hint=f"use --context with one of {', '.join(sorted(contexts))}" if contexts else NO_CLUSTER_HINT,
         )
     context = contexts[name]
     if context.cluster not in clusters:
-        raise ClusterError(f"cluster {context.cluster!r} of context {name!r} not found", hint=NO_CLUSTER)
+        raise ClusterError(f"cluster {context.cluster!r} of context {name!r} not found", hint=NO_CLUSTER_HINT)
     return SelectedContext(
         name, context.namespace, clusters[context.cluster], users.get(context.user, UserEntry())
     )
@@ -72,9 +72,9 @@ def _paths(kubeconfig: str | None, environment: Mapping[str, str]) -> list[str]:
     paths = [path for path in map(os.path.expanduser, listed) if os.path.exists(path)]
     # CI secrets are often passed as content where a path is expected; such a value must not be echoed.
     if not paths and any("\n" in path or "{" in path or len(path) > 255 for path in listed):
-        raise ClusterError("the kubeconfig must be given as a path, not as its content", hint=NO_CLUSTER)
+        raise ClusterError("the kubeconfig must be given as a path, not as its content", hint=NO_CLUSTER_HINT)
     if kubeconfig and not paths:
-        raise ClusterError(f"kubeconfig {kubeconfig} not found", hint=NO_CLUSTER)
+        raise ClusterError(f"kubeconfig {kubeconfig} not found", hint=NO_CLUSTER_HINT)
     return paths
 
 
@@ -86,7 +86,9 @@ def _service_account(environment: Mapping[str, str]) -> SelectedContext:
     try:
         library.config.load_incluster_config(client_configuration=configuration)
     except (library.config.ConfigException, OSError, UnicodeError):
-        raise ClusterError("no kubeconfig or in-cluster service account found", hint=NO_CLUSTER) from None
+        raise ClusterError(
+            "no kubeconfig or in-cluster service account found", hint=NO_CLUSTER_HINT
+        ) from None
     token_file = library.config.incluster_config.SERVICE_TOKEN_FILENAME
     namespace = environment.get("POD_NAMESPACE", "")
     with suppress(OSError):

@@ -10,25 +10,25 @@ from msgspec.structs import replace
 
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Response
-from kschedctl.live.decoders import OBJECTS, PAGE, UNREADABLE
-from kschedctl.live.patience import PatientReader
-from kschedctl.live.trouble import status_of, unexpected
+from kschedctl.live.decoders import DECODE_ERRORS, OBJECT_DECODERS, PAGE_DECODER
+from kschedctl.live.errors import decode_status, unexpected_response_error
+from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
-from kschedctl.sources.auxiliary import decode_auxiliary, malformed_note
+from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.kept_annotations import AnnotationFilter
-from kschedctl.sources.lines import FieldPath, path_text
+from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
-from kschedctl.sources.reduction import reduced
-from kschedctl.sources.shape import ShapeError, decode_slowly
+from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Note
+from kschedctl.sources.typed_decoding import SchemaMismatchError, decode_slowly
 
 _MAX_RESTARTS = 1
 """After this many restarts, accept an inconsistent list: another attempt would be just as slow."""
 
-Progress = Callable[[int, int | None], None]
+ProgressCallback = Callable[[int, int | None], None]
 
 
 class Listing(Struct):
@@ -50,10 +50,10 @@ class NotServed(Exception):
 
 
 def list_kind(
-    reader: PatientReader,
+    reader: RetryingReader,
     kind: Kind,
     chunk_size: int,
-    progress: Progress,
+    progress: ProgressCallback,
     *,
     optional: bool = False,
     namespace: str = "",
@@ -70,10 +70,12 @@ def list_kind(
         Unavailable: Requests for this kind keep failing.
         ClusterError: The list could not be read for another reason.
     """
-    keep = AnnotationFilter(keep_annotations)
+    annotation_filter = AnnotationFilter(keep_annotations)
     for api_version in kind.api_versions:
         try:
-            return _Lister(reader, kind, api_version, chunk_size, progress, optional, namespace, keep).list()
+            return _Lister(
+                reader, kind, api_version, chunk_size, progress, optional, namespace, annotation_filter
+            ).list()
         except NotServed:
             continue
     raise NotServed
@@ -84,21 +86,21 @@ class _Lister:
 
     def __init__(
         self,
-        reader: PatientReader,
+        reader: RetryingReader,
         kind: Kind,
         api_version: str,
         chunk_size: int,
-        progress: Progress,
+        progress: ProgressCallback,
         optional: bool,
         namespace: str,
-        keep: AnnotationFilter,
+        annotation_filter: AnnotationFilter,
     ) -> None:
-        self._keep = keep
+        self._annotation_filter = annotation_filter
         self._reader = reader
         self._kind = kind
         self._api_version = api_version
-        where = f"namespaces/{namespace}/" if namespace else ""
-        self._path = f"/{'apis' if kind.group else 'api'}/{api_version}/{where}{kind.plural}"
+        namespace_path = f"namespaces/{namespace}/" if namespace else ""
+        self._path = f"/{'apis' if kind.group else 'api'}/{api_version}/{namespace_path}{kind.plural}"
         self._limit = {"limit": str(chunk_size)} if chunk_size else {}
         self._progress = progress
         self._optional = optional
@@ -110,7 +112,7 @@ class _Lister:
     def list(self) -> Listing:
         token: str | None = ""
         while token is not None:
-            token = self._next(token)
+            token = self._read_page(token)
         self._check_names()
         return self._listing
 
@@ -120,55 +122,57 @@ class _Lister:
         for obj in self._listing.objects:
             name = obj.full_name if self._kind.namespaced else obj.metadata.name
             if not obj.metadata.name or name in seen:
-                what = f"{name} twice" if obj.metadata.name else "without metadata.name"
-                raise ClusterError(f"{self._reader.connection} sent a {self._kind.kind} {what}")
+                problem = f"{name} twice" if obj.metadata.name else "without metadata.name"
+                raise ClusterError(f"{self._reader.connection} sent a {self._kind.kind} {problem}")
             seen.add(name)
 
-    def _next(self, token: str) -> str | None:
+    def _read_page(self, token: str) -> str | None:
         """Read one page and return the next continue token, or None after the last page."""
         query = {**self._limit, "continue": token} if token else self._limit
-        answer = self._reader.get(self._path, query, optional=self._optional)
-        match answer.status:
+        response = self._reader.get(self._path, query, optional=self._optional)
+        match response.status:
             case 200:
-                return self._take(answer)
+                return self._add_page(response)
             case 403:
-                raise Forbidden(status_of(answer.body).message)
+                raise Forbidden(decode_status(response.body).message)
             case 404:
                 raise NotServed
             case 410 if token:
-                return self._expired(status_of(answer.body).metadata.continue_)
+                return self._on_expired_token(decode_status(response.body).metadata.continue_)
             case 400 if token and self._restarts < _MAX_RESTARTS:
                 return self._restart()
             case _:
-                raise unexpected(str(self._reader.connection), self._path, answer.status, answer.body)
+                raise unexpected_response_error(
+                    str(self._reader.connection), self._path, response.status, response.body
+                )
 
-    def _take(self, answer: Response) -> str | None:
+    def _add_page(self, response: Response) -> str | None:
         try:
-            page = PAGE.decode(answer.body)
-        except UNREADABLE:
+            page = PAGE_DECODER.decode(response.body)
+        except DECODE_ERRORS:
             connection = self._reader.connection
-            raise unexpected(
-                str(connection), self._path, answer.status, connection.masked(answer.body)
+            raise unexpected_response_error(
+                str(connection), self._path, response.status, connection.masked(response.body)
             ) from None
         listing = self._listing
-        read = self._auxiliary_object if self._kind.auxiliary else self._object
-        listing.objects += filter(None, map(read, page.items or ()))
+        decode_item = self._decode_auxiliary_object if self._kind.auxiliary else self._decode_object
+        listing.objects += filter(None, map(decode_item, page.items or ()))
         listing.resource_version = listing.resource_version or page.metadata.resource_version
         done, remaining = len(listing.objects), page.metadata.remaining_item_count
-        more = bool(page.metadata.continue_)
-        self._progress(done, done + remaining if remaining is not None else None if more else done)
+        has_more = bool(page.metadata.continue_)
+        self._progress(done, done + remaining if remaining is not None else None if has_more else done)
         return page.metadata.continue_ or None
 
-    def _expired(self, offered: str) -> str:
+    def _on_expired_token(self, offered_token: str) -> str:
         """Handle an expired continue token (410) and return the token to use instead."""
-        if self._restarts < _MAX_RESTARTS or not offered:
+        if self._restarts < _MAX_RESTARTS or not offered_token:
             return self._restart()
         text = (
             f"the list of {self._kind.plural} took too long to be consistent: "
             f"items after the first {len(self._listing.objects)} are newer"
         )
         self._listing.notes.append(Note(code="list-inconsistent", text=text))
-        return offered
+        return offered_token
 
     def _restart(self) -> str:
         self._restarts += 1
@@ -181,38 +185,42 @@ class _Lister:
         self._listing = Listing(notes=[Note(code="list-restarted", text=text)], namespace=self._namespace)
         return ""
 
-    def _unreadable(self, path: FieldPath, why: str) -> ClusterError:
-        where = f"{path_text(path)}: " if path else ""
+    def _decode_error(self, path: FieldPath, reason: str) -> ClusterError:
+        location = f"{path_text(path)}: " if path else ""
         return ClusterError(
-            f"{self._reader.connection} sent a {self._kind.kind} that cannot be read: {where}{why}"
+            f"{self._reader.connection} sent a {self._kind.kind} that cannot be read: {location}{reason}"
         )
 
-    def _auxiliary_object(self, raw: msgspec.Raw) -> TopLevel | None:
-        """Like `_object`, but skip a malformed object with a note."""
+    def _decode_auxiliary_object(self, raw: msgspec.Raw) -> TopLevel | None:
+        """Like `_decode_object`, but skip a malformed object with a note."""
         try:
             data = msgspec.json.decode(raw)
-        except UNREADABLE as error:
-            raise self._unreadable((), str(error)) from None
+        except DECODE_ERRORS as error:
+            raise self._decode_error((), str(error)) from None
         try:
             obj = decode_auxiliary(data, self._kind)
-        except ShapeError as error:
+        except SchemaMismatchError as error:
             self._listing.notes.append(malformed_note(data, self._kind, error))
             return None
-        return reduced(replace(obj, api_version=self._api_version, kind=self._kind.kind), self._keep)
+        return reduce_object(
+            replace(obj, api_version=self._api_version, kind=self._kind.kind), self._annotation_filter
+        )
 
-    def _object(self, raw: msgspec.Raw) -> TopLevel:
+    def _decode_object(self, raw: msgspec.Raw) -> TopLevel:
         """Decode and reduce a list item, filling in the apiVersion and kind that lists omit."""
         try:
-            obj = OBJECTS[self._kind.type].decode(raw)
-        except UNREADABLE:  # usually explicit nulls
+            obj = OBJECT_DECODERS[self._kind.type].decode(raw)
+        except DECODE_ERRORS:  # usually explicit nulls
             try:
                 obj = decode_slowly(msgspec.json.decode(raw), self._kind.type)
-            except ShapeError as error:
+            except SchemaMismatchError as error:
                 (first, *_) = error.mismatches
-                raise self._unreadable(first.path, first.message) from None
-            except UNREADABLE as error:
-                raise self._unreadable((), str(error)) from None
+                raise self._decode_error(first.path, first.message) from None
+            except DECODE_ERRORS as error:
+                raise self._decode_error((), str(error)) from None
         obj = with_autoscaler_command(with_digest(obj, raw), raw)
-        for path, amount in self._quantities.bad(obj):
-            raise self._unreadable(path, quantity_message(path, amount))
-        return reduced(replace(obj, api_version=self._api_version, kind=self._kind.kind), self._keep)
+        for path, amount in self._quantities.find_invalid(obj):
+            raise self._decode_error(path, quantity_message(path, amount))
+        return reduce_object(
+            replace(obj, api_version=self._api_version, kind=self._kind.kind), self._annotation_filter
+        )

@@ -6,10 +6,10 @@ from collections import Counter
 from datetime import datetime
 
 from kschedctl.live.connection import Connection
-from kschedctl.live.take import TakeOptions, take_snapshot
+from kschedctl.live.snapshot import TakeOptions, take_snapshot
 from kschedctl.observer import SILENT, Observer
-from kschedctl.sources.load import Loaded
-from kschedctl.sources.position import Position
+from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.provenance import DocumentOrigin, Provenance
 
 
@@ -18,7 +18,7 @@ def read_cluster(
     now: datetime,
     options: TakeOptions | None = None,
     observer: Observer = SILENT,
-) -> Loaded:
+) -> LoadedObjects:
     """Load a live cluster, as `sources.load.load` loads files. Takes the same arguments as `take_snapshot`.
 
     Raises:
@@ -26,6 +26,6 @@ def read_cluster(
     """
     snapshot = take_snapshot(connection, now, options, observer)
     objects = list(snapshot.objects)
-    origin = DocumentOrigin(0, Position(str(connection), None, lambda path: None))
+    origin = DocumentOrigin(0, DocumentPosition(str(connection), None, lambda path: None))
     provenance = Provenance([origin], [()] * len(objects))
-    return Loaded(objects, Counter(), provenance, (snapshot.header,))
+    return LoadedObjects(objects, Counter(), provenance, (snapshot.header,))

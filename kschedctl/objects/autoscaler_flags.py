@@ -63,7 +63,7 @@ class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
             ValueError: The value is invalid. The message does not repeat it.
         """
         old = getattr(self, FLAG_FIELDS[name])
-        pattern, expected = _FORMATS.get(name) or _FORMATS[type(old)]
+        pattern, expected = _VALUE_FORMATS.get(name) or _VALUE_FORMATS[type(old)]
         if not re.fullmatch(pattern, text):
             raise ValueError(f"--{name} expects {expected}")
         value: Any
@@ -73,10 +73,10 @@ class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
             value = text[0] in "1tT" if isinstance(old, bool) else type(old)(text)
         return replace(self, **{FLAG_FIELDS[name]: value})
 
-    def with_flags(self, words: Sequence[str]) -> tuple[AutoscalerFlags, list[str]]:
+    def with_flags(self, args: Sequence[str]) -> tuple[AutoscalerFlags, list[str]]:
         """Apply a command line. Also return the names of the flags whose values are invalid."""
         flags, invalid = self, []
-        for name, text in split_flags(words):
+        for name, text in split_flags(args):
             try:
                 flags = flags.with_flag(name, text) if name in FLAG_FIELDS else flags
             except ValueError:
@@ -87,20 +87,20 @@ class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
 FLAG_FIELDS: Final = dict(
     zip(AutoscalerFlags.__struct_encode_fields__, AutoscalerFlags.__struct_fields__, strict=True)
 )
-_SWITCHES: Final = frozenset(
+_BOOLEAN_FLAGS: Final = frozenset(
     name for name, field in FLAG_FIELDS.items() if isinstance(getattr(AutoscalerFlags(), field), bool)
 )
 _EXPANDER: Final = "(?:random|least-waste|least-nodes|most-pods|priority|price|grpc)"
 _RANGE: Final = "[0-9]{1,12}:[0-9]{1,12}"
-_NAME: Final = ("[a-z0-9][-a-z0-9.]*", "a name")
-_FORMATS: Final[dict[object, tuple[str, str]]] = {
+_NAME_FORMAT: Final = ("[a-z0-9][-a-z0-9.]*", "a name")
+_VALUE_FORMATS: Final[dict[object, tuple[str, str]]] = {
     bool: ("[01tTfF]|true|True|TRUE|false|False|FALSE", "true or false"),
     int: ("[-+]?[0-9]{1,12}", "an integer"),
     float: (r"[0-9]{1,9}(?:\.[0-9]*)?|\.[0-9]+", "a number"),
     str: (".*", "one line"),
     tuple: (r"[-\w./,]*", "a name or key"),
-    "namespace": _NAME,
-    "status-config-map-name": _NAME,
+    "namespace": _NAME_FORMAT,
+    "status-config-map-name": _NAME_FORMAT,
     "expander": (
         f"{_EXPANDER}(?:,{_EXPANDER})*",
         "a list of random, least-waste, least-nodes, most-pods, priority, price or grpc",
@@ -112,12 +112,12 @@ _FORMATS: Final[dict[object, tuple[str, str]]] = {
 }
 
 
-def split_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+def split_flags(args: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the name and value of each `--name=value`, `--name value` or `--switch` in a command line."""
     # Splitting again also finds the flags in the argument of `sh -c`.
-    words = [part for word in words for part in word.split()]
-    for word, following in zip(words, [*words[1:], ""], strict=False):
-        if word.startswith("--"):
-            name, equals, value = word[2:].partition("=")
+    args = [part for arg in args for part in arg.split()]
+    for arg, next_word in zip(args, [*args[1:], ""], strict=False):
+        if arg.startswith("--"):
+            name, equals, value = arg[2:].partition("=")
             name = name.replace("_", "-")
-            yield name, (value if equals else "true" if name in _SWITCHES else following).strip("'\"")
+            yield name, (value if equals else "true" if name in _BOOLEAN_FLAGS else next_word).strip("'\"")

@@ -74,7 +74,7 @@ def resolve_priorities(rules: Sequence[GroupPriority], groups: Sequence[str]) ->
     if not any(rule.patterns for rule in rules):
         return tuple(rules)
     try:
-        from kschedctl.objects.regex import RegexError, find, problem  # slow to import
+        from kschedctl.objects.go_regex import RegexError, find, pattern_error  # slow to import
     except ImportError as error:
         message = "the priority expander's patterns require the CEL library, which is not installed"
         raise UnsupportedError(message, hint="pip install cel-expr-python") from error
@@ -82,7 +82,7 @@ def resolve_priorities(rules: Sequence[GroupPriority], groups: Sequence[str]) ->
     def matching(patterns: Sequence[str]) -> tuple[str, ...]:
         return tuple(group for group in groups if any(find(p, group) is not None for p in patterns))
 
-    if any(problem(pattern) for rule in rules for pattern in rule.patterns):
+    if any(pattern_error(pattern) for rule in rules for pattern in rule.patterns):
         return ()
     try:
         return tuple(GroupPriority(rule.priority, (), matching(rule.patterns)) for rule in rules)

@@ -117,7 +117,7 @@ class PodDisruptionBudgetSpec(KubeObject, frozen=True):
     unhealthy_pod_eviction_policy: str = ""
 
 
-class _Unreported(IntEnum):
+class _UnreportedZero(IntEnum):
     """A zero that is distinguishable from a reported 0, so that a snapshot omits only this one."""
 
     ZERO = 0
@@ -126,7 +126,7 @@ class _Unreported(IntEnum):
 class PodDisruptionBudgetStatus(KubeObject, frozen=True):
     """`status` of a PodDisruptionBudget."""
 
-    disruptions_allowed: Int32 = _Unreported.ZERO
+    disruptions_allowed: Int32 = _UnreportedZero.ZERO
     disrupted_pods: dict[str, str] = {}
     current_healthy: Int32 = 0
     desired_healthy: Int32 = 0
@@ -136,7 +136,7 @@ class PodDisruptionBudgetStatus(KubeObject, frozen=True):
     def is_reported(self) -> bool:
         """Whether the input has a status. The disruption controller may report one that is all zeros."""
         counts = (self.current_healthy, self.desired_healthy, self.expected_pods)
-        return self.disruptions_allowed is not _Unreported.ZERO or any(counts)
+        return self.disruptions_allowed is not _UnreportedZero.ZERO or any(counts)
 
 
 class PodDisruptionBudget(TopLevel, frozen=True):

@@ -6,30 +6,30 @@ from collections.abc import Sequence
 
 import msgspec
 
-from kschedctl.objects.go import quote
+from kschedctl.objects.go_semantics import quote
 
-_GO_JSON = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})
+_GO_JSON_ESCAPES = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})
 """The extra characters that Go's JSON encoder escapes."""
 
 
 def invalid_value(value: object, detail: str) -> str:
     """Format an `Invalid value` error. Strings are quoted, other values are JSON, and () is `null`."""
     if isinstance(value, str):
-        shown = quote(value)
+        formatted = quote(value)
     elif value == ():
-        shown = "null"
+        formatted = "null"
     else:
-        shown = _in_json(value)
-    return f"Invalid value: {shown}: {detail}"
+        formatted = _go_json(value)
+    return f"Invalid value: {formatted}: {detail}"
 
 
 def invalid_pointer(value: str, detail: str) -> str:
     """Format an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
-    return f"Invalid value: {_in_json(value)}: {detail}"
+    return f"Invalid value: {_go_json(value)}: {detail}"
 
 
-def _in_json(value: object) -> str:
-    return msgspec.json.encode(value).decode().translate(_GO_JSON)
+def _go_json(value: object) -> str:
+    return msgspec.json.encode(value).decode().translate(_GO_JSON_ESCAPES)
 
 
 def unsupported_value(value: str, supported: Sequence[str]) -> str:

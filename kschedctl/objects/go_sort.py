@@ -19,7 +19,7 @@ INSERTION_LIMIT = 12
 _MASK64 = 2**64 - 1
 
 
-class _Hint(Enum):
+class _SortedHint(Enum):
     UNKNOWN = auto()
     INCREASING = auto()
     DECREASING = auto()
@@ -27,10 +27,10 @@ class _Hint(Enum):
 
 def go_sort(items: list[T], less: Callable[[T, T], bool]) -> None:
     """Sort in place by `less`, which need not be a consistent order."""
-    _Sorter(items, less).sort(0, len(items), len(items).bit_length())
+    _PdqSorter(items, less).sort(0, len(items), len(items).bit_length())
 
 
-class _Sorter(Generic[T]):
+class _PdqSorter(Generic[T]):
     def __init__(self, items: list[T], less: Callable[[T, T], bool]) -> None:
         self._items = items
         self._compare = less
@@ -50,17 +50,22 @@ class _Sorter(Generic[T]):
                 self._heap_sort(a, b)
                 return
             if not balanced:
-                self._shuffle(a, length)
+                self._break_patterns(a, length)
                 limit -= 1
             pivot, hint = self._choose_pivot(a, b)
-            if hint is _Hint.DECREASING:
+            if hint is _SortedHint.DECREASING:
                 self._items[a:b] = self._items[a:b][::-1]
                 pivot = (b - 1) - (pivot - a)
-                hint = _Hint.INCREASING
-            if balanced and partitioned and hint is _Hint.INCREASING and self._partial_insertion(a, b):
+                hint = _SortedHint.INCREASING
+            if (
+                balanced
+                and partitioned
+                and hint is _SortedHint.INCREASING
+                and self._partial_insertion_sort(a, b)
+            ):
                 return
             if a > 0 and not self._less(a - 1, pivot):
-                a = self._split_equal(a, b, pivot)
+                a = self._partition_equal(a, b, pivot)
                 continue
             middle, partitioned = self._partition(a, b, pivot)
             left, right = middle - a, b - middle
@@ -97,7 +102,7 @@ class _Sorter(Generic[T]):
             self._swap(first + root, first + child)
             root = child
 
-    def _shuffle(self, a: int, length: int) -> None:
+    def _break_patterns(self, a: int, length: int) -> None:
         random, mask = length, (1 << length.bit_length()) - 1
         start = a + 2 * (length // 4) - 1
         for position in range(start, start + 3):
@@ -109,7 +114,7 @@ class _Sorter(Generic[T]):
                 other -= length
             self._swap(position, a + other)
 
-    def _choose_pivot(self, a: int, b: int) -> tuple[int, _Hint]:
+    def _choose_pivot(self, a: int, b: int) -> tuple[int, _SortedHint]:
         length = b - a
         i, j, k = (a + length // 4 * quarter for quarter in (1, 2, 3))
         swaps = [0]
@@ -118,8 +123,10 @@ class _Sorter(Generic[T]):
             j = self._median(j - 1, j, j + 1, swaps)
             k = self._median(k - 1, k, k + 1, swaps)
         j = self._median(i, j, k, swaps)
-        most = 12
-        hint = {0: _Hint.INCREASING, most: _Hint.DECREASING}.get(swaps[0], _Hint.UNKNOWN)
+        max_swaps = 12
+        hint = {0: _SortedHint.INCREASING, max_swaps: _SortedHint.DECREASING}.get(
+            swaps[0], _SortedHint.UNKNOWN
+        )
         return j, hint
 
     def _median(self, x: int, y: int, z: int, swaps: list[int]) -> int:
@@ -134,7 +141,7 @@ class _Sorter(Generic[T]):
             x, y = y, x
         return y
 
-    def _partial_insertion(self, a: int, b: int) -> bool:
+    def _partial_insertion_sort(self, a: int, b: int) -> bool:
         """Return whether the range is sorted after at most five repairs."""
         i = a + 1
         for _ in range(5):
@@ -157,7 +164,7 @@ class _Sorter(Generic[T]):
                     self._swap(j, j - 1)
         return False
 
-    def _split_equal(self, a: int, b: int, pivot: int) -> int:
+    def _partition_equal(self, a: int, b: int, pivot: int) -> int:
         """Move the items that equal the pivot to the front, and return the index where the rest begin."""
         self._swap(a, pivot)
         i, j = a + 1, b - 1
@@ -175,7 +182,7 @@ class _Sorter(Generic[T]):
         """Partition around the pivot. Return its index and whether the range was already partitioned."""
         self._swap(a, pivot)
         i, j = a + 1, b - 1
-        untouched = True
+        already_partitioned = True
         while True:
             while i <= j and self._less(i, a):
                 i += 1
@@ -183,7 +190,7 @@ class _Sorter(Generic[T]):
                 j -= 1
             if i > j:
                 self._swap(j, a)
-                return j, untouched
+                return j, already_partitioned
             self._swap(i, j)
             i, j = i + 1, j - 1
-            untouched = False
+            already_partitioned = False

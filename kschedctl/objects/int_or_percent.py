@@ -12,9 +12,9 @@ IntOrPercent: TypeAlias = (
 """The values that the API server accepts: a non-negative integer or percentage."""
 
 
-def scaled(value: int | str, total: int, *, up: bool) -> int:
+def scaled_value(value: int | str, total: int, *, round_up: bool) -> int:
     """Return an integer unchanged, or resolve a percentage of `total`, rounding up or down."""
     if isinstance(value, int):
         return value
     share = int(value.rstrip("%")) * total
-    return -(-share // 100) if up else share // 100
+    return -(-share // 100) if round_up else share // 100

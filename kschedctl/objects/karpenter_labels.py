@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from kschedctl.objects.go import parse_int
-from kschedctl.objects.names import label_key_problems, label_value_problems
+from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, HOSTNAME, REGION, ZONE
 
 GROUP: Final = "karpenter.sh"
@@ -18,10 +18,10 @@ INITIALIZED: Final = "karpenter.sh/initialized"
 ZONE_ID: Final = "topology.k8s.aws/zone-id"
 CAPACITY_TYPES: Final = ("reserved", "spot", "on-demand")
 """In the order in which providers prefer them."""
-BOUNDS: Final = ("Gt", "Lt", "Gte", "Lte")
-_OPERATORS: Final = ("In", "NotIn", "Exists", "DoesNotExist", *BOUNDS)
+BOUND_OPERATORS: Final = ("Gt", "Lt", "Gte", "Lte")
+_OPERATORS: Final = ("In", "NotIn", "Exists", "DoesNotExist", *BOUND_OPERATORS)
 
-ALIASES: Final = {
+NORMALIZED_LABELS: Final = {
     "beta.kubernetes.io/arch": "kubernetes.io/arch",
     "beta.kubernetes.io/os": "kubernetes.io/os",
     "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type",
@@ -40,10 +40,10 @@ _AWS_LABELS: Final = (
     "capacity-reservation-id capacity-reservation-type capacity-reservation-interruptible "
     "placement-group-id placement-group-partition nitro-sandbox"
 )
-WELL_KNOWN: Final = frozenset(
+WELL_KNOWN_LABELS: Final = frozenset(
     {
         *(NODE_POOL, CAPACITY_TYPE, ZONE_ID, "node.kubernetes.io/windows-build"),
-        *ALIASES.values(),
+        *NORMALIZED_LABELS.values(),
         *(f"{AWS_GROUP}/instance-{name}" for name in _AWS_INSTANCE_LABELS.split()),
         *(f"{AWS_GROUP}/{name}" for name in _AWS_LABELS.split()),
     }
@@ -53,13 +53,17 @@ WELL_KNOWN: Final = frozenset(
 
 def is_well_known(key: str) -> bool:
     """Return whether a new node gets a label from the AWS provider, EKS Auto Mode or the Azure provider."""
-    return key in WELL_KNOWN or key.startswith(("eks.amazonaws.com/instance-", "karpenter.azure.com/sku-"))
+    return key in WELL_KNOWN_LABELS or key.startswith(
+        ("eks.amazonaws.com/instance-", "karpenter.azure.com/sku-")
+    )
 
 
 def is_restricted(key: str) -> bool:
     """Return whether neither NodePools nor pods may constrain a label."""
     domain = f".{key.rpartition('/')[0]}"
-    return key == HOSTNAME or (key not in WELL_KNOWN and domain.endswith((f".{GROUP}", f".{AWS_GROUP}")))
+    return key == HOSTNAME or (
+        key not in WELL_KNOWN_LABELS and domain.endswith((f".{GROUP}", f".{AWS_GROUP}"))
+    )
 
 
 def requirement_problem(key: str, operator: str, values: Sequence[str]) -> tuple[str, str] | None:
@@ -75,6 +79,6 @@ def requirement_problem(key: str, operator: str, values: Sequence[str]) -> tuple
     if operator == "In" and key == CAPACITY_TYPE and set(values).isdisjoint(CAPACITY_TYPES):
         return "values", f"unsupported value; use one of {', '.join(CAPACITY_TYPES)}"
     bound = parse_int(values[0]) if len(values) == 1 else None
-    if operator in BOUNDS and (bound is None or bound < 0):
+    if operator in BOUND_OPERATORS and (bound is None or bound < 0):
         return "values", f"operator {operator} requires one non-negative integer"
     return None

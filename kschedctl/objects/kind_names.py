@@ -15,7 +15,7 @@ _BY_NAME_AND_GROUP: Final = {
 }
 
 
-def kind_named(word: str) -> Kind | None:
+def find_kind(word: str) -> Kind | None:
     """Look up a kind by a case-insensitive name with an optional `.group` or `.version.group` suffix.
 
     Returns:
@@ -31,27 +31,29 @@ def kind_named(word: str) -> Kind | None:
     return kind if kind is not None and version in kind.versions else None
 
 
-_MISSPELT: Final = 0.85
+_TYPO_SIMILARITY: Final = 0.85
 """The similarity at which a kind counts as a typo. Other built-in Kubernetes kinds score lower."""
 
 
 @lru_cache(maxsize=1_000)
-def meant_kind(api_version: str, kind: str) -> str | None:
+def suggest_kind(api_version: str, kind: str) -> str | None:
     """Return the supported kind, or List, that a misspelling such as `pod`, `Deploymnet` or `PDB` means.
 
     Returns:
         None if the kind is spelled correctly, is unrelated, or is an unknown custom resource.
     """
     if not is_upstream_group(api_version):  # an add-on may have similar kinds, so only correct the case
-        kinds = (known.kind for known in KINDS if api_version.startswith(f"{known.group}/"))
+        kinds = (supported.kind for supported in KINDS if api_version.startswith(f"{supported.group}/"))
         return next((name for name in kinds if name != kind and name.lower() == kind.lower()), None)
     from difflib import get_close_matches
 
-    spelt = {known.kind.lower(): known.kind for known in KINDS if not known.is_add_on} | {"list": "List"}
-    named = _BY_NAME.get(kind.lower())
-    if kind in spelt.values() or (named is not None and named.kind == kind):
+    kinds_by_lowercase = {
+        supported.kind.lower(): supported.kind for supported in KINDS if not supported.is_add_on
+    } | {"list": "List"}
+    alias_match = _BY_NAME.get(kind.lower())
+    if kind in kinds_by_lowercase.values() or (alias_match is not None and alias_match.kind == kind):
         return None
-    if named is not None:
-        return named.kind
-    close = get_close_matches(kind.lower(), spelt, n=1, cutoff=_MISSPELT)
-    return spelt[close[0]] if close else None
+    if alias_match is not None:
+        return alias_match.kind
+    close_matches = get_close_matches(kind.lower(), kinds_by_lowercase, n=1, cutoff=_TYPO_SIMILARITY)
+    return kinds_by_lowercase[close_matches[0]] if close_matches else None

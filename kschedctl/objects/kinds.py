@@ -6,7 +6,7 @@ from enum import Enum, auto
 
 from msgspec import Struct
 
-from kschedctl.objects import apps, autoscaling, core, groups, karpenter, platforms, resource, storage
+from kschedctl.objects import apps, core, dra, karpenter, platforms, pod_groups, storage, workload_autoscalers
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -75,9 +75,9 @@ DRA_VERSIONS = ("v1", "v1beta2")
 _E71F75C = (0, 1, 0, 1)
 """The second release that reports version 0.1.0."""
 
-_SPREADING = "default topology spreading cannot use their selectors"
-_VOLUMES = "results for pods with volumes may be wrong"
-_DEVICES = "results for pods that request devices may be wrong"
+_SPREADING_EFFECT = "default topology spreading cannot use their selectors"
+_VOLUMES_EFFECT = "results for pods with volumes may be wrong"
+_DEVICES_EFFECT = "results for pods that request devices may be wrong"
 
 KINDS: tuple[Kind, ...] = (
     Kind(
@@ -101,7 +101,7 @@ KINDS: tuple[Kind, ...] = (
         if_missing="affinity terms with a namespaceSelector select nothing",
         redacted_as=RedactedName.NAMESPACE,
     ),
-    Kind(core.Service, "", "Service", "services", True, short_names=("svc",), if_missing=_SPREADING),
+    Kind(core.Service, "", "Service", "services", True, short_names=("svc",), if_missing=_SPREADING_EFFECT),
     Kind(
         core.LimitRange,
         "",
@@ -157,7 +157,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         is_workload=True,
         short_names=("rc",),
-        if_missing=_SPREADING,
+        if_missing=_SPREADING_EFFECT,
     ),
     Kind(
         apps.ReplicaSet,
@@ -167,7 +167,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         is_workload=True,
         short_names=("rs",),
-        if_missing=_SPREADING,
+        if_missing=_SPREADING_EFFECT,
     ),
     Kind(
         apps.Deployment, "apps", "Deployment", "deployments", True, is_workload=True, short_names=("deploy",)
@@ -180,7 +180,7 @@ KINDS: tuple[Kind, ...] = (
         True,
         is_workload=True,
         short_names=("sts",),
-        if_missing=_SPREADING,
+        if_missing=_SPREADING_EFFECT,
     ),
     Kind(
         apps.DaemonSet,
@@ -210,7 +210,7 @@ KINDS: tuple[Kind, ...] = (
         "persistentvolumes",
         False,
         short_names=("pv",),
-        if_missing=_VOLUMES,
+        if_missing=_VOLUMES_EFFECT,
         redacted_as=RedactedName.VOLUME,
     ),
     Kind(
@@ -220,7 +220,7 @@ KINDS: tuple[Kind, ...] = (
         "storageclasses",
         False,
         short_names=("sc",),
-        if_missing=_VOLUMES,
+        if_missing=_VOLUMES_EFFECT,
         redacted_as=RedactedName.KEPT,
     ),
     Kind(
@@ -265,30 +265,30 @@ KINDS: tuple[Kind, ...] = (
         False,
         ("v1", "v1beta1"),
         short_names=("vac",),
-        if_missing=_VOLUMES,
+        if_missing=_VOLUMES_EFFECT,
         redacted_as=RedactedName.KEPT,
     ),
     Kind(
-        resource.DeviceClass,
+        dra.DeviceClass,
         "resource.k8s.io",
         "DeviceClass",
         "deviceclasses",
         False,
         DRA_VERSIONS,
-        if_missing=_DEVICES,
+        if_missing=_DEVICES_EFFECT,
         redacted_as=RedactedName.KEPT,
     ),
     Kind(
-        resource.ResourceClaim,
+        dra.ResourceClaim,
         "resource.k8s.io",
         "ResourceClaim",
         "resourceclaims",
         True,
         DRA_VERSIONS,
-        if_missing=_DEVICES,
+        if_missing=_DEVICES_EFFECT,
     ),
     Kind(
-        resource.ResourceClaimTemplate,
+        dra.ResourceClaimTemplate,
         "resource.k8s.io",
         "ResourceClaimTemplate",
         "resourceclaimtemplates",
@@ -297,17 +297,17 @@ KINDS: tuple[Kind, ...] = (
         if_missing="new pods that use a ResourceClaimTemplate are rejected",
     ),
     Kind(
-        resource.ResourceSlice,
+        dra.ResourceSlice,
         "resource.k8s.io",
         "ResourceSlice",
         "resourceslices",
         False,
         DRA_VERSIONS,
-        if_missing=_DEVICES,
+        if_missing=_DEVICES_EFFECT,
         redacted_as=RedactedName.SLICE,
     ),
     Kind(
-        resource.DeviceTaintRule,
+        dra.DeviceTaintRule,
         "resource.k8s.io",
         "DeviceTaintRule",
         "devicetaintrules",
@@ -316,7 +316,7 @@ KINDS: tuple[Kind, ...] = (
         if_missing="device taints from rules are ignored",
     ),
     Kind(
-        groups.PodGroup,
+        pod_groups.PodGroup,
         "scheduling.k8s.io",
         "PodGroup",
         "podgroups",
@@ -326,7 +326,7 @@ KINDS: tuple[Kind, ...] = (
         stored_since=_E71F75C,
     ),
     Kind(
-        groups.CompositePodGroup,
+        pod_groups.CompositePodGroup,
         "scheduling.k8s.io",
         "CompositePodGroup",
         "compositepodgroups",
@@ -336,7 +336,7 @@ KINDS: tuple[Kind, ...] = (
         stored_since=_E71F75C,
     ),
     Kind(
-        groups.Workload,
+        pod_groups.Workload,
         "scheduling.k8s.io",
         "Workload",
         "workloads",
@@ -346,7 +346,7 @@ KINDS: tuple[Kind, ...] = (
         stored_since=_E71F75C,
     ),
     Kind(
-        autoscaling.HorizontalPodAutoscaler,
+        workload_autoscalers.HorizontalPodAutoscaler,
         "autoscaling",
         "HorizontalPodAutoscaler",
         "horizontalpodautoscalers",
@@ -358,7 +358,7 @@ KINDS: tuple[Kind, ...] = (
         stored_since=(0, 2, 0),
     ),
     Kind(
-        autoscaling.ScaledObject,
+        workload_autoscalers.ScaledObject,
         "keda.sh",
         "ScaledObject",
         "scaledobjects",
@@ -370,7 +370,7 @@ KINDS: tuple[Kind, ...] = (
         stored_since=(0, 2, 0),
     ),
     Kind(
-        autoscaling.VerticalPodAutoscaler,
+        workload_autoscalers.VerticalPodAutoscaler,
         "autoscaling.k8s.io",
         "VerticalPodAutoscaler",
         "verticalpodautoscalers",
@@ -466,7 +466,7 @@ BY_GROUP_KIND: dict[tuple[str, str], Kind] = {(k.group, k.kind): k for k in KIND
 
 _FIRST_BY_KIND: dict[str, Kind] = {k.kind: k for k in reversed(KINDS)}
 
-BY_GVK: dict[tuple[str, str], Kind] = {(v, k.kind): k for k in KINDS for v in k.api_versions}
+KIND_BY_GVK: dict[tuple[str, str], Kind] = {(v, k.kind): k for k in KINDS for v in k.api_versions}
 """`(apiVersion, kind)` -> Kind."""
 
 AUTOSCALER_CONFIG_MAPS = Kind(
@@ -484,7 +484,7 @@ AUTOSCALER_CONFIG_MAPS = Kind(
 STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS)
 """The kinds that a snapshot can hold."""
 
-BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}
+KIND_BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}
 
 
 def kind_of(api_version: str, kind: str) -> Kind | None:
@@ -499,10 +499,10 @@ def kind_of(api_version: str, kind: str) -> Kind | None:
 def object_key(obj: TopLevel) -> tuple[str, str]:
     """Return `(namespace, name)`, which is unique within a kind. The namespace is empty if cluster-scoped."""
     metadata = obj.metadata
-    return (metadata.namespace or "default") if BY_TYPE[type(obj)].namespaced else "", metadata.name
+    return (metadata.namespace or "default") if KIND_BY_TYPE[type(obj)].namespaced else "", metadata.name
 
 
-_PODLESS: dict[str, frozenset[str]] = {
+_KINDS_WITHOUT_PODS: dict[str, frozenset[str]] = {
     "": frozenset(
         (
             *("Binding", "ComponentStatus", "ConfigMap", "Endpoints", "Event", "PodTemplate", "Secret"),
@@ -516,19 +516,19 @@ _PODLESS: dict[str, frozenset[str]] = {
 }
 """Ignored kinds that create no pods, for each built-in API group without a domain suffix."""
 
-_FOREIGN = frozenset(("sparkoperator.k8s.io",))
+_THIRD_PARTY_GROUPS = frozenset(("sparkoperator.k8s.io",))
 """Third-party API groups whose names look built-in."""
 
 
 def is_upstream_group(api_version: str) -> bool:
     """Return whether the API group is built in, like `apps/v1` and unlike `batch.volcano.sh/v1alpha1`."""
     group = api_version.rpartition("/")[0]
-    return "." not in group or (group.endswith(".k8s.io") and group not in _FOREIGN)
+    return "." not in group or (group.endswith(".k8s.io") and group not in _THIRD_PARTY_GROUPS)
 
 
-def may_make_pods(api_version: str, kind: str) -> bool:
+def may_create_pods(api_version: str, kind: str) -> bool:
     """Return whether an ignored kind might create pods: a custom resource, or unknown in a built-in group."""
-    podless = _PODLESS.get(api_version.rpartition("/")[0])
+    podless = _KINDS_WITHOUT_PODS.get(api_version.rpartition("/")[0])
     if podless is None:
         return not is_upstream_group(api_version)
     return kind not in podless and kind_of(api_version, kind) is None

@@ -12,7 +12,7 @@ Int32 = Annotated[int, msgspec.Meta(ge=-(2**31), le=2**31 - 1)]
 Int64 = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
 
 RawQuantity = str | Int64 | float
-"""An unparsed quantity; see `objects.quantity.parse`.
+"""An unparsed quantity; see `objects.quantity.parse_quantity`.
 
 A number stands for its decimal text. Integers beyond 64 bits are stored as strings, so that every stored
 number is bounded.

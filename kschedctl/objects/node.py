@@ -80,9 +80,9 @@ class Node(TopLevel, frozen=True):
     status: NodeStatus = NodeStatus()
 
 
-def changed_rows(before: Sequence[Node], now: Sequence[Node]) -> list[int] | None:
+def changed_rows(old_nodes: Sequence[Node], new_nodes: Sequence[Node]) -> list[int] | None:
     """Return the indices at which the Node object changed, or None if the lists name different nodes."""
-    if len(before) != len(now):
+    if len(old_nodes) != len(new_nodes):
         return None
-    rows = [row for row, (old, new) in enumerate(zip(before, now, strict=True)) if old is not new]
-    return rows if all(before[row].name == now[row].name for row in rows) else None
+    rows = [row for row, (old, new) in enumerate(zip(old_nodes, new_nodes, strict=True)) if old is not new]
+    return rows if all(old_nodes[row].name == new_nodes[row].name for row in rows) else None

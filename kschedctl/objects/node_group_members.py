@@ -9,7 +9,7 @@ from typing import Final
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import BETA_ZONE, ZONE
 
-NODE_GROUP: Final = "kschedctl.dev/node-group"
+NODE_GROUP_ANNOTATION: Final = "kschedctl.dev/node-group"
 """The annotation that names the group of a simulated node, or of a node in a redacted snapshot."""
 GKE_POOL: Final = "cloud.google.com/gke-nodepool"
 AKS_POOL: Final = ("kubernetes.azure.com/agentpool", "agentpool")
@@ -22,7 +22,7 @@ _CAPI_MACHINE: Final = "cluster.x-k8s.io/machine"
 _OPENSHIFT_MACHINE: Final = "machine.openshift.io/machine"
 MACHINE_ANNOTATIONS: Final = (_CAPI_OWNER, _CAPI_MACHINE, _OPENSHIFT_MACHINE)
 
-_GROUP_NAMES: Final = (
+_GROUP_NAME_PATTERNS: Final = (
     ("eks", r"eks-(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"),
     ("eksctl", r"eksctl-.+?-nodegroup-(.+)-NodeGroup-\w+"),
     ("kops", r"([^./]+)\.[^/]+"),
@@ -53,29 +53,29 @@ class GroupMatcher:
         for group in groups:
             name = short_group_name(group)
             self._groups["annotation", name] = {group}
-            for scheme, pattern in _GROUP_NAMES if len(name) <= _MAX_NAME_LENGTH else ():
+            for scheme, pattern in _GROUP_NAME_PATTERNS if len(name) <= _MAX_NAME_LENGTH else ():
                 if match := re.fullmatch(pattern, name):
                     self._groups.setdefault((scheme, *match.groups()), set()).add(group)
 
-    def group_of(self, node: Node) -> str | None:
+    def group_for_node(self, node: Node) -> str | None:
         """Return a node's group, or None if no group or more than one matches."""
-        return self._first(_keys(node))
+        return self._first_unique_match(_node_lookup_keys(node))
 
-    def group_named(self, name: str) -> str | None:
+    def group_by_name(self, name: str) -> str | None:
         """Return the only group that has a name, or that belongs to the pool with that name."""
-        schemes = ("annotation", *(scheme for scheme, _ in _GROUP_NAMES))
-        return self._first((scheme, short_group_name(name)) for scheme in schemes)
+        schemes = ("annotation", *(scheme for scheme, _ in _GROUP_NAME_PATTERNS))
+        return self._first_unique_match((scheme, short_group_name(name)) for scheme in schemes)
 
-    def _first(self, keys: Iterable[tuple[str | None, ...]]) -> str | None:
+    def _first_unique_match(self, keys: Iterable[tuple[str | None, ...]]) -> str | None:
         for key in keys:
             if len(groups := self._groups.get(key, ())) == 1:
                 return next(iter(groups))
         return None
 
 
-def _keys(node: Node) -> Iterator[tuple[str | None, ...]]:
+def _node_lookup_keys(node: Node) -> Iterator[tuple[str | None, ...]]:
     metadata, labels, annotations = node.metadata, node.metadata.labels, node.metadata.annotations
-    yield "annotation", short_group_name(annotations.get(NODE_GROUP, ""))
+    yield "annotation", short_group_name(annotations.get(NODE_GROUP_ANNOTATION, ""))
     yield "eks", labels.get(_EKS_POOL)
     yield "eksctl", labels.get(_EKSCTL_POOL)
     yield "kops", labels.get(_KOPS_POOL)

@@ -62,7 +62,7 @@ AKS: Final = Platform(
     selector_annotation="scheduler.alpha.kubernetes.io/node-selector",
 )
 PLATFORMS: Final = {p.name: p for p in (UNDETECTED, OPENSHIFT, EKS, GKE, AKS, Platform("none"))}
-PLATFORM_OF_SCHEDULER: Final = {name: p for p in PLATFORMS.values() for name in p.schedulers}
+PLATFORM_BY_SCHEDULER: Final = {name: p for p in PLATFORMS.values() for name in p.schedulers}
 
 
 class OpenShiftSchedulerSpec(KubeObject, frozen=True):

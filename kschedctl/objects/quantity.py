@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import force_setattr
 
-from kschedctl.objects.go import INT64_MAX, INT64_MIN, clamp_int64, div, wrap_int64
+from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN, clamp_int64, truncating_div, wrap_int64
 
 FORMAT_ERROR: Final = (
     "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
@@ -29,7 +29,7 @@ class QuantityError(ValueError):
     """A string is not a valid quantity. The message matches the API server's."""
 
 
-class Family(Enum):
+class QuantityFormat(Enum):
     """The family of suffixes a quantity is printed with."""
 
     DECIMAL = "DecimalSI"
@@ -45,7 +45,7 @@ _DECIMAL_NAMES = {exponent: suffix for suffix, exponent in _DECIMAL_SUFFIXES.ite
 _BINARY_NAMES = ["", *_BINARY_SUFFIXES]
 
 _NANO = -9
-_MAX_DIGITS = 18
+_MAX_INT64_DIGITS = 18
 """The number of digits that always fit in an int64."""
 MAX_DIGITS: Final = 10_000
 """The maximum length of a quantity. The API server has no limit, but takes minutes on longer input."""
@@ -53,7 +53,7 @@ _MAX_EXPONENT = 1000
 """Larger exponents are clamped. They all overflow anyway, and computing 10^2147483647 would hang."""
 
 # Possessive quantifiers (`*+`) prevent backtracking over digits that could match either number or suffix.
-_TEXT = re.compile(r"([+-]?)([0-9]*+)(?:\.([0-9]*+))?([eEinumkKMGTP]*+[+-]?[0-9]*+)", re.ASCII)
+_QUANTITY_PATTERN = re.compile(r"([+-]?)([0-9]*+)(?:\.([0-9]*+))?([eEinumkKMGTP]*+[+-]?[0-9]*+)", re.ASCII)
 
 
 class Quantity(Struct, frozen=True, eq=False):
@@ -61,8 +61,8 @@ class Quantity(Struct, frozen=True, eq=False):
 
     mantissa: int
     exponent: int
-    family: Family = Family.DECIMAL
-    big: bool = False
+    family: QuantityFormat = QuantityFormat.DECIMAL
+    is_big_decimal: bool = False
     """Whether apimachinery stores the quantity as an arbitrary-precision decimal."""
     text: str | None = None
     """The original string, if apimachinery would print it unchanged."""
@@ -79,35 +79,35 @@ class Quantity(Struct, frozen=True, eq=False):
 
     def value(self) -> int:
         """Return the value as int64, rounded up."""
-        return self._scaled(0)
+        return self._scaled_value(0)
 
     def milli_value(self) -> int:
         """Return a thousand times the value as int64, rounded up."""
-        return self._scaled(-3)
+        return self._scaled_value(-3)
 
-    def saturated(self, exponent: int = 0) -> int:
+    def saturated_value(self, exponent: int = 0) -> int:
         """Return the value in units of 10^exponent, rounded away from zero and limited to the int64 range."""
-        return clamp_int64(_divide_away(self.nano, 10 ** (exponent - _NANO)))
+        return clamp_int64(_divide_away_from_zero(self.nano, 10 ** (exponent - _NANO)))
 
-    def _scaled(self, target: int) -> int:
+    def _scaled_value(self, target: int) -> int:
         shift = self.exponent - target
-        if self.big:
+        if self.is_big_decimal:
             return _scale_big(self.mantissa, shift)
         if shift >= 0:
             scaled = _scale_up(self.mantissa, shift)
             return wrap_int64(scaled if scaled is not None else 0)
-        return _divide_away(self.mantissa, 10**-shift)
+        return _divide_away_from_zero(self.mantissa, 10**-shift)
 
     def rounded_up_to_milli(self) -> Quantity:
         """Return the value rounded away from zero to a whole milli, as the API server stores it."""
         if self.exponent >= -3:
             return self
-        mantissa = _divide_away(self.mantissa, 10 ** (-3 - self.exponent))
-        return Quantity(mantissa, -3, self.family, self.big)
+        mantissa = _divide_away_from_zero(self.mantissa, 10 ** (-3 - self.exponent))
+        return Quantity(mantissa, -3, self.family, self.is_big_decimal)
 
     def __add__(self, other: Quantity) -> Quantity:
         family = other.family if self.is_zero else self.family
-        if not self.big and not other.big:
+        if not self.is_big_decimal and not other.is_big_decimal:
             if other.is_zero:
                 return Quantity(self.mantissa, self.exponent, family)
             if self.is_zero:
@@ -120,10 +120,10 @@ class Quantity(Struct, frozen=True, eq=False):
         exponent = min(self.exponent, other.exponent)
         mantissa = self.mantissa * 10 ** (self.exponent - exponent)
         mantissa += other.mantissa * 10 ** (other.exponent - exponent)
-        return Quantity(mantissa, exponent, family, big=True)
+        return Quantity(mantissa, exponent, family, is_big_decimal=True)
 
     def __neg__(self) -> Quantity:
-        return Quantity(-self.mantissa, self.exponent, self.family, self.big)
+        return Quantity(-self.mantissa, self.exponent, self.family, self.is_big_decimal)
 
     def __sub__(self, other: Quantity) -> Quantity:
         return self + -other
@@ -144,7 +144,7 @@ class Quantity(Struct, frozen=True, eq=False):
         return hash(self.nano)
 
     def __str__(self) -> str:
-        return self.text or _canonical(self)
+        return self.text or _canonical_string(self)
 
     def __repr__(self) -> str:
         return f"Quantity({str(self)!r})"
@@ -163,7 +163,7 @@ def _scale_up_checked(mantissa: int, digits: int) -> int | None:
     return product if INT64_MIN <= product <= INT64_MAX else None
 
 
-def _divide_away(mantissa: int, divisor: int) -> int:
+def _divide_away_from_zero(mantissa: int, divisor: int) -> int:
     """Return the quotient, rounded away from zero."""
     quotient = (abs(mantissa) + divisor - 1) // divisor
     return quotient if mantissa >= 0 else -quotient
@@ -175,7 +175,7 @@ def _scale_big(mantissa: int, shift: int) -> int:
     divisor = 10**-shift
     if INT64_MIN <= mantissa < INT64_MAX and -shift < 19:
         # The 64-bit path truncates and then adds one, which is off by one for negative numbers.
-        quotient = div(mantissa, divisor)
+        quotient = truncating_div(mantissa, divisor)
         return quotient + 1 if mantissa != quotient * divisor else quotient
     quotient, remainder = divmod(mantissa, divisor)
     return wrap_int64(quotient + 1 if remainder else quotient)
@@ -185,40 +185,42 @@ ZERO: Final = Quantity(0, 0, text="0")
 
 
 @lru_cache(maxsize=65536, typed=True)
-def parse(raw: str | int | float, most: int = MAX_DIGITS) -> Quantity:
+def parse_quantity(raw: str | int | float, max_length: int = MAX_DIGITS) -> Quantity:
     """Parse a quantity from a JSON string or number.
 
     Raises:
-        QuantityError: The value is malformed or longer than `most` characters.
+        QuantityError: The value is malformed or longer than `max_length` characters.
     """
     text = raw.strip() if isinstance(raw, str) else _number_text(raw)
-    if len(text) > most:
-        raise QuantityError(f"quantities of more than {most:,} digits are not supported")
-    found = _TEXT.fullmatch(text)
-    if not text or found is None:
+    if len(text) > max_length:
+        raise QuantityError(f"quantities of more than {max_length:,} digits are not supported")
+    match = _QUANTITY_PATTERN.fullmatch(text)
+    if not text or match is None:
         raise QuantityError(FORMAT_ERROR)
-    sign, integer, fraction, suffix = found.groups(default="")
-    base, exponent, family = _interpret(suffix)
+    sign, integer, fraction, suffix = match.groups(default="")
+    base, exponent, family = _interpret_suffix(suffix)
     digits = integer.lstrip("0") or "0"
     negative = sign == "-"
     if base == 10:
         exponent10, mantissa10 = exponent - len(fraction), digits + fraction
-        if len(mantissa10) <= _MAX_DIGITS and exponent10 >= _NANO:
+        if len(mantissa10) <= _MAX_INT64_DIGITS and exponent10 >= _NANO:
             canonical = exponent10 % 3 == 0 and not mantissa10.endswith("000") and mantissa10[0] != "0"
             magnitude = int(mantissa10)
-            return _small(magnitude, exponent10, family, negative, text if canonical else None)
+            return _int64_quantity(magnitude, exponent10, family, negative, text if canonical else None)
     elif not fraction and 15 - len(digits) - exponent * 3 // 10 - 1 >= 0:
         canonical = int(digits) % 8 != 0
-        return _small(int(digits) << exponent, 0, family, negative, text if canonical else None)
+        return _int64_quantity(int(digits) << exponent, 0, family, negative, text if canonical else None)
     if not integer and not fraction:
         raise QuantityError(NUMERIC_ERROR)
-    return _big(int(Decimal(digits + fraction)), len(fraction), base, exponent, family, negative)
+    return _big_decimal_quantity(
+        int(Decimal(digits + fraction)), len(fraction), base, exponent, family, negative
+    )
 
 
 def is_quantity(text: str) -> bool:
-    """Return whether `parse` accepts a text."""
+    """Return whether `parse_quantity` accepts a text."""
     try:
-        parse(text)
+        parse_quantity(text)
     except QuantityError:
         return False
     return True
@@ -233,49 +235,57 @@ def _number_text(number: int | float) -> str:
     return repr(number)
 
 
-def _interpret(suffix: str) -> tuple[int, int, Family]:
+def _interpret_suffix(suffix: str) -> tuple[int, int, QuantityFormat]:
     """Return the base, exponent and family of a suffix."""
     if suffix in _DECIMAL_SUFFIXES:
-        return 10, _DECIMAL_SUFFIXES[suffix], Family.DECIMAL
+        return 10, _DECIMAL_SUFFIXES[suffix], QuantityFormat.DECIMAL
     if suffix in _BINARY_SUFFIXES:
-        return 2, _BINARY_SUFFIXES[suffix], Family.BINARY
+        return 2, _BINARY_SUFFIXES[suffix], QuantityFormat.BINARY
     if suffix[0] in "eE" and re.fullmatch(r"[+-]?[0-9]{1,4000}", suffix[1:]):
         exponent = int(suffix[1:])
         if INT64_MIN <= exponent <= INT64_MAX:
-            return 10, (exponent + 2**31) % 2**32 - 2**31, Family.EXPONENT
+            return 10, (exponent + 2**31) % 2**32 - 2**31, QuantityFormat.EXPONENT
     raise QuantityError(SUFFIX_ERROR)
 
 
-def _small(magnitude: int, exponent: int, family: Family, negative: bool, text: str | None) -> Quantity:
+def _int64_quantity(
+    magnitude: int, exponent: int, family: QuantityFormat, negative: bool, text: str | None
+) -> Quantity:
     mantissa = -magnitude if negative else magnitude
     return Quantity(mantissa, min(exponent, _MAX_EXPONENT), family, text=text)
 
 
-def _big(magnitude: int, places: int, base: int, exponent: int, family: Family, negative: bool) -> Quantity:
+def _big_decimal_quantity(
+    magnitude: int, decimal_places: int, base: int, exponent: int, family: QuantityFormat, negative: bool
+) -> Quantity:
     if not magnitude:
-        return Quantity(0, 0, family, big=True)
+        return Quantity(0, 0, family, is_big_decimal=True)
     if base == 2:
         magnitude <<= exponent
         exponent = 0
-    shift = min(exponent, _MAX_EXPONENT) - places - _NANO
+    shift = min(exponent, _MAX_EXPONENT) - decimal_places - _NANO
     if shift >= 0:
         nano = magnitude * 10**shift
     elif -shift > len(str(Decimal(magnitude))) + 1:
         nano = 1
     else:
-        nano = _divide_away(magnitude, 10**-shift)
-    one = 10**9
-    if family is Family.BINARY and nano > INT64_MAX * one:
-        return Quantity(-INT64_MAX if negative else INT64_MAX, 0, family, big=True)
-    if family is Family.BINARY and nano < one:
-        family = Family.DECIMAL
-    return Quantity(-nano if negative else nano, _NANO, family, big=True)
+        nano = _divide_away_from_zero(magnitude, 10**-shift)
+    nanos_per_unit = 10**9
+    if family is QuantityFormat.BINARY and nano > INT64_MAX * nanos_per_unit:
+        return Quantity(-INT64_MAX if negative else INT64_MAX, 0, family, is_big_decimal=True)
+    if family is QuantityFormat.BINARY and nano < nanos_per_unit:
+        family = QuantityFormat.DECIMAL
+    return Quantity(-nano if negative else nano, _NANO, family, is_big_decimal=True)
 
 
-def _canonical(quantity: Quantity) -> str:
+def _canonical_string(quantity: Quantity) -> str:
     if quantity.is_zero:
         return "0"
-    if quantity.family is Family.BINARY and abs(quantity.nano) >= 1024 * 10**9 and quantity.nano % 10**9 == 0:
+    if (
+        quantity.family is QuantityFormat.BINARY
+        and abs(quantity.nano) >= 1024 * 10**9
+        and quantity.nano % 10**9 == 0
+    ):
         return _canonical_binary(quantity.nano // 10**9)
     mantissa, exponent = quantity.mantissa, quantity.exponent
     while mantissa % 10 == 0:
@@ -283,9 +293,9 @@ def _canonical(quantity: Quantity) -> str:
         exponent += 1
     mantissa *= 10 ** (exponent % 3)
     exponent -= exponent % 3
-    if quantity.family is Family.EXPONENT or exponent not in _DECIMAL_NAMES:
-        return f"{_written(mantissa)}e{exponent}" if exponent else _written(mantissa)
-    return f"{_written(mantissa)}{_DECIMAL_NAMES[exponent]}"
+    if quantity.family is QuantityFormat.EXPONENT or exponent not in _DECIMAL_NAMES:
+        return f"{_format_integer(mantissa)}e{exponent}" if exponent else _format_integer(mantissa)
+    return f"{_format_integer(mantissa)}{_DECIMAL_NAMES[exponent]}"
 
 
 def _canonical_binary(value: int) -> str:
@@ -293,9 +303,9 @@ def _canonical_binary(value: int) -> str:
     while value % 1024 == 0 and power < len(_BINARY_NAMES) - 1:
         value //= 1024
         power += 1
-    return f"{_written(value)}{_BINARY_NAMES[power]}"
+    return f"{_format_integer(value)}{_BINARY_NAMES[power]}"
 
 
-def _written(number: int) -> str:
+def _format_integer(number: int) -> str:
     """Format an integer of any length. `str` rejects more than 4,300 digits."""
     return f"{Decimal(number):f}"

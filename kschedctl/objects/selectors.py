@@ -10,16 +10,16 @@ from msgspec import Struct
 
 from kschedctl.objects.constraints import PreferredSchedulingTerm
 from kschedctl.objects.field_errors import invalid_value, unsupported_value
-from kschedctl.objects.go import parse_int, quote
+from kschedctl.objects.go_semantics import parse_int, quote
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
-from kschedctl.objects.names import label_key_problems, label_value_problems
+from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 
 NODE_NAME_FIELD: Final = "metadata.name"
 
 _LABEL_OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist")
-COMPARISONS = ("Gt", "Lt")
+COMPARISON_OPERATORS = ("Gt", "Lt")
 """The operators of node selectors that compare integers."""
-_NODE_OPERATORS = (*_LABEL_OPERATORS, *COMPARISONS)
+_NODE_OPERATORS = (*_LABEL_OPERATORS, *COMPARISON_OPERATORS)
 _FIELD_OPERATORS = ("In", "NotIn")
 
 
@@ -31,11 +31,11 @@ class SelectorError(ValueError):
     """
 
     def __init__(self, problems: Sequence[str]) -> None:
-        super().__init__(aggregate(problems))
+        super().__init__(aggregate_errors(problems))
         self.problems = tuple(problems)
 
 
-def aggregate(problems: Iterable[str]) -> str:
+def aggregate_errors(problems: Iterable[str]) -> str:
     """Join error messages like apimachinery's `Aggregate`: deduplicated, in brackets if there are several."""
     unique = list(dict.fromkeys(problems))
     return unique[0] if len(unique) == 1 else f"[{', '.join(unique)}]"
@@ -67,25 +67,25 @@ class Requirement(Struct, frozen=True):
 
 
 class Selector(Struct, frozen=True, cache_hash=True):
-    """ANDed label requirements. An empty selector matches everything, unless `nothing` is set."""
+    """ANDed label requirements. An empty selector matches everything, unless `matches_nothing` is set."""
 
     requirements: tuple[Requirement, ...] = ()
-    nothing: bool = False
+    matches_nothing: bool = False
 
     @property
-    def everything(self) -> bool:
+    def matches_everything(self) -> bool:
         """Whether this is the empty selector `{}`, which matches everything."""
-        return not self.nothing and not self.requirements
+        return not self.matches_nothing and not self.requirements
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Return whether an object with these labels is selected."""
         for requirement in self.requirements:
             if not requirement.accepts(labels.get(requirement.key)):
                 return False
-        return not self.nothing
+        return not self.matches_nothing
 
 
-NOTHING: Final = Selector(nothing=True)
+NOTHING: Final = Selector(matches_nothing=True)
 EVERYTHING: Final = Selector()
 
 
@@ -112,11 +112,13 @@ def parse_label_selector(selector: LabelSelector | None) -> Selector:
         return NOTHING
     requirements = []
     for key, value in sorted(selector.match_labels.items()):
-        requirements.append(_equality(key, value))
+        requirements.append(_equality_requirement(key, value))
     for expression in selector.match_expressions:
         if expression.operator not in _LABEL_OPERATORS:
             raise SelectorError([f"{quote(expression.operator)} is not a valid label selector operator"])
-        requirements.append(_checked(Requirement(expression.key, expression.operator, expression.values), ""))
+        requirements.append(
+            _validated(Requirement(expression.key, expression.operator, expression.values), "")
+        )
     return Selector(tuple(requirements))
 
 
@@ -127,8 +129,8 @@ def parse_node_selector_term(term: NodeSelectorTerm, path: str = "") -> NodeTerm
         SelectorError: Lists every invalid requirement.
     """
     problems: list[str] = []
-    expressions = _parse_expressions(term.match_expressions, _join(path, "matchExpressions"), problems)
-    fields = _parse_fields(term.match_fields, _join(path, "matchFields"), problems)
+    expressions = _parse_expressions(term.match_expressions, _child_path(path, "matchExpressions"), problems)
+    fields = _parse_fields(term.match_fields, _child_path(path, "matchFields"), problems)
     if problems:
         raise SelectorError(problems)
     return NodeTerm(expressions, fields)
@@ -142,7 +144,7 @@ def parse_node_selector(selector: NodeSelector, path: str = "") -> tuple[NodeTer
     """
     terms: list[NodeTerm] = []
     problems: list[str] = []
-    base = _join(path, "nodeSelectorTerms")
+    base = _child_path(path, "nodeSelectorTerms")
     for i, term in enumerate(selector.node_selector_terms):
         _parse_into(terms, problems, term, f"{base}[{i}]")
     if problems:
@@ -178,15 +180,15 @@ def parse_preferred_terms(
     return tuple(weighted)
 
 
-def _join(path: str, child: str) -> str:
+def _child_path(path: str, child: str) -> str:
     return f"{path}.{child}" if path else child
 
 
-def _invalid(path: str, value: object, detail: str) -> str:
+def _invalid_error(path: str, value: object, detail: str) -> str:
     return f"{path}: {invalid_value(value, detail)}"
 
 
-def _unsupported(path: str, value: str, supported: Sequence[str]) -> str:
+def _unsupported_error(path: str, value: str, supported: Sequence[str]) -> str:
     return f"{path}: {unsupported_value(value, supported)}"
 
 
@@ -205,12 +207,14 @@ def _parse_expressions(
 ) -> tuple[Requirement, ...]:
     parsed = []
     for i, expression in enumerate(expressions):
-        at = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         if expression.operator not in _NODE_OPERATORS:
-            problems.append(_unsupported(_join(at, "operator"), expression.operator, _NODE_OPERATORS))
+            problems.append(
+                _unsupported_error(_child_path(item_path, "operator"), expression.operator, _NODE_OPERATORS)
+            )
             continue
         requirement = Requirement(expression.key, expression.operator, expression.values)
-        problems += _requirement_problems(requirement, at)
+        problems += _requirement_problems(requirement, item_path)
         parsed.append(requirement)
     return tuple(parsed)
 
@@ -220,11 +224,15 @@ def _parse_fields(
 ) -> tuple[Requirement, ...]:
     parsed = []
     for i, field in enumerate(fields):
-        at = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         if field.operator not in _FIELD_OPERATORS:
-            problems.append(_unsupported(_join(at, "operator"), field.operator, _FIELD_OPERATORS))
+            problems.append(
+                _unsupported_error(_child_path(item_path, "operator"), field.operator, _FIELD_OPERATORS)
+            )
         elif len(field.values) != 1:
-            problems.append(_invalid(_join(at, "values"), field.values, "must have one element"))
+            problems.append(
+                _invalid_error(_child_path(item_path, "values"), field.values, "must have one element")
+            )
         parsed.append(Requirement(field.key, field.operator, field.values))
     return tuple(parsed)
 
@@ -234,22 +242,22 @@ def _requirement_problems(requirement: Requirement, path: str) -> list[str]:
     values, operator = requirement.values, requirement.operator
     problems = []
     if key_problems := label_key_problems(requirement.key):
-        problems.append(_invalid(_join(path, "key"), requirement.key, "; ".join(key_problems)))
-    values_path = _join(path, "values")
+        problems.append(_invalid_error(_child_path(path, "key"), requirement.key, "; ".join(key_problems)))
+    values_path = _child_path(path, "values")
     if operator in ("In", "NotIn") and not values:
         problems.append(
-            _invalid(values_path, values, "for 'in', 'notin' operators, values set can't be empty")
+            _invalid_error(values_path, values, "for 'in', 'notin' operators, values set can't be empty")
         )
     elif operator in ("Exists", "DoesNotExist") and values:
         problems.append(
-            _invalid(values_path, values, "values set must be empty for exists and does not exist")
+            _invalid_error(values_path, values, "values set must be empty for exists and does not exist")
         )
-    elif operator in COMPARISONS:
+    elif operator in COMPARISON_OPERATORS:
         problems += _integer_problems(values, values_path)
     for i, value in enumerate(values):
         if value_problems := label_value_problems(value):
-            at = f"{values_path}[{i}][{requirement.key}]"
-            problems.append(_invalid(at, value, "; ".join(value_problems)))
+            item_path = f"{values_path}[{i}][{requirement.key}]"
+            problems.append(_invalid_error(item_path, value, "; ".join(value_problems)))
     return problems
 
 
@@ -257,20 +265,20 @@ def _integer_problems(values: Sequence[str], path: str) -> list[str]:
     problems = []
     if len(values) != 1:
         detail = "for 'Gt', 'Lt' operators, exactly one value is required"
-        problems.append(_invalid(path, tuple(values), detail))
+        problems.append(_invalid_error(path, tuple(values), detail))
     for i, value in enumerate(values):
         if parse_int(value) is None:
             detail = "for 'Gt', 'Lt' operators, the value must be an integer"
-            problems.append(_invalid(f"{path}[{i}]", value, detail))
+            problems.append(_invalid_error(f"{path}[{i}]", value, detail))
     return problems
 
 
 @lru_cache(maxsize=2**14)
-def _equality(key: str, value: str) -> Requirement:
-    return _checked(Requirement(key, "In", (value,)), "")
+def _equality_requirement(key: str, value: str) -> Requirement:
+    return _validated(Requirement(key, "In", (value,)), "")
 
 
-def _checked(requirement: Requirement, path: str) -> Requirement:
+def _validated(requirement: Requirement, path: str) -> Requirement:
     if problems := _requirement_problems(requirement, path):
         raise SelectorError(problems)
     return requirement

@@ -19,17 +19,17 @@ from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.quantity import QuantityError, parse
+from kschedctl.objects.quantity import QuantityError, parse_quantity
 
 _T = TypeVar("_T", bound=TopLevel)
 
-ROLLED_KINDS: Final = (Deployment, StatefulSet, DaemonSet)
-UNKNOWN: Final = "unknown"
+ROLLOUT_KINDS: Final = (Deployment, StatefulSet, DaemonSet)
+UNKNOWN_DIGEST: Final = "unknown"
 """Marks a template outside a snapshot whose ignored fields were dropped without a digest."""
 _CONTAINER_LISTS: Final = ("containers", "initContainers")
 # Typed fields are compared directly. Those that are only partly typed stay in the digest.
-_TYPED_POD: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volumes"} | {"serviceAccount"}
-_TYPED_CONTAINER: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
+_TYPED_POD_FIELDS: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volumes"} | {"serviceAccount"}
+_TYPED_CONTAINER_FIELDS: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
 _RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """`kubectl rollout restart` sets this annotation, and applying a manifest keeps it."""
 _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
@@ -54,8 +54,8 @@ _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     ),
 }
 """Values that mean the same as an absent field, because the API server fills them in or omits them."""
-_QUANTITIES: Final = frozenset({"divisor", "sizeLimit", "quantity"})
-_SPECIAL: Final = _DEFAULTS.keys() | _QUANTITIES
+_QUANTITY_FIELDS: Final = frozenset({"divisor", "sizeLimit", "quantity"})
+_NORMALIZED_FIELDS: Final = _DEFAULTS.keys() | _QUANTITY_FIELDS
 _encode: Final = json.JSONEncoder(sort_keys=True, default=str, check_circular=False).encode
 _RESOURCE_LISTS: Final = frozenset({"requests", "limits", "overhead"})
 
@@ -70,19 +70,19 @@ class _Workload(msgspec.Struct):
 
 def with_digest(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
     """Return a workload with the digest of the template in its source data, and any other object unchanged."""
-    if not isinstance(obj, ROLLED_KINDS) or obj.spec.template.kschedctl_digest:
+    if not isinstance(obj, ROLLOUT_KINDS) or obj.spec.template.kschedctl_digest:
         return obj
     try:
         if source is None or isinstance(source, Mapping):
-            digest = UNKNOWN if source is None else digest_of(source["spec"]["template"])
+            digest = UNKNOWN_DIGEST if source is None else compute_digest(source["spec"]["template"])
         else:
-            digest = digest_of(msgspec.json.decode(source, type=_Workload).spec.template)
+            digest = compute_digest(msgspec.json.decode(source, type=_Workload).spec.template)
     except (KeyError, TypeError, ValueError, RecursionError):
         return obj
     return replace(obj, spec=replace(obj.spec, template=replace(obj.spec.template, kschedctl_digest=digest)))
 
 
-def digest_of(template: Mapping[str, Any]) -> str:
+def compute_digest(template: Mapping[str, Any]) -> str:
     """Return the digest of a template. It is short, so that it reveals little about env values."""
     from hashlib import sha256  # loads OpenSSL
 
@@ -92,25 +92,30 @@ def digest_of(template: Mapping[str, Any]) -> str:
 def ignored_fields(template: Mapping[str, Any]) -> object:
     """Return the fields of a template that the digest covers, without default values."""
     spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
-    fields = {name: value for name, value in spec.items() if name not in _TYPED_POD}
+    fields = {name: value for name, value in spec.items() if name not in _TYPED_POD_FIELDS}
     fields["serviceAccountName"] = spec.get("serviceAccountName") or spec.get("serviceAccount")
     fields["annotations"] = {k: v for k, v in (metadata.get("annotations") or {}).items() if k != _RESTARTED}
     for name in _CONTAINER_LISTS:
         fields[name] = {
-            index: _container(container or {}) for index, container in enumerate(spec.get(name) or ())
+            index: _ignored_container_fields(container or {})
+            for index, container in enumerate(spec.get(name) or ())
         }
     return _normalized(fields)
 
 
-def canonical(spec: PodSpec) -> object:
+def canonical_spec(spec: PodSpec) -> object:
     """Return the typed fields of a spec in a form that ignores spelling, such as `1000m` for `1`."""
     # Empty values are significant in selectors, so those fields are compared as they are.
-    exact = (spec.node_selector or None, spec.affinity or Affinity(), spec.topology_spread_constraints)
-    return exact, _normalized(msgspec.to_builtins(spec))
+    verbatim_fields = (
+        spec.node_selector or None,
+        spec.affinity or Affinity(),
+        spec.topology_spread_constraints,
+    )
+    return verbatim_fields, _normalized(msgspec.to_builtins(spec))
 
 
-def _container(container: Mapping[str, Any]) -> dict[str, Any]:
-    fields = {name: value for name, value in container.items() if name not in _TYPED_CONTAINER}
+def _ignored_container_fields(container: Mapping[str, Any]) -> dict[str, Any]:
+    fields = {name: value for name, value in container.items() if name not in _TYPED_CONTAINER_FIELDS}
     name, _, digest = (container.get("image") or "").rpartition("/")[2].partition("@")
     tag = name.partition(":")[2] or ("" if digest else "latest")
     if fields.get("imagePullPolicy") == ("Always" if tag == "latest" else "IfNotPresent"):
@@ -125,16 +130,16 @@ def _normalized(value: object, name: object = "") -> object:
             fields: dict[str, object] = {}
             has_quantities = name in _RESOURCE_LISTS
             for key, item in value.items():
-                if item.__class__ is str and item and not has_quantities and key not in _SPECIAL:
+                if item.__class__ is str and item and not has_quantities and key not in _NORMALIZED_FIELDS:
                     fields[str(key)] = item
-                elif (kept := _normalized(item, "quantity" if has_quantities else key)) is not None:
-                    fields[str(key)] = kept
+                elif (normalized := _normalized(item, "quantity" if has_quantities else key)) is not None:
+                    fields[str(key)] = normalized
             return fields or None
         if isinstance(value, (list, tuple)):
             return [_normalized(item) for item in value] or None
     if value == "" or (name in _DEFAULTS and value in _DEFAULTS[name]):
         return None
-    if name in _QUANTITIES and value is not None:
+    if name in _QUANTITY_FIELDS and value is not None:
         with suppress(QuantityError):
-            return parse(str(value)).nano
+            return parse_quantity(str(value)).nano
     return value

@@ -8,91 +8,97 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
-_BINARY: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
-_IN_BYTES: Final = frozenset(("memory", "ephemeral-storage", "storage"))
-_ABSURD: Final = 10**30
+_BINARY_SUFFIXES: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
+_BYTE_RESOURCES: Final = frozenset(("memory", "ephemeral-storage", "storage"))
+_SCIENTIFIC_THRESHOLD: Final = 10**30
 """Larger amounts use scientific notation. Their digits are unreadable, and a float overflows at 10**308."""
-STORAGE_OF_CLASS: Final = "storage of class "
+CLASS_STORAGE_PREFIX: Final = "storage of class "
 """The pseudo-resource prefix for a StorageClass's provisioning capacity. The class name follows it."""
-ATTACHMENTS_OF: Final = "attachments of "
+ATTACHMENTS_PREFIX: Final = "attachments of "
 """The pseudo-resource prefix for a CSI driver's volume attachments."""
-_BYTES_OF: Final = ("hugepages-", STORAGE_OF_CLASS)
+_BYTE_RESOURCE_PREFIXES: Final = ("hugepages-", CLASS_STORAGE_PREFIX)
 
 
-def amount_text(resource: str, amount: int) -> str:
+def format_resource_amount(resource: str, amount: int) -> str:
     """Format an amount given in scheduler units (millicores for cpu, whole units otherwise)."""
-    return _text(resource, amount, 0)
+    return _format_in_unit(resource, amount, 0)
 
 
-def amount_texts(resource: str, amounts: Iterable[int]) -> list[str]:
+def format_distinct_amounts(resource: str, amounts: Iterable[int]) -> list[str]:
     """Format amounts that appear together, so that different amounts never look equal.
 
     Amounts that would round to the same text use smaller units, down to bytes: `7168Mi` and `7167Mi` instead
     of `7Gi` twice. Equal amounts always get equal text.
     """
     ordered = list(amounts)
-    usual = [_text(resource, amount, 0) for amount in ordered]
-    if len(set(usual)) == len(set(ordered)):
-        return usual
-    finer = dict.fromkeys(ordered, 0)
+    default_texts = [_format_in_unit(resource, amount, 0) for amount in ordered]
+    if len(set(default_texts)) == len(set(ordered)):
+        return default_texts
+    extra_precision = dict.fromkeys(ordered, 0)
     while True:
-        texts = {amount: _text(resource, amount, steps) for amount, steps in finer.items()}
+        texts = {
+            amount: _format_in_unit(resource, amount, steps) for amount, steps in extra_precision.items()
+        }
         count = Counter(texts.values())
-        equal = [amount for amount, text in texts.items() if count[text] > 1]
-        if not equal:
+        colliding = [amount for amount, text in texts.items() if count[text] > 1]
+        if not colliding:
             return [texts[amount] for amount in ordered]
-        for amount in equal:
-            finer[amount] += 1
+        for amount in colliding:
+            extra_precision[amount] += 1
 
 
-def subtraction_texts(resource: str, larger: int, smaller: int) -> list[str]:
+def format_subtraction(resource: str, larger: int, smaller: int) -> list[str]:
     """Format two amounts so that their difference adds up: `2312Mi` and `2048Mi`, not `2.3Gi` and `2Gi`."""
-    amounts, unit = (larger, smaller), _usual_step(larger - smaller)
-    if all(amount * 10 % 1024 ** _usual_step(amount) == 0 for amount in amounts):  # nothing is rounded
-        return amount_texts(resource, amounts)
-    return [_text(resource, amount, max(0, _usual_step(amount) - unit)) for amount in amounts]
+    amounts, unit = (larger, smaller), _default_unit_index(larger - smaller)
+    if all(
+        amount * 10 % 1024 ** _default_unit_index(amount) == 0 for amount in amounts
+    ):  # nothing is rounded
+        return format_distinct_amounts(resource, amounts)
+    return [
+        _format_in_unit(resource, amount, max(0, _default_unit_index(amount) - unit)) for amount in amounts
+    ]
 
 
 def amount_phrase(resource: str, amount: int, *, more: bool = False) -> str:
     """Name an amount and its resource: `2 cpu`, `7Gi more memory`, `1 byte of memory`."""
-    gap = " more " if more else " "
-    if amount == 1 and resource.startswith(ATTACHMENTS_OF):
-        return f"1{gap}attachment of {resource.removeprefix(ATTACHMENTS_OF)}"
-    if 0 < amount < 1024 and (resource in _IN_BYTES or resource.startswith(_BYTES_OF)):
-        return f"{amount}{gap}{'byte' if amount == 1 else 'bytes'} of {resource}"
-    return f"{amount_text(resource, amount)}{gap}{resource}"
+    separator = " more " if more else " "
+    if amount == 1 and resource.startswith(ATTACHMENTS_PREFIX):
+        return f"1{separator}attachment of {resource.removeprefix(ATTACHMENTS_PREFIX)}"
+    if 0 < amount < 1024 and (resource in _BYTE_RESOURCES or resource.startswith(_BYTE_RESOURCE_PREFIXES)):
+        return f"{amount}{separator}{'byte' if amount == 1 else 'bytes'} of {resource}"
+    return f"{format_resource_amount(resource, amount)}{separator}{resource}"
 
 
 @lru_cache(maxsize=2**16)  # large reports repeat a few amounts many times
-def _text(resource: str, amount: int, finer: int) -> str:
-    """Format an amount in the unit `finer` steps below the usual one."""
-    if abs(amount) >= _ABSURD:
-        return f"{Decimal(amount):f}" if finer else f"{Decimal(amount):.1e}"
+def _format_in_unit(resource: str, amount: int, extra_precision: int) -> str:
+    """Format an amount in the unit `extra_precision` steps below the usual one."""
+    if abs(amount) >= _SCIENTIFIC_THRESHOLD:
+        return f"{Decimal(amount):f}" if extra_precision else f"{Decimal(amount):.1e}"
     if resource == "cpu":
-        return _milli_text(amount)
-    if resource in _IN_BYTES or resource.startswith(_BYTES_OF):
-        return _bytes_text(amount, finer)
+        return _format_milli(amount)
+    if resource in _BYTE_RESOURCES or resource.startswith(_BYTE_RESOURCE_PREFIXES):
+        return _format_bytes(amount, extra_precision)
     return str(amount)
 
 
-def _milli_text(amount: int) -> str:
+def _format_milli(amount: int) -> str:
     whole, rest = divmod(abs(amount), 1000)
     return f"{_sign(amount)}{whole}{f'.{rest:03}'.rstrip('0').rstrip('.')}"
 
 
-def _bytes_text(amount: int, finer: int) -> str:
+def _format_bytes(amount: int, extra_precision: int) -> str:
     """Format bytes with a binary suffix and at most one decimal: `512Mi`, `3.5Gi`."""
-    step = max(0, _usual_step(abs(amount)) - finer)
+    step = max(0, _default_unit_index(abs(amount)) - extra_precision)
     if not step:
         unit = "" if not amount else " byte" if abs(amount) == 1 else " bytes"
         return f"{amount}{unit}"
-    return f"{_sign(amount)}{f'{abs(amount) / 1024**step:.1f}'.removesuffix('.0')}{_BINARY[step]}"
+    return f"{_sign(amount)}{f'{abs(amount) / 1024**step:.1f}'.removesuffix('.0')}{_BINARY_SUFFIXES[step]}"
 
 
-def _usual_step(size: int) -> int:
+def _default_unit_index(size: int) -> int:
     """Return the unit in which the number is at least 1, as rounded, and below 1024."""
     step = 0
-    while step < len(_BINARY) - 1 and round(size / 1024**step, 1) >= 1024:
+    while step < len(_BINARY_SUFFIXES) - 1 and round(size / 1024**step, 1) >= 1024:
         step += 1
     return step
 

@@ -22,7 +22,7 @@ R = TypeVar("R")
 
 _LIBRARIES: Final = {"loky": ("joblib",), "dask": ("dask", "distributed"), "ray": ("ray",)}
 _MAX_IN_FLIGHT: Final = 1024
-_PAYS: Final = 1.0
+_SERIAL_SECONDS_BEFORE_POOL: Final = 1.0
 """Seconds of serial work after which starting worker processes pays off."""
 
 
@@ -66,14 +66,14 @@ class Workers(Struct, frozen=True):
         return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
-ALONE: Final = Workers()
+IN_PROCESS: Final = Workers()
 
 
-def each(
+def parallel_map(
     work: Callable[[S, T], R],
     shared: S,
     items: Sequence[T],
-    workers: Workers = ALONE,
+    workers: Workers = IN_PROCESS,
     *,
     by_value: Sequence[ModuleType] = (),
 ) -> Iterator[R]:
@@ -90,41 +90,41 @@ def each(
         UsageError: A required library is not installed.
         WorkerError: A worker process exited, or the cluster is unreachable.
     """
-    left = list(items)
+    remaining = list(items)
     if workers.is_this_process:
-        yield from (work(shared, item) for item in left)
+        yield from (work(shared, item) for item in remaining)
         return
     if workers.jobs is None and workers.backend is Backend.LOKY:
-        several = workers.count > 1 and find_spec("joblib") is not None
-        until = monotonic() + _PAYS
-        while left and not (several and monotonic() > until):
-            yield work(shared, left.pop(0))
-    if left:
-        yield from _in_processes(work, shared, left, workers, by_value)
+        can_parallelize = workers.count > 1 and find_spec("joblib") is not None
+        deadline = monotonic() + _SERIAL_SECONDS_BEFORE_POOL
+        while remaining and not (can_parallelize and monotonic() > deadline):
+            yield work(shared, remaining.pop(0))
+    if remaining:
+        yield from _map_in_workers(work, shared, remaining, workers, by_value)
 
 
-def _in_processes(
+def _map_in_workers(
     work: Callable[[S, T], R], shared: S, items: Sequence[T], workers: Workers, by_value: Sequence[ModuleType]
 ) -> Iterator[R]:
-    _require(workers.backend)
+    _require_libraries(workers.backend)
     job = PickledJob(work, shared, by_value)
     max_in_flight = workers.jobs if workers.address and workers.jobs else _MAX_IN_FLIGHT
     match workers.backend:
         case Backend.LOKY:
-            from kschedctl.parallel.on_loky import run_on_loky
+            from kschedctl.parallel.loky_backend import run_on_loky
 
             return run_on_loky(job, items, workers.count, workers.folder)
         case Backend.DASK:
-            from kschedctl.parallel.on_dask import run_on_dask
+            from kschedctl.parallel.dask_backend import run_on_dask
 
             return run_on_dask(job, items, workers.address, workers.count, max_in_flight)
         case Backend.RAY:
-            from kschedctl.parallel.on_ray import run_on_ray
+            from kschedctl.parallel.ray_backend import run_on_ray
 
             return run_on_ray(job, items, workers.address, workers.count, max_in_flight)
 
 
-def _require(backend: Backend) -> None:
+def _require_libraries(backend: Backend) -> None:
     """Raise UsageError if one of a backend's libraries is not installed."""
     for library in (*_LIBRARIES[backend], "cloudpickle"):
         if find_spec(library) is None:

@@ -27,7 +27,7 @@ class WorkerError(KschedError):
     code = "workers"
 
 
-def worker_exited() -> WorkerError:
+def worker_exited_error() -> WorkerError:
     """Return the error for an item whose worker died, on a cluster after all retries."""
     return WorkerError(
         "a worker process exited unexpectedly", hint="It may have run out of memory. Try a lower --jobs."

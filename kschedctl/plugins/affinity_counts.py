@@ -10,98 +10,105 @@ from msgspec import Struct, field
 
 from kschedctl.cluster.affinity_terms import AffinityTerms
 from kschedctl.cluster.class_weights import ClassWeights
-from kschedctl.cluster.counts import PodCount
-from kschedctl.cluster.domains import spread_over
-from kschedctl.cluster.labels import LabelColumn
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_labels import LabelColumn
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_counts import PodCount
 from kschedctl.cluster.state import ClusterState
+from kschedctl.cluster.topology_domains import domain_values_by_node
 from kschedctl.framework.verdicts import Mask
-from kschedctl.plugins.existing_terms import TermsTowards
+from kschedctl.plugins.existing_affinity_terms import MatchingExistingTerms
 
 Ints = npt.NDArray[np.int64]
 
-PLUGIN: Final = "InterPodAffinity"
+PLUGIN_NAME: Final = "InterPodAffinity"
 REASON_AFFINITY: Final = "node(s) didn't match pod affinity rules"
 REASON_ANTI_AFFINITY: Final = "node(s) didn't match pod anti-affinity rules"
-REASON_EXISTING: Final = "node(s) didn't satisfy existing pods anti-affinity rules"
+REASON_EXISTING_ANTI_AFFINITY: Final = "node(s) didn't satisfy existing pods anti-affinity rules"
 
 
 class TermCounter(Struct, frozen=True):
     """The number of matches for a term in each topology domain.
 
     Attributes:
-        key: The topology key.
+        topology_key: The topology key.
         column: That label's column.
         weights: The weight of one pod of each class.
         counts: int64 (D,), the sum for each domain.
-        met: bool (N,), nodes whose domain has at least one match. None unless requested.
+        in_matching_domain: bool (N,), nodes whose domain has at least one match. None unless requested.
     """
 
-    key: str
+    topology_key: str
     column: LabelColumn
     weights: ClassWeights
     counts: Ints
-    met: Mask | None = None
-    _examples: dict[int, int] = field(default_factory=dict)
+    in_matching_domain: Mask | None = None
+    _example_pod_by_domain: dict[int, int] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, key: str, count: PodCount, cluster: ClusterState, *, met: bool = False) -> TermCounter:
-        """Sum a per-node count over a key's domains. With `met`, also compute the `met` mask."""
+    def from_pod_count(
+        cls, key: str, count: PodCount, cluster: ClusterState, *, with_match_mask: bool = False
+    ) -> TermCounter:
+        """Sum a per-node count over a key's domains.
+
+        With `with_match_mask`, also compute the `with_match_mask` mask.
+        """
         column = cluster.nodes.column(key)
         counts = count.by_domain(column)
-        return cls(key, column, count.weights, counts, count.met(column) if met else None)
+        return cls(key, column, count.weights, counts, count.met(column) if with_match_mask else None)
 
-    def on(self, rows: Rows, delta: Ints | None) -> Ints:
+    def counts_by_row(self, rows: Rows, delta: Ints | None) -> Ints:
         """Return each row's domain count (0 without the label) plus its hypothetical `delta`, int64 (R,)."""
-        found = rows.column(spread_over(self.column, self.counts))
-        return found if delta is None else found + delta
+        row_counts = rows.column(domain_values_by_node(self.column, self.counts))
+        return row_counts if delta is None else row_counts + delta
 
-    def is_met(self, rows: Rows, delta: Ints | None) -> Mask:
+    def has_match(self, rows: Rows, delta: Ints | None) -> Mask:
         """Return the rows whose domain has a match after applying `delta`, bool (R,)."""
-        if delta is None and self.met is not None:
-            return rows.column(self.met)
-        return self.labelled(rows) & (self.on(rows, delta) > 0)
+        if delta is None and self.in_matching_domain is not None:
+            return rows.column(self.in_matching_domain)
+        return self.has_topology_key(rows) & (self.counts_by_row(rows, delta) > 0)
 
-    def labelled(self, rows: Rows) -> Mask:
+    def has_topology_key(self, rows: Rows) -> Mask:
         """Return the rows that have the key, bool (R,)."""
         return np.asarray(rows.column(self.column.codes) >= 0)
 
-    def example(self, code: int, cluster: ClusterState) -> int | None:
+    def example_pod(self, domain: int, cluster: ClusterState) -> int | None:
         """Return the first matching pod in a domain, for reports. The first call indexes all domains."""
-        if not self._examples:
+        if not self._example_pod_by_domain:
             table = cluster.pods
-            there = np.flatnonzero((table.node >= 0) & (self.weights.dense() != 0)[table.pod_class])[::-1]
-            codes = self.column.codes[table.node[there]]
-            self._examples.update(zip(codes.tolist(), there.tolist(), strict=True))
-        return self._examples.get(code)
+            matching_pods = np.flatnonzero(
+                (table.node >= 0) & (self.weights.to_dense() != 0)[table.pod_class]
+            )[::-1]
+            codes = self.column.codes[table.node[matching_pods]]
+            self._example_pod_by_domain.update(zip(codes.tolist(), matching_pods.tolist(), strict=True))
+        return self._example_pod_by_domain.get(domain)
 
 
-class FilterState(Struct, frozen=True):
+class AffinityFilterState(Struct, frozen=True):
     """The InterPodAffinity filter state, with one counter per term.
 
     Attributes:
         affinity: One per required affinity term of the incoming pod, counting pods that match all those
             terms.
-        anti: One per required anti-affinity term of the incoming pod.
-        existing: One per topology key of existing pods' anti-affinity terms that match the incoming pod.
+        anti_affinity: One per required anti-affinity term of the incoming pod.
+        existing_anti_affinity: One per topology key of existing pods' anti-affinity terms that match the incoming pod.
         self_match: Whether the incoming pod matches all its own required terms.
         terms: The incoming pod's terms.
-        towards: The existing pods' terms that match the incoming pod.
+        existing_terms: The existing pods' terms that match the incoming pod.
         keeps_namespace_selector: Whether a namespace selector is also matched against unknown namespaces.
     """
 
     affinity: tuple[TermCounter, ...]
-    anti: tuple[TermCounter, ...]
-    existing: tuple[TermCounter, ...]
+    anti_affinity: tuple[TermCounter, ...]
+    existing_anti_affinity: tuple[TermCounter, ...]
     self_match: bool
     terms: AffinityTerms
-    towards: TermsTowards
+    existing_terms: MatchingExistingTerms
     keeps_namespace_selector: bool
 
     @property
     def counters(self) -> tuple[TermCounter, ...]:
         """All counters, in the column order of `AffinityRowCounts`."""
-        return (*self.affinity, *self.anti, *self.existing)
+        return (*self.affinity, *self.anti_affinity, *self.existing_anti_affinity)
 
 
 class AffinityRowCounts(Struct, frozen=True):
@@ -109,6 +116,6 @@ class AffinityRowCounts(Struct, frozen=True):
 
     deltas: Ints
 
-    def take(self, at: Ints) -> AffinityRowCounts:
+    def take(self, positions: Ints) -> AffinityRowCounts:
         """Return an independent copy for some rows."""
-        return AffinityRowCounts(self.deltas[at])
+        return AffinityRowCounts(self.deltas[positions])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.framework.configuration.args import DefaultPreemptionArgs
+from kschedctl.framework.configuration.plugin_args import DefaultPreemptionArgs
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin
 from kschedctl.framework.plugin_spec import PluginSpec, Reads

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.object_store import ObjectStore
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Service
 from kschedctl.objects.meta import LabelSelector, ObjectMeta
@@ -24,35 +24,40 @@ class _ServiceSelectors:
 def default_selector(pod: PodRecord, cluster: ClusterState) -> Selector:
     """Build the default constraints' selector from the pod's Services and controller (`DefaultSelector`)."""
     services = cluster.extension(_ServiceSelectors, lambda state: _ServiceSelectors(state.objects))
-    return _selector(pod.pod.metadata, cluster.objects, services)
+    return _build_selector(pod.pod.metadata, cluster.objects, services)
 
 
-def owners_selector(pod: ObjectMeta, objects: ObjectStore) -> Selector:
+def default_selector_from_metadata(pod: ObjectMeta, objects: ObjectStore) -> Selector:
     """Like `default_selector`, for a pod that is not in the scheduler's cache."""
-    return _selector(pod, objects, _ServiceSelectors(objects))
+    return _build_selector(pod, objects, _ServiceSelectors(objects))
 
 
-def _selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSelectors) -> Selector:
+def _build_selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSelectors) -> Selector:
     labels, namespace = pod.labels, pod.namespace or "default"
-    pairs: dict[str, str] = {}
+    match_labels: dict[str, str] = {}
     for label in labels.items():
         for selector in services.by_label.get((namespace, label), ()):
             if selector.items() <= labels.items():
-                pairs |= selector
-    extra: tuple[Requirement, ...] = ()
+                match_labels |= selector
+    owner_requirements: tuple[Requirement, ...] = ()
     if (owner := pod.controller) is not None:
         match owner.api_version, owner.kind:
             case "v1", "ReplicationController":
                 controller = objects.find(ReplicationController, owner.name, namespace)
                 if controller is not None:  # the selector defaults to the pod template's labels
-                    pairs |= controller.spec.selector or controller.spec.template.metadata.labels
+                    match_labels |= controller.spec.selector or controller.spec.template.metadata.labels
             case "apps/v1", "ReplicaSet":
                 replica_set = objects.find(ReplicaSet, owner.name, namespace)
-                extra = _requirements(replica_set.spec.selector if replica_set else None)
+                owner_requirements = _requirements(replica_set.spec.selector if replica_set else None)
             case "apps/v1", "StatefulSet":
                 stateful_set = objects.find(StatefulSet, owner.name, namespace)
-                extra = _requirements(stateful_set.spec.selector if stateful_set else None)
-    return Selector((*(Requirement(key, "In", (value,)) for key, value in sorted(pairs.items())), *extra))
+                owner_requirements = _requirements(stateful_set.spec.selector if stateful_set else None)
+    return Selector(
+        (
+            *(Requirement(key, "In", (value,)) for key, value in sorted(match_labels.items())),
+            *owner_requirements,
+        )
+    )
 
 
 def _requirements(selector: LabelSelector | None) -> tuple[Requirement, ...]:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
-from kschedctl.framework.verdicts import PASS, Verdicts, first_of
-from kschedctl.plugins.signatures import Fragments
+from kschedctl.framework.verdicts import PASS, Verdicts, first_failures
+from kschedctl.plugins.signatures import SignatureFragments
 
 REASON_OTHER_NODE = "pod assigned to different node"
 REASON_NO_PREEMPTION = "node had resize preemption disabled"
@@ -32,14 +32,16 @@ class DeferredPodScheduling(Plugin[str, None]):
         judges_deferred_pods=True,
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments | None:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
         """Return an empty signature, or None for a resize and in versions in which the plugin prevents batching."""
         return {} if self.context.facts.resizes_are_queued and not pod.pod.is_resize_deferred else None
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue when the pod's node starts to allow resize preemption."""
         return (
-            Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY, _allows_preemption),
+            Interest(
+                Resource.NODE, Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY, _node_now_allows_preemption
+            ),
         )
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[str]:
@@ -58,11 +60,13 @@ class DeferredPodScheduling(Plugin[str, None]):
         if not state:  # the profile disables PreFilter, which would have skipped the pod
             return PASS
         nodes = rows.cluster.nodes
-        forbids = np.array([bool(node.spec.forbids_resize_preemption) for node in nodes.objects], bool)
-        other = np.asarray(rows.index != nodes.row_of.get(state, -1))
-        return first_of(
-            Verdicts.reject(other, Code.UNRESOLVABLE, REASON_OTHER_NODE),
-            Verdicts.reject(rows.column(forbids), Code.UNRESOLVABLE, REASON_NO_PREEMPTION),
+        forbids_preemption = np.array(
+            [bool(node.spec.forbids_resize_preemption) for node in nodes.objects], bool
+        )
+        is_other_node = np.asarray(rows.index != nodes.row_of.get(state, -1))
+        return first_failures(
+            Verdicts.reject(is_other_node, Code.UNRESOLVABLE, REASON_OTHER_NODE),
+            Verdicts.reject(rows.column(forbids_preemption), Code.UNRESOLVABLE, REASON_NO_PREEMPTION),
         )
 
     def details(self, state: str, rows: Rows, row: int) -> tuple[Detail, ...]:
@@ -74,7 +78,7 @@ class DeferredPodScheduling(Plugin[str, None]):
         return (Detail(self.name, REASON_NO_PREEMPTION, text, text, cause=Cause(CauseCode.RESIZE)),)
 
 
-def _allows_preemption(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+def _node_now_allows_preemption(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     was_forbidden = event.old is None or event.old.spec.forbids_resize_preemption
     return bool(
         event.new.name == pod.pod.node_name and was_forbidden and not event.new.spec.forbids_resize_preemption

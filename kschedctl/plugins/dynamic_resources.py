@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import numpy.typing as npt
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cluster_event import Interest
-from kschedctl.framework.configuration.args import DynamicResourcesArgs
+from kschedctl.framework.configuration.plugin_args import DynamicResourcesArgs
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.normalize import share_of_maximum
-from kschedctl.framework.placement import GroupChange, GroupScope
+from kschedctl.framework.normalize_score import default_normalize_score
+from kschedctl.framework.placement import GroupPostFilterResult, PodGroupInfo
 from kschedctl.framework.plugin import (
-    MISSING,
+    MISSING_STATE,
     Plugin,
     PluginContext,
     PreFilterResult,
@@ -32,17 +32,17 @@ from kschedctl.framework.plugin import (
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.status import Background, Code, Detail, Status
 from kschedctl.framework.verdicts import Verdicts
-from kschedctl.objects.resource import DeviceClass
-from kschedctl.plugins.hints.claims import OPTIONAL_OPERATIONS
+from kschedctl.objects.dra import DeviceClass
+from kschedctl.plugins.queueing_hints.resource_claims import OPTIONAL_OPERATIONS_INTEREST
 
 if TYPE_CHECKING:
-    from kschedctl.plugins.device_claims import DeviceClaims
+    from kschedctl.plugins.dra_claims import DeviceClaims
 
-from kschedctl.plugins.hints.claims import claim_interests
-from kschedctl.plugins.signatures import Fragments
+from kschedctl.plugins.queueing_hints.resource_claims import claim_interests
+from kschedctl.plugins.signatures import SignatureFragments
 
 STATE_MISSING = "not found"
-NO_CLAIMS = "no new claims to deallocate"
+NO_CLAIMS_TO_DEALLOCATE = "no new claims to deallocate"
 
 
 class DynamicResources(Plugin[Any, Any]):
@@ -75,15 +75,15 @@ class DynamicResources(Plugin[Any, Any]):
 
     @cached_property
     def _claims(self) -> DeviceClaims:
-        from kschedctl.plugins.device_claims import DeviceClaims
+        from kschedctl.plugins.dra_claims import DeviceClaims
 
         return DeviceClaims(self.name, self.context)
 
-    def _concerns(self, pod: PodRecord, cluster: ClusterState) -> bool:
+    def _may_need_devices(self, pod: PodRecord, cluster: ClusterState) -> bool:
         """Return whether the pod has claims, or might ask for an extended resource that devices back."""
         return bool(pod.pod.spec.resource_claims) or bool(cluster.objects.all(DeviceClass))
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments | None:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
         """Return an empty signature, or None for a pod with claims, which cannot be batched."""
         return None if pod.pod.spec.resource_claims else {}
 
@@ -94,7 +94,7 @@ class DynamicResources(Plugin[Any, Any]):
         if facts.devices.declared_features_requeue and self.context.gates.enabled(
             "DRAOptionalNodeOperations"
         ):
-            return (*interests, OPTIONAL_OPERATIONS)
+            return (*interests, OPTIONAL_OPERATIONS_INTEREST)
         return interests
 
     def pre_enqueue(self, pod: PodRecord, cluster: ClusterState) -> str | None:
@@ -103,7 +103,7 @@ class DynamicResources(Plugin[Any, Any]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[Any]:
         """Compute the claims. Skip if the pod needs none."""
-        if not self._concerns(pod, cluster):
+        if not self._may_need_devices(pod, cluster):
             return PreFilterResult(skip=True)
         return self._claims.pre_filter(pod, cluster)
 
@@ -113,34 +113,37 @@ class DynamicResources(Plugin[Any, Any]):
 
     def post_filter(self, pod: PodRecord, state: Any, cluster: ClusterState) -> Status | None:
         """Report whether a claim can be deallocated. Fail with `not found` if this PreFilter did not run."""
-        if state is MISSING:
+        if state is MISSING_STATE:
             return Status(Code.ERROR, (STATE_MISSING,))
-        if not self._concerns(pod, cluster):
-            return Status(Code.UNSCHEDULABLE, (NO_CLAIMS,) if self.context.facts.deallocation_is_told else ())
+        if not self._may_need_devices(pod, cluster):
+            return Status(
+                Code.UNSCHEDULABLE,
+                (NO_CLAIMS_TO_DEALLOCATE,) if self.context.facts.deallocation_is_told else (),
+            )
         return self._claims.post_filter(pod, state, cluster)
 
     def carry_out(self, pod: PodRecord, state: Any, cluster: ClusterState) -> bool:
         """Deallocate the claim that PostFilter chose, one claim per call."""
-        return self._concerns(pod, cluster) and self._claims.carry_out(pod, state, cluster)
+        return self._may_need_devices(pod, cluster) and self._claims.apply_deallocation(pod, state, cluster)
 
     def group_post_filter(
-        self, group: GroupScope, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
-    ) -> GroupChange | None:
+        self, group: PodGroupInfo, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
+    ) -> GroupPostFilterResult | None:
         """Deallocate claims for an unschedulable group, unless it is composite or has a topology constraint.
 
         Fail with `not found` if this plugin's PreFilter ran for no member.
         """
         if group.is_composite or group.topology_key is not None:
             return None
-        if all(state is MISSING for _, state in members):
-            return GroupChange(Status(Code.ERROR, ("not found",)), lambda: None)
+        if all(state is MISSING_STATE for _, state in members):
+            return GroupPostFilterResult(Status(Code.ERROR, ("not found",)), lambda: None)
         return self._claims.group_post_filter(group, members, cluster)
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
     ) -> PreScoreResult[Any]:
         """Use the same state as PreFilter."""
-        if not self._concerns(pod, cluster):
+        if not self._may_need_devices(pod, cluster):
             return PreScoreResult()
         return self._claims.pre_score(pod, cluster, feasible)
 
@@ -150,7 +153,7 @@ class DynamicResources(Plugin[Any, Any]):
 
     def normalize(self, state: Any, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
         """Scale scores so that the best is 100."""
-        return share_of_maximum(scores)
+        return default_normalize_score(scores)
 
     def reserve(self, pod: PodRecord, state: Any, cluster: ClusterState, row: int) -> Status | None:
         """Check that Filter found devices for all claims."""

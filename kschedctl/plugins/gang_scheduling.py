@@ -5,9 +5,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from kschedctl.cluster.group_members import GangKey, GroupKey, GroupMembers, gang_of, group_of
-from kschedctl.cluster.group_tree import AnyGroup, ancestry, children, entity_key, missing_ancestor
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import (
+    GangKey,
+    GroupKey,
+    GroupMembers,
+    pod_group_key,
+    workload_gang_key,
+)
+from kschedctl.cluster.pod_group_tree import (
+    AnyGroup,
+    child_groups,
+    entity_key,
+    group_and_ancestors,
+    missing_ancestor,
+)
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -15,11 +27,11 @@ from kschedctl.framework.plugin import PERMITTED, PermitResult, Plugin
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.status import Code, Status
 from kschedctl.framework.versions import GroupCycle
-from kschedctl.objects.groups import PodGroup, PodGroupPolicy, Workload
+from kschedctl.objects.pod_groups import PodGroup, PodGroupPolicy, Workload
 
-TOO_FEW = "waiting for minCount pods from a gang to appear in scheduling queue"
-TOO_FEW_PLACED = "waiting for minCount pods from a gang to be waiting on permit"
-PATIENCE: Final = 300.0
+REASON_TOO_FEW_QUEUED = "waiting for minCount pods from a gang to appear in scheduling queue"
+REASON_TOO_FEW_AT_PERMIT = "waiting for minCount pods from a gang to be waiting on permit"
+PERMIT_TIMEOUT_SECONDS: Final = 300.0
 """The Permit timeout in seconds for a gang's first pod, which later members share."""
 
 
@@ -43,19 +55,19 @@ class GangScheduling(Plugin[None, None]):
         if self.context.facts.group_cycle is not GroupCycle.NONE:
             return ()
         return (
-            Interest(Resource.ASSIGNED_POD, Action.ADD, _completes_gang),
-            Interest(Resource.UNSCHEDULED_POD, Action.ADD, _completes_gang),
-            Interest(Resource.WORKLOAD, Action.ADD, _brings_workload),
+            Interest(Resource.ASSIGNED_POD, Action.ADD, _is_schedulable_after_pod_added),
+            Interest(Resource.UNSCHEDULED_POD, Action.ADD, _is_schedulable_after_pod_added),
+            Interest(Resource.WORKLOAD, Action.ADD, _is_schedulable_after_workload_added),
         )
 
     def pre_enqueue(self, pod: PodRecord, cluster: ClusterState) -> str | None:
         """Require the group to exist with minCount members or, in a hierarchy, enough ready child groups."""
         if self.context.facts.group_cycle is GroupCycle.NONE:
             return _workload_problem(pod, cluster)
-        key = group_of(pod)
+        key = pod_group_key(pod)
         if key is None:
             return None
-        if self.context.facts.groups.failures_name_the_parent:
+        if self.context.facts.groups.failure_messages_name_parent:
             return _quorum_problem(cluster, key)
         if self.context.gates.enabled("CompositePodGroup"):
             return _tree_problem(cluster, key)
@@ -63,8 +75,12 @@ class GangScheduling(Plugin[None, None]):
         group = cluster.objects.find(PodGroup, name, namespace)
         if group is None:
             return f'waiting for pods\'s pod group "{name}" to appear in scheduling queue'
-        needed = group.spec.min_count
-        return TOO_FEW if needed is not None and _known(cluster, group) < needed else None
+        min_count = group.spec.min_count
+        return (
+            REASON_TOO_FEW_QUEUED
+            if min_count is not None and _known_member_count(cluster, group) < min_count
+            else None
+        )
 
     def permit(
         self,
@@ -75,62 +91,72 @@ class GangScheduling(Plugin[None, None]):
         waiting: Sequence[PodRecord],
     ) -> PermitResult:
         """Hold a Workload gang's member until minCount members have a node (1.35)."""
-        key = gang_of(pod)
+        key = workload_gang_key(pod)
         if key is None or self.context.facts.group_cycle is not GroupCycle.NONE:
             return PERMITTED
-        policy = _policy(cluster, key)
+        policy = _gang_policy(cluster, key)
         if isinstance(policy, str):
             return PermitResult(status=Status(Code.ERROR, (policy,)))
         if policy.gang is None:
             return PERMITTED
-        mates = tuple(other.id for other in waiting if gang_of(other) == key)
-        members = GroupMembers.of(cluster)
-        placed = {pod.id, *members.scheduled(key)}
+        waiting_members = tuple(other.id for other in waiting if workload_gang_key(other) == key)
+        members = GroupMembers.for_cluster(cluster)
+        placed = {pod.id, *members.scheduled_pod_ids(key)}
         if len(placed) >= policy.gang.min_count:
-            return PermitResult(lets_go=mates)
-        missing = tuple(other for other in members.known(key) if other not in placed)
-        return PermitResult(wait=PATIENCE, reason=TOO_FEW_PLACED, gives_up_with=mates, activates=missing)
+            return PermitResult(lets_go=waiting_members)
+        unplaced = tuple(other for other in members.known_pod_ids(key) if other not in placed)
+        return PermitResult(
+            wait=PERMIT_TIMEOUT_SECONDS,
+            reason=REASON_TOO_FEW_AT_PERMIT,
+            gives_up_with=waiting_members,
+            activates=unplaced,
+        )
 
 
-def _completes_gang(pod: PodRecord, event: ClusterEvent, _: ClusterState) -> bool:
-    return gang_of(pod) is not None and gang_of(pod) == gang_of(event.new)
+def _is_schedulable_after_pod_added(pod: PodRecord, event: ClusterEvent, _: ClusterState) -> bool:
+    return workload_gang_key(pod) is not None and workload_gang_key(pod) == workload_gang_key(event.new)
 
 
-def _brings_workload(pod: PodRecord, event: ClusterEvent, _: ClusterState) -> bool:
-    key = gang_of(pod)
+def _is_schedulable_after_workload_added(pod: PodRecord, event: ClusterEvent, _: ClusterState) -> bool:
+    key = workload_gang_key(pod)
     return key is not None and key[:2] == (event.new.namespace, event.new.name)
 
 
-def _policy(cluster: ClusterState, key: GangKey) -> PodGroupPolicy | str:
+def _gang_policy(cluster: ClusterState, key: GangKey) -> PodGroupPolicy | str:
     """Return the policy of a Workload's gang, or an error message."""
     namespace, name, group, _ = key
     workload = cluster.objects.find(Workload, name, namespace)
     if workload is None:
         return f'failed to get workload {namespace}/{name}: workload.scheduling.k8s.io "{name}" not found'
-    policy = next((found.policy for found in workload.spec.pod_groups if found.name == group), None)
+    policy = next(
+        (pod_group.policy for pod_group in workload.spec.pod_groups if pod_group.name == group), None
+    )
     return f'pod group "{group}" doesn\'t exist for a workload "{name}"' if policy is None else policy
 
 
 def _workload_problem(pod: PodRecord, cluster: ClusterState) -> str | None:
     """Return why a member of a Workload gang is gated, if it is (1.35)."""
-    key = gang_of(pod)
+    key = workload_gang_key(pod)
     if key is None:
         return None
     namespace, name, _, _ = key
     if cluster.objects.find(Workload, name, namespace) is None:
         return f'waiting for pods\'s workload "{name}" to appear in scheduling queue'
-    policy = _policy(cluster, key)
+    policy = _gang_policy(cluster, key)
     if isinstance(policy, str):
         return policy
-    if policy.gang is None or len(GroupMembers.of(cluster).known(key)) >= policy.gang.min_count:
+    if (
+        policy.gang is None
+        or len(GroupMembers.for_cluster(cluster).known_pod_ids(key)) >= policy.gang.min_count
+    ):
         return None
-    return TOO_FEW
+    return REASON_TOO_FEW_QUEUED
 
 
 def _quorum_problem(cluster: ClusterState, key: GroupKey) -> str | None:
     if missing_ancestor(cluster, key) is not None:
         return f'pod group "{key[1]}" or one of its composite pod group ancestors has not been created yet'
-    root = ancestry(cluster, key)[-1]
+    root = group_and_ancestors(cluster, key)[-1]
     if is_ready(cluster, root):
         return None
     if root.spec.scheduling_policy.gang is None:
@@ -142,24 +168,24 @@ def _tree_problem(cluster: ClusterState, key: GroupKey) -> str | None:
     missing = missing_ancestor(cluster, key)
     if missing is not None:
         kind, name = missing
-        what = "pod group" if kind is PodGroup else "composite pod group"
-        where = f"{kind.__name__.lower()}/{key[0]}/{name}"
-        return f"failed to build hierarchy snapshot: {what} object not found in state for {where}"
-    root = ancestry(cluster, key)[-1]
+        kind_text = "pod group" if kind is PodGroup else "composite pod group"
+        group_path = f"{kind.__name__.lower()}/{key[0]}/{name}"
+        return f"failed to build hierarchy snapshot: {kind_text} object not found in state for {group_path}"
+    root = group_and_ancestors(cluster, key)[-1]
     if is_ready(cluster, root):
         return None
     if isinstance(root, PodGroup):
-        return TOO_FEW
+        return REASON_TOO_FEW_QUEUED
     return f'waiting for composite pod group "{root.name}" tree to meet quorum'
 
 
 def is_ready(cluster: ClusterState, group: AnyGroup) -> bool:
     """Return whether enough members are known, in a group itself or in enough of its children."""
     if isinstance(group, PodGroup):
-        return _known(cluster, group) >= (group.spec.min_count or 1)
-    ready = sum(is_ready(cluster, child) for child in children(cluster, group))
+        return _known_member_count(cluster, group) >= (group.spec.min_count or 1)
+    ready = sum(is_ready(cluster, child) for child in child_groups(cluster, group))
     return ready >= (group.spec.min_group_count or 1)
 
 
-def _known(cluster: ClusterState, group: PodGroup) -> int:
-    return len(GroupMembers.of(cluster).known((group.namespace, group.name)))
+def _known_member_count(cluster: ClusterState, group: PodGroup) -> int:
+    return len(GroupMembers.for_cluster(cluster).known_pod_ids((group.namespace, group.name)))

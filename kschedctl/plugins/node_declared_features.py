@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import ClusterEvent, Interest
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import Verdicts
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
-from kschedctl.plugins.hints.nodes import feature_interests
-from kschedctl.plugins.signatures import Fragments
+from kschedctl.plugins.queueing_hints.nodes import feature_interests
+from kschedctl.plugins.signatures import SignatureFragments
 
 REASON = "node(s) didn't match Pod's required features"
 REASON_WITH_LIST = "node declared features check failed - unsatisfied requirements: "
@@ -36,42 +36,44 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
         filter_state_missing='reading "PreFilterNodeDeclaredFeatures" from cycleState: not found',
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the features that the pod needs."""
-        return {"Features": sorted(self._required(pod))}
+        return {"Features": sorted(self._required_features(pod))}
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue when a node's declared features or the pod's required features change."""
-        return feature_interests(self._needs_others)
+        return feature_interests(self._required_features_changed)
 
-    def _needs_others(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    def _required_features_changed(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         """Return whether an update of the pod changes which features it needs."""
-        return self._required(event.old) != self._required(event.new)
+        return self._required_features(event.old) != self._required_features(event.new)
 
-    def _required(self, pod: PodRecord) -> frozenset[str]:
+    def _required_features(self, pod: PodRecord) -> frozenset[str]:
         return required_features(pod.pod.spec) & self.context.facts.declared_features
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[str, ...]]:
         """Compute the required features, sorted. Skip if there are none."""
-        required = tuple(sorted(self._required(pod)))
+        required = tuple(sorted(self._required_features(pod)))
         return PreFilterResult(required, skip=not required)
 
     def filter(self, state: tuple[str, ...], rows: Rows) -> Verdicts:
         """Reject nodes that lack a feature, evaluating each distinct feature list once."""
         nodes = rows.cluster.nodes.objects
-        decided = {
-            features: self._missing(state, features) is not None
+        lacks_by_features = {
+            features: self._first_missing_feature(state, features) is not None
             for features in {node.status.declared_features for node in nodes}
         }
-        lacking = np.fromiter((decided[n.status.declared_features] for n in nodes), bool, len(nodes))
-        return Verdicts.reject(rows.column(lacking), Code.UNRESOLVABLE, self._reason(state))
+        lacks_feature = np.fromiter(
+            (lacks_by_features[n.status.declared_features] for n in nodes), bool, len(nodes)
+        )
+        return Verdicts.reject(rows.column(lacks_feature), Code.UNRESOLVABLE, self._reason(state))
 
-    def _missing(self, required: tuple[str, ...], declared: tuple[str, ...]) -> str | None:
+    def _first_missing_feature(self, required: tuple[str, ...], declared: tuple[str, ...]) -> str | None:
         """Return the first required feature that a node lacks, or None if it has all."""
-        known = self.context.facts.known_features
-        if known is None:
+        known_features = self.context.facts.known_features
+        if known_features is None:
             return next((name for name in required if name not in declared), None)
-        return _missing_in_order(required, [name for name in declared if name in known])
+        return _first_missing_in_sorted(required, [name for name in declared if name in known_features])
 
     def _reason(self, required: tuple[str, ...]) -> str:
         """Return the upstream text; a version that lists features can only infer one."""
@@ -82,7 +84,7 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
     def details(self, state: tuple[str, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return the feature that is missing."""
         node: Node = rows.node(row)
-        missing = self._missing(state, node.status.declared_features)
+        missing = self._first_missing_feature(state, node.status.declared_features)
         text = f"The kubelet does not declare feature {missing}"
         return (
             Detail(
@@ -106,13 +108,13 @@ def required_features(spec: PodSpec) -> frozenset[str]:
     return frozenset(needed)
 
 
-def _missing_in_order(required: tuple[str, ...], declared: list[str]) -> str | None:
+def _first_missing_in_sorted(required: tuple[str, ...], declared: list[str]) -> str | None:
     """Return the first feature that a sorted merge misses. As upstream, an unsorted list can hide entries."""
     position = 0
-    for want in required:
-        while position < len(declared) and declared[position] < want:
+    for feature in required:
+        while position < len(declared) and declared[position] < feature:
             position += 1
-        if position == len(declared) or declared[position] != want:
-            return want
+        if position == len(declared) or declared[position] != feature:
+            return feature
         position += 1
     return None

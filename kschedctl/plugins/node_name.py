@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Action, Interest, Resource
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import PASS, Verdicts
-from kschedctl.plugins.signatures import Fragments
+from kschedctl.plugins.signatures import SignatureFragments
 
 REASON = "node(s) didn't match the requested node name"
 
@@ -29,7 +29,7 @@ class NodeName(Plugin[str, None]):
         judges_deferred_pods=True,
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the node that the pod asks for."""
         return {"NodeName": pod.pod.node_name}
 
@@ -46,8 +46,8 @@ class NodeName(Plugin[str, None]):
         """Reject all other nodes."""
         if not state:
             return PASS
-        wanted = rows.cluster.nodes.row_of.get(state, -1)
-        return Verdicts.reject(np.asarray(rows.index != wanted), Code.UNRESOLVABLE, REASON)
+        target_row = rows.cluster.nodes.row_of.get(state, -1)
+        return Verdicts.reject(np.asarray(rows.index != target_row), Code.UNRESOLVABLE, REASON)
 
     def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
         """Attribute the rejection to `spec.nodeName`."""

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.ports import HostPort, collide
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.host_ports import HostPort, ports_conflict
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import Mask, Verdicts
-from kschedctl.plugins.hints.ports import INTERESTS
-from kschedctl.plugins.signatures import Fragments
+from kschedctl.plugins.queueing_hints.ports import NODE_PORTS_INTERESTS
+from kschedctl.plugins.signatures import SignatureFragments
 
 REASON = "node(s) didn't have free ports for the requested pod ports"
 
@@ -31,13 +31,13 @@ class NodePorts(Plugin[tuple[HostPort, ...], None]):
         filter_state_missing='reading "PreFilterNodePorts" from cycleState: not found',
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the numbers of the host ports."""
         return {"HostPorts": sorted({port[2] for port in pod.pod_class.ports})}
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on freed host ports and new nodes."""
-        return INTERESTS
+        return NODE_PORTS_INTERESTS
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[HostPort, ...]]:
         """Compute the wanted ports. Skip if the pod wants none."""
@@ -46,29 +46,29 @@ class NodePorts(Plugin[tuple[HostPort, ...], None]):
 
     def filter(self, state: tuple[HostPort, ...], rows: Rows) -> Verdicts:
         """Reject rows on which a requested host port is in use."""
-        busy: Mask = np.zeros(len(rows), bool)
+        in_use: Mask = np.zeros(len(rows), bool)
         for port in state:
-            busy |= rows.port_conflicts(port)
-        return Verdicts.reject(busy, Code.UNSCHEDULABLE, REASON)
+            in_use |= rows.port_conflicts(port)
+        return Verdicts.reject(in_use, Code.UNSCHEDULABLE, REASON)
 
     def details(self, state: tuple[HostPort, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name each conflicting port and the pod that holds it."""
-        found = []
+        details = []
         for port in state:
-            holder = _holder(rows, row, port)
+            holder = _pod_using_port(rows, row, port)
             if holder is not None:
                 key = f"{port[2]}/{port[1]}"
                 cause = Cause(CauseCode.HOST_PORT, key, "Pod", holder.namespace, holder.name)
                 subject = f"Host port {key} is in use"
-                found.append(
+                details.append(
                     Detail(self.name, REASON, subject, f"{subject} by {holder.full_name}", cause=cause)
                 )
-        return tuple(found)
+        return tuple(details)
 
 
-def _holder(rows: Rows, row: int, wanted: HostPort) -> PodRecord | None:
+def _pod_using_port(rows: Rows, row: int, port: HostPort) -> PodRecord | None:
     for pod in rows.pods(row):
         record = rows.cluster.pods.records[pod]
-        if any(collide(wanted, used) for used in record.pod_class.ports):
+        if any(ports_conflict(port, used) for used in record.pod_class.ports):
             return record
     return None

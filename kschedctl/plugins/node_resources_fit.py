@@ -8,70 +8,72 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.resources import CPU, EPHEMERAL_STORAGE, MEMORY, ResourceIndex
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY, ResourceIndex
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Interest
-from kschedctl.framework.configuration.args import NodeResourcesFitArgs
+from kschedctl.framework.configuration.plugin_args import NodeResourcesFitArgs
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import PlacementTrial
 from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import PASS, Mask, Verdicts
 from kschedctl.objects.pod_requests import (
     is_extended_resource,
 )
-from kschedctl.objects.units import amount_texts
-from kschedctl.plugins.device_backed import DeviceBackedResources
-from kschedctl.plugins.explanations.usage import usage_gap
-from kschedctl.plugins.packing import SCORERS, Packing, scored_requests
-from kschedctl.plugins.placement_packing import placement_score
-from kschedctl.plugins.signatures import Fragments, of_requests
+from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.plugins.dra_extended_resources import DeviceBackedResources
+from kschedctl.plugins.explanations.utilization import utilization_score_gap
+from kschedctl.plugins.placement_score import placement_score
+from kschedctl.plugins.resource_scoring import SCORERS, ScoredResource, scored_requests
+from kschedctl.plugins.signatures import SignatureFragments, requests_signature
 
 TOO_MANY_PODS = "Too many pods"
 _UNSCHEDULABLE, _UNRESOLVABLE = np.uint8(Code.UNSCHEDULABLE), np.uint8(Code.UNRESOLVABLE)
 
 
-_PREFERENCES = {"LeastAllocated": "prefers emptier nodes", "MostAllocated": "prefers fuller nodes"}
+_STRATEGY_DESCRIPTIONS = {"LeastAllocated": "prefers emptier nodes", "MostAllocated": "prefers fuller nodes"}
 
 
-class _Need(Struct, frozen=True):
+class _ResourceRequest(Struct, frozen=True):
     name: str
     column: int
     amount: int
-    left_to_devices: bool
+    delegated_to_dra: bool
     """Whether DynamicResources handles the resource on nodes that do not provide it."""
-    own_node: int = -1
+    current_node_row: int = -1
     """For an in-place resize, the row of the node on which the pod already runs."""
-    counted: int = 0
+    already_counted: int = 0
     """The amount already counted on that node."""
-    resizing: str = ""
+    resizing_uid: str = ""
     """The UID of a pod with a deferred resize, whose new size is already in its node's totals."""
 
-    def used(self, rows: Rows) -> npt.NDArray[np.int64]:
+    def used_by_others(self, rows: Rows) -> npt.NDArray[np.int64]:
         """Return the amount that other pods use, int64 (R,). A resize disregards other deferred resizes."""
         used = rows.requested[:, self.column]
-        if not self.resizing:
+        if not self.resizing_uid:
             return used
         used, records = used.copy(), rows.cluster.pods.records
-        for row in np.flatnonzero(rows.index == self.own_node).tolist():
+        for row in np.flatnonzero(rows.index == self.current_node_row).tolist():
             used[row] -= self.amount
             for other in (records[pod] for pod in rows.pods(row)):
-                if other.pod.is_resize_deferred and other.pod.uid != self.resizing:
-                    used[row] -= other.pod_class.demand.growth.get(self.name, 0)
+                if other.pod.is_resize_deferred and other.pod.uid != self.resizing_uid:
+                    used[row] -= other.pod_class.demand.resize_growth.get(self.name, 0)
         return used
 
-    def beyond(self, nodes: npt.NDArray[np.int64]) -> npt.NDArray[np.int64] | int:
+    def additional_amount(self, nodes: npt.NDArray[np.int64]) -> npt.NDArray[np.int64] | int:
         """Return the amount needed beyond what is already counted: int64 (R,), or one value for all nodes."""
-        if self.own_node < 0:
+        if self.current_node_row < 0:
             return self.amount
-        return np.where(nodes == self.own_node, max(0, self.amount - self.counted), self.amount)
+        return np.where(
+            nodes == self.current_node_row, max(0, self.amount - self.already_counted), self.amount
+        )
 
 
-class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
+class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource, ...]]):
     """Reports a separate reason for every insufficient resource."""
 
     spec = PluginSpec(
@@ -99,15 +101,15 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
         self._strategy = context.args.scoring_strategy
         self._devices = DeviceBackedResources(context)
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments | None:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
         """Return the requests, or None if devices back any of them, since allocations differ per pod."""
-        found = of_requests(pod.pod.spec)
-        asked = pod.pod_class.requests
-        return None if self._devices.left_to_devices(asked, cluster) else found
+        fragments = requests_signature(pod.pod.spec)
+        requests = pod.pod_class.requests
+        return None if self._devices.delegated_to_dra(requests, cluster) else fragments
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on freed resources and on new or larger nodes."""
-        from kschedctl.plugins.hints.resources import ResourceHints
+        from kschedctl.plugins.queueing_hints.resources import ResourceHints
 
         gates = self.context.gates
         hints = ResourceHints(
@@ -118,90 +120,100 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
         )
         return hints.interests()
 
-    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_Need, ...]]:
+    def pre_filter(
+        self, pod: PodRecord, cluster: ClusterState
+    ) -> PreFilterResult[tuple[_ResourceRequest, ...]]:
         """Compute the pod's requests from its spec alone. This never rejects the pod."""
-        amounts = {name: max(0, amount) for name, amount in pod.pod_class.demand.desired.items()}
-        left = self._devices.left_to_devices(amounts, cluster)
-        own_node, counted, resizing = self._running(pod, cluster)
-        needs = [
-            _Need(name, column, amounts[name], name in left, own_node, counted.get(name, 0), resizing)
-            for name in _in_order(cluster.resources, amounts)
+        amounts = {name: max(0, amount) for name, amount in pod.pod_class.demand.spec_requests.items()}
+        delegated = self._devices.delegated_to_dra(amounts, cluster)
+        node_row, counted, resizing_uid = self._resize_context(pod, cluster)
+        requests = [
+            _ResourceRequest(
+                name, column, amounts[name], name in delegated, node_row, counted.get(name, 0), resizing_uid
+            )
+            for name in _ordered_resource_names(cluster.resources, amounts)
             if amounts[name] and (column := cluster.resources.column(name)) is not None
         ]
-        return PreFilterResult(tuple(need for need in needs if not self._is_ignored(need.name)))
+        return PreFilterResult(tuple(request for request in requests if not self._is_ignored(request.name)))
 
-    def _running(self, pod: PodRecord, cluster: ClusterState) -> tuple[int, Mapping[str, int], str]:
-        """Return `own_node`, `counted` and `resizing` for the needs of a pod that may be running already."""
+    def _resize_context(self, pod: PodRecord, cluster: ClusterState) -> tuple[int, Mapping[str, int], str]:
+        """Return `current_node_row`, `already_counted` and `resizing_uid` for a pod that may be running."""
         row = cluster.nodes.row_of.get(pod.pod.node_name, -1)
-        gate = self.context.gates.enabled("InPlacePodVerticalScalingSchedulerPreemption")
-        if row < 0 or not gate:
+        gate_enabled = self.context.gates.enabled("InPlacePodVerticalScalingSchedulerPreemption")
+        if row < 0 or not gate_enabled:
             return -1, {}, ""
         if self.context.facts.resizes_are_queued:
             return (row, {}, pod.pod.uid) if pod.pod.is_resize_deferred else (-1, {}, "")
-        there = (cluster.pods.records[other] for other in cluster.usage.pods[row])
-        same = next((record for record in there if record.pod.uid == pod.pod.uid), None)
-        return row, {} if same is None else same.pod_class.requests, ""
+        node_pods = (cluster.pods.records[other] for other in cluster.usage.pods[row])
+        cached_pod = next((record for record in node_pods if record.pod.uid == pod.pod.uid), None)
+        return row, {} if cached_pod is None else cached_pod.pod_class.requests, ""
 
     def _is_ignored(self, name: str) -> bool:
+        # Upstream applies both ignore lists only to extended resources.
         if not is_extended_resource(name):
             return False
         return name in self._ignored or name.split("/")[0] in self._ignored_groups
 
-    def filter(self, state: tuple[_Need, ...], rows: Rows) -> Verdicts:
+    def filter(self, state: tuple[_ResourceRequest, ...], rows: Rows) -> Verdicts:
         """Reject rows that are at their pod limit or short of any resource."""
-        full = _is_full(state, rows)
-        reasons: list[tuple[Mask, str]] = [(full, TOO_MANY_PODS)] if np.count_nonzero(full) else []
-        failed, hopeless = full, []
+        at_pod_limit = _is_at_pod_limit(state, rows)
+        reasons: list[tuple[Mask, str]] = (
+            [(at_pod_limit, TOO_MANY_PODS)] if np.count_nonzero(at_pod_limit) else []
+        )
+        failed, unresolvable = at_pod_limit, []
         allocatable = rows.allocatable
-        for need in state:
-            total = allocatable[:, need.column]
-            short = self._is_short(need, total, need.used(rows), rows.cluster, rows.index)
-            if np.count_nonzero(short):
-                reasons.append((short, f"Insufficient {need.name}"))
-                failed = failed | short
-                hopeless.append(short & (need.amount > total))
+        for request in state:
+            total = allocatable[:, request.column]
+            insufficient = self._is_insufficient(
+                request, total, request.used_by_others(rows), rows.cluster, rows.index
+            )
+            if np.count_nonzero(insufficient):
+                reasons.append((insufficient, f"Insufficient {request.name}"))
+                failed = failed | insufficient
+                unresolvable.append(insufficient & (request.amount > total))
         if not reasons:
             return PASS
         codes = failed.view(np.uint8) * _UNSCHEDULABLE
-        for too_small in hopeless:
+        # As upstream, a request above the node's allocatable is unresolvable: preemption cannot help.
+        for too_small in unresolvable:
             codes[too_small] = _UNRESOLVABLE
         return Verdicts(codes, tuple(reasons))
 
-    def _is_short(
+    def _is_insufficient(
         self,
-        need: _Need,
+        request: _ResourceRequest,
         total: npt.NDArray[np.int64],
         requested: npt.NDArray[np.int64],
         cluster: ClusterState,
         nodes: npt.NDArray[np.int64],
     ) -> Mask:
         """Return the rows that are short of a resource that devices cannot provide instead, bool (R,)."""
-        short = need.beyond(nodes) > total - requested
-        if not need.left_to_devices:
-            return short
-        return short & self._devices.offered(need.name, total, cluster, nodes)
+        insufficient = request.additional_amount(nodes) > total - requested
+        if not request.delegated_to_dra:
+            return insufficient
+        return insufficient & self._devices.nodes_providing(request.name, total, cluster, nodes)
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[tuple[Packing, ...]]:
+    ) -> PreScoreResult[tuple[ScoredResource, ...]]:
         """Compute the pod's request for each configured resource. This never skips."""
         facts = self.context.facts
         requests = scored_requests(pod.pod_class.demand, facts)
-        packing: list[Packing] = []
+        resources: list[ScoredResource] = []
         for resource in self._strategy.resources:
             column = cluster.resources.column(resource.name)
             if column is None:
                 continue
             added = requests.get(resource.name, 0)
-            devices = self._devices.counts(resource.name, cluster) if added else None
-            packing.append(Packing(column, resource.weight, added, devices))
+            devices = self._devices.device_counts(resource.name, cluster) if added else None
+            resources.append(ScoredResource(column, resource.weight, added, devices))
         state = self._devices.with_node_costs(
-            tuple(packing), pod, cluster, feasible, lambda demand: scored_requests(demand, facts)
+            tuple(resources), pod, cluster, feasible, lambda demand: scored_requests(demand, facts)
         )
-        reads_devices = any(p.devices is not None or p.added_by_node is not None for p in state)
+        reads_devices = any(p.devices is not None or p.pod_request_by_node is not None for p in state)
         return PreScoreResult(state, reads_devices=reads_devices)
 
-    def score(self, state: tuple[Packing, ...], rows: Rows) -> Scores:
+    def score(self, state: tuple[ScoredResource, ...], rows: Rows) -> Scores:
         """Return the strategy's score of each row."""
         return SCORERS[self._strategy.type](state, rows, self._strategy)
 
@@ -215,69 +227,85 @@ class NodeResourcesFit(Plugin[tuple[_Need, ...], tuple[Packing, ...]]):
         """Compare the two nodes' utilization of the scored resources."""
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
-        strategy, gap = self._strategy.type, usage_gap(state, row, other, cluster)
-        return gap and f"{strategy} {_PREFERENCES.get(strategy, 'scores by its shape')}; {gap}"
+        strategy, gap = self._strategy.type, utilization_score_gap(state, row, other, cluster)
+        return gap and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {gap}"
 
-    def details(self, state: tuple[_Need, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
+    def details(self, state: tuple[_ResourceRequest, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report the requested, free and allocatable amount of each insufficient resource."""
         return self.details_of(state, rows, np.array([row]))[0]
 
     def details_of(
-        self, state: tuple[_Need, ...], rows: Rows, index: npt.NDArray[np.int64]
+        self, state: tuple[_ResourceRequest, ...], rows: Rows, index: npt.NDArray[np.int64]
     ) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between rows with equal amounts."""
         allowed, count = rows.allowed_pods[index], rows.pod_count[index]
-        facts = [_is_full(state, rows)[index], allowed - count, allowed]
+        columns = [_is_at_pod_limit(state, rows)[index], allowed - count, allowed]
         allocatable = rows.allocatable
-        for need in state:
-            total, requested = allocatable[index, need.column], need.used(rows)[index]
-            short = self._is_short(need, total, requested, rows.cluster, rows.index[index])
-            facts += [short, total - requested, total]
-        lacking = np.repeat(np.array(facts[::3], bool), 3, axis=0)
-        table = np.where(lacking, np.array(facts, np.int64), 0)
-        made: dict[tuple[int, ...], tuple[Detail, ...]] = {}
-        found = []
+        for request in state:
+            total, requested = allocatable[index, request.column], request.used_by_others(rows)[index]
+            insufficient = self._is_insufficient(request, total, requested, rows.cluster, rows.index[index])
+            columns += [insufficient, total - requested, total]
+        is_reported = np.repeat(np.array(columns[::3], bool), 3, axis=0)
+        table = np.where(is_reported, np.array(columns, np.int64), 0)
+        interned: dict[tuple[int, ...], tuple[Detail, ...]] = {}
+        row_details = []
         for row in map(tuple, table.T.tolist()):
-            if row not in made:
-                made[row] = tuple(self._lacks(state, row))
-            found.append(made[row])
-        return found
+            if row not in interned:
+                interned[row] = tuple(self._insufficiency_details(state, row))
+            row_details.append(interned[row])
+        return row_details
 
-    def _lacks(self, state: tuple[_Need, ...], facts: Sequence[int]) -> Iterator[Detail]:
+    def _insufficiency_details(
+        self, state: tuple[_ResourceRequest, ...], values: Sequence[int]
+    ) -> Iterator[Detail]:
         """Yield details from `(is short, free, allocatable)` triples: pods first, then each resource."""
-        full, places, allowed, *amounts = facts
-        if full:
-            text = f"Too many pods: node has {allowed - places}, limit is {allowed}"
+        at_pod_limit, free_slots, allowed, *amounts = values
+        if at_pod_limit:
+            text = f"Too many pods: node has {allowed - free_slots}, limit is {allowed}"
             yield Detail(
                 self.name,
                 TOO_MANY_PODS,
                 "pods",
                 text,
                 1,
-                places,
+                free_slots,
                 allowed,
                 Cause(CauseCode.TOO_MANY_PODS, "pods"),
             )
-        for at, need in enumerate(state):
-            short, free, whole = amounts[3 * at : 3 * at + 3]
-            if short:
-                needs, left, all_ = amount_texts(need.name, (need.amount, abs(free), whole))
-                text = f"Insufficient {need.name}: requests {needs}, {left} of {all_} free"
+        for position, request in enumerate(state):
+            insufficient, free, total = amounts[3 * position : 3 * position + 3]
+            if insufficient:
+                request_text, free_text, total_text = format_distinct_amounts(
+                    request.name, (request.amount, abs(free), total)
+                )
+                text = (
+                    f"Insufficient {request.name}: requests {request_text}, {free_text} of {total_text} free"
+                )
                 if free < 0:
-                    text = f"Insufficient {need.name}: requests {needs}, 0 of {all_} free (overcommitted by {left})"
-                cause = Cause(CauseCode.INSUFFICIENT_RESOURCE, need.name)
+                    text = (
+                        f"Insufficient {request.name}: requests {request_text}, 0 of "
+                        f"{total_text} free (overcommitted by {free_text})"
+                    )
+                cause = Cause(CauseCode.INSUFFICIENT_RESOURCE, request.name)
                 yield Detail(
-                    self.name, f"Insufficient {need.name}", need.name, text, need.amount, free, whole, cause
+                    self.name,
+                    f"Insufficient {request.name}",
+                    request.name,
+                    text,
+                    request.amount,
+                    free,
+                    total,
+                    cause,
                 )
 
 
-def _is_full(state: tuple[_Need, ...], rows: Rows) -> Mask:
+def _is_at_pod_limit(state: tuple[_ResourceRequest, ...], rows: Rows) -> Mask:
     """Return the rows that are at their pod limit, bool (R,). A resize adds no pod to its node."""
     full = rows.pod_count >= rows.allowed_pods
-    return full & (rows.index != state[0].own_node) if state and state[0].resizing else full
+    return full & (rows.index != state[0].current_node_row) if state and state[0].resizing_uid else full
 
 
-def _in_order(resources: ResourceIndex, amounts: dict[str, int]) -> list[str]:
+def _ordered_resource_names(resources: ResourceIndex, amounts: dict[str, int]) -> list[str]:
     """Order cpu, memory and ephemeral-storage first, then the rest by name (random upstream)."""
-    named = [resources.names[c] for c in (CPU, MEMORY, EPHEMERAL_STORAGE)]
-    return [n for n in named if n in amounts] + sorted(n for n in amounts if n not in named)
+    standard_names = [resources.names[c] for c in (CPU, MEMORY, EPHEMERAL_STORAGE)]
+    return [n for n in standard_names if n in amounts] + sorted(n for n in amounts if n not in standard_names)

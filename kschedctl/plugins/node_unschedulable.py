@@ -5,24 +5,24 @@ from __future__ import annotations
 import numpy as np
 import numpy.typing as npt
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import PASS, Verdicts
 from kschedctl.objects.node import Taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.plugins.hints.nodes import cordon_interests
-from kschedctl.plugins.signatures import Fragments, of_tolerations
+from kschedctl.plugins.queueing_hints.nodes import cordon_interests
+from kschedctl.plugins.signatures import SignatureFragments, tolerations_signature
 
 REASON = "node(s) were unschedulable"
-_TAINT = Taint(key=CORDON_TAINT, effect="NoSchedule")
+_UNSCHEDULABLE_TAINT = Taint(key=CORDON_TAINT, effect="NoSchedule")
 
 
 class NodeUnschedulable(Plugin[bool, None]):
@@ -35,20 +35,23 @@ class NodeUnschedulable(Plugin[bool, None]):
         reads_only_taints=True,
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the tolerations."""
-        return of_tolerations(pod.pod.spec)
+        return tolerations_signature(pod.pod.spec)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on uncordoned nodes and new tolerations."""
         return cordon_interests(
-            _TAINT, comparison=self.context.gates.enabled("TaintTolerationComparisonOperators")
+            _UNSCHEDULABLE_TAINT,
+            comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators"),
         )
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[bool]:
         """Determine whether the pod may go to cordoned nodes."""
         comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
-        return PreFilterResult(is_tolerated(pod.pod.spec.tolerations, _TAINT, comparison=comparison))
+        return PreFilterResult(
+            is_tolerated(pod.pod.spec.tolerations, _UNSCHEDULABLE_TAINT, allow_comparison=comparison)
+        )
 
     def filter(self, state: bool, rows: Rows) -> Verdicts:
         """Reject cordoned rows."""

@@ -9,32 +9,32 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct, field
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, RowState
 from kschedctl.framework.plugin_spec import PluginSpec
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
-from kschedctl.framework.verdicts import Mask, Verdicts, first_of
-from kschedctl.objects.units import ATTACHMENTS_OF
-from kschedctl.plugins.hints.volumes import LIMITS
-from kschedctl.plugins.signatures import Fragments, of_volumes
-from kschedctl.volumes.attached import AttachedVolumes
-from kschedctl.volumes.attachment_worlds import AttachmentWorlds
-from kschedctl.volumes.attachments import AttachmentError, MissingClaimError, attachments_of, may_attach
+from kschedctl.framework.verdicts import Mask, Verdicts, first_failures
+from kschedctl.objects.units import ATTACHMENTS_PREFIX
+from kschedctl.plugins.queueing_hints.volumes import VOLUME_LIMITS_INTERESTS
+from kschedctl.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.volumes.attached_volumes import AttachedVolumes
+from kschedctl.volumes.attachment_overlay import AttachmentOverlay
+from kschedctl.volumes.attachments import AttachmentError, MissingClaimError, attachable_volumes, may_attach
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.csi_nodes import NO_LIMIT, Counted
+from kschedctl.volumes.csi_nodes import NO_LIMIT, CountedPlugins
 
 REASON = "node(s) exceed max volume count"
 
 Ints = npt.NDArray[np.int64]
 
 
-class _Wanted(Struct, frozen=True):
+class _VolumesToAttach(Struct, frozen=True):
     """The volumes that the pod would attach on one group of nodes, or the error in determining them."""
 
     nodes: Mask
@@ -42,26 +42,26 @@ class _Wanted(Struct, frozen=True):
     volumes: Mapping[str, str] = field(default_factory=dict)
     """The driver of each volume, by unique volume name."""
     code: Code = Code.SUCCESS
-    text: str = ""
+    error_message: str = ""
 
 
-class Shortage(Struct, frozen=True):
+class AttachLimitShortage(Struct, frozen=True):
     """A CSI driver whose attach limit on a node is too low for the pod.
 
     Attributes:
         driver: The driver name.
         limit: The attach limit.
         used: The number of attached volumes.
-        needs: The number that the pod would add.
+        new_volumes: The number that the pod would add.
     """
 
     driver: str
     limit: int
     used: int
-    needs: int
+    new_volumes: int
 
 
-class NodeVolumeLimits(Plugin[tuple[_Wanted, ...], None]):
+class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
     """Compares incrementally maintained attachment counts with each node's limits."""
 
     spec = PluginSpec(
@@ -72,151 +72,182 @@ class NodeVolumeLimits(Plugin[tuple[_Wanted, ...], None]):
 
     def __init__(self, context: PluginContext) -> None:
         super().__init__(context)
-        self._wants_driver = context.gates.enabled("VolumeLimitScaling")
-        self._all_drivers = context.facts.every_csi_driver_must_be_present
+        self._checks_driver_installed = context.gates.enabled("VolumeLimitScaling")
+        self._requires_all_drivers = context.facts.every_csi_driver_must_be_present
         self._portworx_by_annotation = context.facts.portworx_by_annotation
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the volumes."""
-        return of_volumes(pod)
+        return volumes_signature(pod)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on removed attachments and raised limits."""
-        return LIMITS
+        return VOLUME_LIMITS_INTERESTS
 
-    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_Wanted, ...]]:
+    def pre_filter(
+        self, pod: PodRecord, cluster: ClusterState
+    ) -> PreFilterResult[tuple[_VolumesToAttach, ...]]:
         """Find the volumes that the pod would attach, per node group. Skip if none can count; never reject."""
         storage = ClusterStorage.of(cluster)
-        kinds = storage.counting_nodes(portworx_by_annotation=self._portworx_by_annotation)
-        state = tuple(_wanted(pod, storage.catalog, counted, nodes) for counted, nodes in kinds.items())
+        node_groups = storage.nodes_by_counted_plugins(portworx_by_annotation=self._portworx_by_annotation)
+        state = tuple(
+            _volumes_to_attach(pod, storage.catalog, counted_plugins, nodes)
+            for counted_plugins, nodes in node_groups.items()
+        )
         return PreFilterResult(state, skip=not may_attach(pod.pod))
 
-    def filter(self, state: tuple[_Wanted, ...], rows: Rows) -> Verdicts:
+    def filter(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> Verdicts:
         """Reject rows on which a driver would exceed its attach limit."""
-        steps: list[Verdicts] = []
-        for wanted in state:
-            nodes = rows.column(wanted.nodes)
-            if wanted.text:
-                steps.append(Verdicts.reject(nodes, wanted.code, wanted.text))
-            elif wanted.volumes and nodes.any():
-                steps += self._judge(wanted, nodes, rows)
-        return first_of(*steps)
+        checks: list[Verdicts] = []
+        for to_attach in state:
+            nodes = rows.column(to_attach.nodes)
+            if to_attach.error_message:
+                checks.append(Verdicts.reject(nodes, to_attach.code, to_attach.error_message))
+            elif to_attach.volumes and nodes.any():
+                checks += self._check_node_group(to_attach, nodes, rows)
+        return first_failures(*checks)
 
-    def _judge(self, wanted: _Wanted, nodes: Mask, rows: Rows) -> list[Verdicts]:
+    def _check_node_group(self, to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> list[Verdicts]:
         storage = ClusterStorage.of(rows.cluster)
-        steps = [self._missing_driver(wanted, nodes, rows)] if self._wants_driver else []
-        limited = nodes & rows.column(storage.csi_nodes.limited)
+        checks = (
+            [self._reject_missing_drivers(to_attach, nodes, rows)] if self._checks_driver_installed else []
+        )
+        limited = nodes & rows.column(storage.csi_nodes.has_attach_limit)
         if limited.any():
-            worlds = self._worlds(rows, self._attached(rows.cluster))
-            steps += [_broken(limited, rows, worlds), _exceeded(wanted, limited, rows, worlds)]
-        return steps
+            attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
+            checks += [
+                _reject_attachment_errors(limited, rows, attachments),
+                _reject_over_limit(to_attach, limited, rows, attachments),
+            ]
+        return checks
 
-    def _missing_driver(self, wanted: _Wanted, nodes: Mask, rows: Rows) -> Verdicts:
+    def _reject_missing_drivers(self, to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
         """Reject nodes that lack a required driver, reporting the first one by name."""
         storage = ClusterStorage.of(rows.cluster)
-        steps = []
-        for driver in sorted(set(wanted.volumes.values())):
-            found = storage.catalog.drivers.get(driver)
-            if found is not None and (self._all_drivers or found.spec.prevent_pod_scheduling_if_missing):
-                missing = nodes & ~rows.column(storage.csi_nodes.installed(driver))
+        checks = []
+        for driver in sorted(set(to_attach.volumes.values())):
+            csi_driver = storage.catalog.drivers.get(driver)
+            if csi_driver is not None and (
+                self._requires_all_drivers or csi_driver.spec.prevent_pod_scheduling_if_missing
+            ):
+                missing = nodes & ~rows.column(storage.csi_nodes.nodes_with_driver(driver))
                 reason = f"{driver} CSI driver is not installed on the node"
-                steps.append(Verdicts.reject(missing, Code.UNSCHEDULABLE, reason))
-        return first_of(*steps)
+                checks.append(Verdicts.reject(missing, Code.UNSCHEDULABLE, reason))
+        return first_failures(*checks)
 
-    def _attached(self, cluster: ClusterState) -> AttachedVolumes:
-        return ClusterStorage.of(cluster).attached(portworx_by_annotation=self._portworx_by_annotation)
+    def _attached_volumes(self, cluster: ClusterState) -> AttachedVolumes:
+        return ClusterStorage.of(cluster).attached_volumes(
+            portworx_by_annotation=self._portworx_by_annotation
+        )
 
-    def row_state(self, state: tuple[_Wanted, ...], rows: Rows) -> AttachmentWorlds:
+    def row_state(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> AttachmentOverlay:
         """Start from the current attachments."""
-        return AttachmentWorlds(self._attached(rows.cluster), rows.index)
+        return AttachmentOverlay(self._attached_volumes(rows.cluster), rows.index)
 
     def change(
-        self, state: tuple[_Wanted, ...], row_state: RowState, rows: Rows, pods: Ints, sign: int
+        self, state: tuple[_VolumesToAttach, ...], row_state: RowState, rows: Rows, pods: Ints, sign: int
     ) -> None:
         """Attach or detach the volumes of the added or removed pods."""
-        assert isinstance(row_state, AttachmentWorlds)
-        row_state.change(pods, sign)
+        assert isinstance(row_state, AttachmentOverlay)
+        row_state.apply_pods(pods, sign)
 
-    def _worlds(self, rows: Rows, attached: AttachedVolumes) -> AttachmentWorlds:
+    def _row_attachments(self, rows: Rows, attached: AttachedVolumes) -> AttachmentOverlay:
         """Return the rows' attachments, rebuilt from their pods if the profile disables PreFilter."""
-        kept = rows.row_states.get(self.name) if rows.hypothetical else None
-        if isinstance(kept, AttachmentWorlds):
-            return kept
-        worlds = AttachmentWorlds(attached, rows.index)
+        row_state = rows.row_states.get(self.name) if rows.hypothetical else None
+        if isinstance(row_state, AttachmentOverlay):
+            return row_state
+        attachments = AttachmentOverlay(attached, rows.index)
         if rows.hypothetical:
             for row in range(len(rows)):
-                now, before = Counter(rows.pods(row)), Counter(rows.cluster.usage.pods[rows.index[row]])
-                for pod in now - before:
-                    worlds.change_row(row, pod, 1)
-                for pod in before - now:
-                    worlds.change_row(row, pod, -1)
-        return worlds
+                row_pods, real_pods = (
+                    Counter(rows.pods(row)),
+                    Counter(rows.cluster.usage.pods[rows.index[row]]),
+                )
+                for pod in row_pods - real_pods:
+                    attachments.apply_pod(row, pod, 1)
+                for pod in real_pods - row_pods:
+                    attachments.apply_pod(row, pod, -1)
+        return attachments
 
-    def shortages(self, state: tuple[_Wanted, ...], rows: Rows, row: int) -> Iterator[Shortage]:
+    def shortages(
+        self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int
+    ) -> Iterator[AttachLimitShortage]:
         """Yield the drivers whose limit the pod would exceed on a row, sorted by name."""
         csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
-        worlds = self._worlds(rows, self._attached(rows.cluster))
-        (volumes,) = (wanted.volumes for wanted in state if wanted.nodes[rows.index[row]])
+        attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
+        (volumes,) = (to_attach.volumes for to_attach in state if to_attach.nodes[rows.index[row]])
         for driver in sorted(set(volumes.values())):
-            limit = int(rows.column(csi_nodes.limit(driver))[row])
-            used = int(worlds.used(driver)[row])
-            needs = int(_fresh(volumes, driver, worlds, len(rows))[row])
-            if limit != NO_LIMIT and needs and used + needs > limit:
-                yield Shortage(driver, limit, used, needs)
+            limit = int(rows.column(csi_nodes.attach_limits(driver))[row])
+            used = int(attachments.attached_counts(driver)[row])
+            new_count = int(_count_new_volumes(volumes, driver, attachments, len(rows))[row])
+            if limit != NO_LIMIT and new_count and used + new_count > limit:
+                yield AttachLimitShortage(driver, limit, used, new_count)
 
-    def details(self, state: tuple[_Wanted, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
+    def details(self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report the limit, usage and need of each driver that would exceed its limit."""
         name = rows.node(row).name
         return tuple(
             Detail(
                 self.name,
                 REASON,
-                f"{ATTACHMENTS_OF}{short.driver}",
-                f"Volume attach limit for {short.driver}: {short.used} of {short.limit} used on {name}, "
-                f"this pod needs {short.needs} more",
-                short.needs,
-                short.limit - short.used,
-                short.limit,
-                Cause(CauseCode.VOLUME_ATTACH_LIMIT, short.driver),
+                f"{ATTACHMENTS_PREFIX}{shortage.driver}",
+                f"Volume attach limit for {shortage.driver}: {shortage.used} of {shortage.limit} used on {name}, "
+                f"this pod needs {shortage.new_volumes} more",
+                shortage.new_volumes,
+                shortage.limit - shortage.used,
+                shortage.limit,
+                Cause(CauseCode.VOLUME_ATTACH_LIMIT, shortage.driver),
             )
-            for short in self.shortages(state, rows, row)
+            for shortage in self.shortages(state, rows, row)
         )
 
 
-def _wanted(pod: PodRecord, catalog: StorageCatalog, counted: Counted, nodes: Mask) -> _Wanted:
+def _volumes_to_attach(
+    pod: PodRecord, catalog: StorageCatalog, counted_plugins: CountedPlugins, nodes: Mask
+) -> _VolumesToAttach:
     try:
-        return _Wanted(nodes, attachments_of(pod.pod, catalog, counted, strict=True))
+        return _VolumesToAttach(nodes, attachable_volumes(pod.pod, catalog, counted_plugins, strict=True))
     except MissingClaimError as error:
-        return _Wanted(nodes, code=Code.UNRESOLVABLE, text=str(error))
+        return _VolumesToAttach(nodes, code=Code.UNRESOLVABLE, error_message=str(error))
     except AttachmentError as error:
-        return _Wanted(nodes, code=Code.ERROR, text=str(error))
+        return _VolumesToAttach(nodes, code=Code.ERROR, error_message=str(error))
 
 
-def _exceeded(wanted: _Wanted, limited: Mask, rows: Rows, worlds: AttachmentWorlds) -> Verdicts:
+def _reject_over_limit(
+    to_attach: _VolumesToAttach, limited: Mask, rows: Rows, attachments: AttachmentOverlay
+) -> Verdicts:
     """Reject rows on which the pod's new volumes would exceed a driver's limit."""
     csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
     exceeded = np.zeros(len(rows), bool)
-    for driver in sorted(set(wanted.volumes.values())):
-        limit = rows.column(csi_nodes.limit(driver))
+    for driver in sorted(set(to_attach.volumes.values())):
+        limit = rows.column(csi_nodes.attach_limits(driver))
         if (limit != NO_LIMIT).any():
-            fresh = _fresh(wanted.volumes, driver, worlds, len(rows))
-            exceeded |= (limit != NO_LIMIT) & (fresh > 0) & (worlds.used(driver) + fresh > limit)
+            new_counts = _count_new_volumes(to_attach.volumes, driver, attachments, len(rows))
+            exceeded |= (
+                (limit != NO_LIMIT)
+                & (new_counts > 0)
+                & (attachments.attached_counts(driver) + new_counts > limit)
+            )
     return Verdicts.reject(exceeded & limited, Code.UNSCHEDULABLE, REASON)
 
 
-def _broken(limited: Mask, rows: Rows, worlds: AttachmentWorlds) -> Verdicts:
+def _reject_attachment_errors(limited: Mask, rows: Rows, attachments: AttachmentOverlay) -> Verdicts:
     """Fail on nodes that have a limit and a pod with unresolvable attachments, reporting the first such pod."""
-    failures = worlds.failures()
+    failures = attachments.pod_errors()
     mask = np.zeros(len(limited), bool)
     mask[list(failures)] = True
-    first = {row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in failures.items()}
-    return Verdicts.reject(mask & limited, Code.ERROR, first.__getitem__)
+    first_error_by_row = {
+        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in failures.items()
+    }
+    return Verdicts.reject(mask & limited, Code.ERROR, first_error_by_row.__getitem__)
 
 
-def _fresh(volumes: Mapping[str, str], driver: str, worlds: AttachmentWorlds, count: int) -> Ints:
+def _count_new_volumes(
+    volumes: Mapping[str, str], driver: str, attachments: AttachmentOverlay, row_count: int
+) -> Ints:
     """Return how many of the pod's volumes of a driver no pod on the row uses yet, int64 (R,)."""
-    fresh = np.zeros(count, np.int64)
-    for name, its_driver in volumes.items():
-        if its_driver == driver:
-            fresh += ~worlds.holds(name)
-    return fresh
+    new_counts = np.zeros(row_count, np.int64)
+    for name, volume_driver in volumes.items():
+        if volume_driver == driver:
+            new_counts += ~attachments.nodes_using(name)
+    return new_counts

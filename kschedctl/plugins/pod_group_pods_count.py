@@ -9,10 +9,10 @@ from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import PlacementTrial
 from kschedctl.framework.plugin import Plugin, Scores
 from kschedctl.framework.plugin_spec import PluginSpec
-from kschedctl.framework.scoring import MAX_SCORE
+from kschedctl.framework.scoring import MAX_NODE_SCORE
 from kschedctl.framework.status import Code, Status
 
-NONE_PLACED = "no pods from pod group are assigned to any of the candidate placements"
+REASON_NO_PODS_PLACED = "no pods from pod group are assigned to any of the candidate placements"
 
 
 class PodGroupPodsCount(Plugin[None, None]):
@@ -25,11 +25,11 @@ class PodGroupPodsCount(Plugin[None, None]):
 
     def score_placement(self, trial: PlacementTrial, cluster: ClusterState) -> int:
         """Return how many members would have a node."""
-        return trial.scheduled + len(trial.placed)
+        return trial.scheduled_count + len(trial.placed_pods)
 
     def normalize_placements(self, scores: Scores) -> Scores | Status:
         """Scale scores so that the best is 100."""
         best = int(scores.max())
         if best == 0:
-            return Status(Code.ERROR, (NONE_PLACED,))
-        return np.asarray(scores * MAX_SCORE // best)
+            return Status(Code.ERROR, (REASON_NO_PODS_PLACED,))
+        return np.asarray(scores * MAX_NODE_SCORE // best)

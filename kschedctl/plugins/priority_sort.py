@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kschedctl.cluster.group_tree import effective_priority
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_tree import effective_priority
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin
@@ -22,10 +22,10 @@ class PrioritySort(Plugin[None, None]):
 
     def queue_order(self, pod: PodRecord, cluster: ClusterState) -> tuple[int]:
         """Return the negated priority."""
-        if pod.pod.spec.scheduling_group is not None and self._groups_wait_as_one:
+        if pod.pod.spec.scheduling_group is not None and self._queues_groups_as_one:
             return (-effective_priority(cluster, pod),)
         return (-pod.priority,)
 
     @property
-    def _groups_wait_as_one(self) -> bool:
+    def _queues_groups_as_one(self) -> bool:
         return self.context.gates.group_cycle is GroupCycle.OF_GROUPS

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.framework.extension_points import ExtensionPoint

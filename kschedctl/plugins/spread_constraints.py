@@ -12,14 +12,14 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
-from kschedctl.cluster.counts import PodCount
-from kschedctl.cluster.domains import domain_sums
-from kschedctl.cluster.labels import LabelColumn
-from kschedctl.cluster.nodes import NodeTable
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.node_labels import LabelColumn
+from kschedctl.cluster.node_table import NodeTable
+from kschedctl.cluster.pod_counts import PodCount
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.present_nodes import PresentNodes
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.configuration.args import SYSTEM_DEFAULTING, PodTopologySpreadArgs
+from kschedctl.cluster.topology_domains import domain_sums
+from kschedctl.framework.configuration.plugin_args import SYSTEM_DEFAULTING, PodTopologySpreadArgs
 from kschedctl.framework.plugin import PluginContext
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.selectors import Requirement, Selector, parse_label_selector
@@ -31,13 +31,13 @@ from kschedctl.plugins.node_affinity import required_node_mask
 Mask = npt.NDArray[np.bool_]
 Ints = npt.NDArray[np.int64]
 
-HARD: Final = "DoNotSchedule"
-SOFT: Final = "ScheduleAnyway"
+DO_NOT_SCHEDULE: Final = "DoNotSchedule"
+SCHEDULE_ANYWAY: Final = "ScheduleAnyway"
 
-_MAX_BYTES: Final = 16 * MIB
+_MAX_CACHE_BYTES: Final = 16 * MIB
 _SYSTEM_DEFAULTS: Final = (
-    TopologySpreadConstraint(max_skew=3, topology_key=HOSTNAME, when_unsatisfiable=SOFT),
-    TopologySpreadConstraint(max_skew=5, topology_key=ZONE, when_unsatisfiable=SOFT),
+    TopologySpreadConstraint(max_skew=3, topology_key=HOSTNAME, when_unsatisfiable=SCHEDULE_ANYWAY),
+    TopologySpreadConstraint(max_skew=5, topology_key=ZONE, when_unsatisfiable=SCHEDULE_ANYWAY),
 )
 
 
@@ -45,107 +45,113 @@ class SpreadConstraint(Struct, frozen=True):
     """One constraint, resolved against a cluster's nodes.
 
     Attributes:
-        key: The topology key.
+        topology_key: The topology key.
         max_skew: The largest allowed skew.
         min_domains: With fewer eligible domains than this, the global minimum is 0.
         selector: Selects the pods to count.
         column: The topology label's column.
-        included: bool (N,), nodes that the node inclusion policies accept for this pod.
-        honors: The names of the honored policies, for reports.
+        included_nodes: bool (N,), nodes that the node inclusion policies accept for this pod.
+        honored_policies: The names of the honored policies, for reports.
         empty_selector_counts: Whether the selector `{}` counts existing pods in this version.
     """
 
-    key: str
+    topology_key: str
     max_skew: int
     min_domains: int
     selector: Selector
     column: LabelColumn
-    included: Mask
-    honors: tuple[str, ...]
+    included_nodes: Mask
+    honored_policies: tuple[str, ...]
     empty_selector_counts: bool = False
 
     @property
     def counts_nothing(self) -> bool:
         """Whether the selector is `{}` and existing pods are not counted for it, although it matches every pod."""
-        return self.selector.everything and not self.empty_selector_counts
+        return self.selector.matches_everything and not self.empty_selector_counts
 
     def pods(self, pod: PodRecord, cluster: ClusterState) -> PodCount:
         """Return the pods of the candidate's namespace that the selector matches and that are not terminating."""
         namespace, selector = pod.namespace, self.selector
 
-        def weigh(start: int) -> dict[int, int]:
-            return dict.fromkeys(cluster.pods.classes.selected(selector, (namespace,), start), 1)
+        def class_weights(start: int) -> dict[int, int]:
+            return dict.fromkeys(cluster.pods.classes.matching_indexes(selector, (namespace,), start), 1)
 
-        return cluster.counts.count(("spread", namespace, selector), weigh, live_only=True)
+        return cluster.counts.count(("spread", namespace, selector), class_weights, live_only=True)
 
 
-class Ground(Struct, frozen=True, eq=False):
+class FilterTopology(Struct, frozen=True, eq=False):
     """The node-dependent part of a pod's DoNotSchedule constraints, which placing pods does not change.
 
     Attributes:
         constraints: The constraints.
         nodes: The present nodes.
-        labelled: bool (N,), nodes that have every constraint's topology key.
+        has_all_keys: bool (N,), nodes that have every constraint's topology key.
         eligible: For each constraint, the nodes whose pods count, bool (N,).
         domains: For each constraint, the domains with an eligible node, bool (D,).
     """
 
     constraints: tuple[SpreadConstraint, ...]
     nodes: PresentNodes
-    labelled: Mask
+    has_all_keys: Mask
     eligible: tuple[Mask, ...]
     domains: tuple[Mask, ...]
 
     @classmethod
-    def of(cls, constraints: tuple[SpreadConstraint, ...], nodes: PresentNodes) -> Ground:
+    def build(cls, constraints: tuple[SpreadConstraint, ...], nodes: PresentNodes) -> FilterTopology:
         """Compute the eligible nodes and domains."""
-        labelled = carry_all(constraints, len(nodes.mask))
-        eligible = tuple(labelled & c.included & nodes.mask for c in constraints)
+        has_all_keys = nodes_with_all_keys(constraints, len(nodes.mask))
+        eligible = tuple(has_all_keys & c.included_nodes & nodes.mask for c in constraints)
         domains = tuple(
             domain_sums(c.column, mask.astype(np.int64)) > 0
             for c, mask in zip(constraints, eligible, strict=True)
         )
-        return cls(constraints, nodes, labelled, eligible, domains)
+        return cls(constraints, nodes, has_all_keys, eligible, domains)
 
 
-class ScoringGround(Struct, eq=False):
+class ScoreTopology(Struct, eq=False):
     """The node-dependent part of a pod's ScheduleAnyway constraints, which placing pods does not change.
 
     Attributes:
         constraints: The constraints.
-        ignored: bool (N,), nodes that are not scored, since they lack a key.
-        ignores: Whether there are any.
-        counted: Per constraint bool (N,), nodes whose pods count in their domain.
+        ignored_nodes: bool (N,), nodes that are not scored, since they lack a key.
+        has_ignored_nodes: Whether there are any.
+        counted_nodes: Per constraint bool (N,), nodes whose pods count in their domain.
     """
 
     constraints: tuple[SpreadConstraint, ...]
-    ignored: Mask
-    ignores: bool
-    counted: tuple[Mask, ...]
+    ignored_nodes: Mask
+    has_ignored_nodes: bool
+    counted_nodes: tuple[Mask, ...]
     _weights: dict[bytes, tuple[float, ...]] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, constraints: tuple[SpreadConstraint, ...], nodes: int, *, strict: bool) -> ScoringGround:
-        """Compute the counted nodes. With `strict`, a node needs all topology keys to be scored."""
-        labelled = carry_all(constraints, nodes) if strict else np.ones(nodes, bool)
-        counted = tuple(labelled & c.included for c in constraints)
-        return cls(constraints, ~labelled, not labelled.all(), counted)
+    def build(
+        cls, constraints: tuple[SpreadConstraint, ...], node_count: int, *, require_all_topologies: bool
+    ) -> ScoreTopology:
+        """Compute the counted nodes. With `require_all_topologies`, a node needs all topology keys to be scored."""
+        has_all_keys = (
+            nodes_with_all_keys(constraints, node_count)
+            if require_all_topologies
+            else np.ones(node_count, bool)
+        )
+        counted = tuple(has_all_keys & c.included_nodes for c in constraints)
+        return cls(constraints, ~has_all_keys, not has_all_keys.all(), counted)
 
-    def weights(self, feasible: Ints) -> tuple[float, ...]:
+    def topology_normalizing_weights(self, feasible: Ints) -> tuple[float, ...]:
         """Weight each constraint by its domain count among `feasible`, int64 (F,). The last result is cached."""
         if (key := feasible.tobytes()) not in self._weights:
-            scored = feasible[~self.ignored[feasible]] if self.ignores else feasible
+            scored = feasible[~self.ignored_nodes[feasible]] if self.has_ignored_nodes else feasible
             self._weights.clear()
-            self._weights[key] = tuple(math.log(_domains(c, scored) + 2) for c in self.constraints)
+            self._weights[key] = tuple(math.log(_count_domains(c, scored) + 2) for c in self.constraints)
         return self._weights[key]
 
 
-def _domains(constraint: SpreadConstraint, rows: Ints) -> int:
+def _count_domains(constraint: SpreadConstraint, rows: Ints) -> int:
     """Count the domains of `rows`, int64 (n,), or the nodes themselves for the hostname key."""
-    if constraint.key == HOSTNAME:
-        met = np.zeros(len(constraint.included), bool)
-        met[rows] = True
-        return int(np.count_nonzero(met))
+    if constraint.topology_key == HOSTNAME:
+        is_scored = np.zeros(len(constraint.included_nodes), bool)
+        is_scored[rows] = True
+        return int(np.count_nonzero(is_scored))
     column = constraint.column
     seen = np.zeros(len(column.values) + 1, bool)
     seen[column.codes[rows]] = True
@@ -155,12 +161,12 @@ def _domains(constraint: SpreadConstraint, rows: Ints) -> int:
     return int(np.count_nonzero(seen))
 
 
-def carry_all(constraints: Sequence[SpreadConstraint], nodes: int) -> Mask:
+def nodes_with_all_keys(constraints: Sequence[SpreadConstraint], node_count: int) -> Mask:
     """Return the nodes that carry the key of every constraint, bool (N,)."""
-    labelled = np.ones(nodes, bool)
+    has_all_keys = np.ones(node_count, bool)
     for constraint in constraints:
-        labelled &= constraint.column.codes >= 0
-    return labelled
+        has_all_keys &= constraint.column.codes >= 0
+    return has_all_keys
 
 
 class _ResolvedConstraints(Struct, frozen=True):
@@ -177,33 +183,35 @@ class _ResolvedConstraints(Struct, frozen=True):
     taints: object
 
 
-class _Kept:
+class _ConstraintCache:
     """Cached constraints, valid until node labels change.
 
     Attributes:
         by_class: Constraints by `(builder, pod class, action)`.
-        included: Interned masks of included nodes, with their bytes.
-        grounds: The latest `Ground` or `ScoringGround` of each topology. Most workloads share a few.
+        interned_masks: Interned masks of included nodes, with their bytes.
+        topologies: The latest `FilterTopology` or `ScoreTopology` of each topology. Most workloads share a few.
     """
 
     def __init__(self, cluster: ClusterState) -> None:
         self._labels = cluster.nodes.label_columns
         self.by_class: dict[tuple[ConstraintBuilder, int, str], _ResolvedConstraints] = {}
-        self.included: BoundedCache[bytes, tuple[bytes, Mask]] = BoundedCache(_MAX_BYTES)
-        self.grounds: BoundedCache[Hashable, Ground | ScoringGround] = BoundedCache(_MAX_BYTES)
+        self.interned_masks: BoundedCache[bytes, tuple[bytes, Mask]] = BoundedCache(_MAX_CACHE_BYTES)
+        self.topologies: BoundedCache[Hashable, FilterTopology | ScoreTopology] = BoundedCache(
+            _MAX_CACHE_BYTES
+        )
 
-    def of(self, nodes: NodeTable) -> _Kept:
+    def refresh(self, nodes: NodeTable) -> _ConstraintCache:
         """Return this cache, cleared if node labels have changed."""
         if nodes.label_columns is not self._labels:
             self._labels, self.by_class = nodes.label_columns, {}
-            self.grounds.clear()
+            self.topologies.clear()
         return self
 
     def intern(self, mask: Mask) -> tuple[bytes, Mask]:
         key = mask.tobytes()
-        if (known := self.included.get(key)) is None:
-            self.included.put(key, known := (key, mask), 2 * len(key))
-        return known
+        if (entry := self.interned_masks.get(key)) is None:
+            self.interned_masks.put(key, entry := (key, mask), 2 * len(key))
+        return entry
 
 
 class ConstraintBuilder:
@@ -215,7 +223,7 @@ class ConstraintBuilder:
         self._defaults = _SYSTEM_DEFAULTS if self.system_defaults else args.default_constraints
         self._match_label_keys = context.gates.enabled("MatchLabelKeysInPodTopologySpread")
         self._empty_selector_counts = context.facts.empty_spread_selector_counts
-        self._comparison = context.gates.enabled("TaintTolerationComparisonOperators")
+        self._comparison_operators = context.gates.enabled("TaintTolerationComparisonOperators")
 
     def may_apply(self, pod: PodRecord) -> bool:
         """Return whether the pod has constraints or the profile has default ones."""
@@ -232,111 +240,118 @@ class ConstraintBuilder:
         return self._resolved(pod, cluster, action).constraints
 
     def _resolved(self, pod: PodRecord, cluster: ClusterState, action: str) -> _ResolvedConstraints:
-        kept = cluster.extension(_Kept, _Kept).of(cluster.nodes)
+        cache = cluster.extension(_ConstraintCache, _ConstraintCache).refresh(cluster.nodes)
         key = (self, pod.pod_class.index, action)
-        known = kept.by_class.get(key)
-        if known is None or not (known.taints is None or known.taints is cluster.nodes.taint_counts):
-            known = kept.by_class[key] = self._over_nodes(pod, cluster, *self.applying(pod, cluster, action))
-        return known
+        resolved = cache.by_class.get(key)
+        if resolved is None or not (resolved.taints is None or resolved.taints is cluster.nodes.taint_counts):
+            resolved = cache.by_class[key] = self._resolve_against_nodes(
+                pod, cluster, *self.applicable_constraints(pod, cluster, action)
+            )
+        return resolved
 
-    def ground(self, pod: PodRecord, cluster: ClusterState) -> Ground | None:
+    def filter_topology(self, pod: PodRecord, cluster: ClusterState) -> FilterTopology | None:
         """Return the eligible nodes and domains for the pod's hard constraints, if it has any.
 
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        resolved = self._resolved(pod, cluster, HARD)
+        resolved = self._resolved(pod, cluster, DO_NOT_SCHEDULE)
         if not resolved.constraints:
             return None
-        grounds = cluster.extension(_Kept, _Kept).grounds
-        known = grounds.get(resolved.topology)
-        if not isinstance(known, Ground) or known.nodes is not cluster.present:
-            known = Ground.of(resolved.constraints, cluster.present)
-            grounds.put(resolved.topology, known, 2 * cluster.nodes.rows.nbytes)
-        return replace(known, constraints=resolved.constraints)
+        topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
+        topology = topologies.get(resolved.topology)
+        if not isinstance(topology, FilterTopology) or topology.nodes is not cluster.present:
+            topology = FilterTopology.build(resolved.constraints, cluster.present)
+            topologies.put(resolved.topology, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved.constraints)
 
-    def scoring_ground(self, pod: PodRecord, cluster: ClusterState) -> ScoringGround | None:
+    def score_topology(self, pod: PodRecord, cluster: ClusterState) -> ScoreTopology | None:
         """Return the counted nodes for the pod's soft constraints, if it has any.
 
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        resolved = self._resolved(pod, cluster, SOFT)
+        resolved = self._resolved(pod, cluster, SCHEDULE_ANYWAY)
         if not resolved.constraints:
             return None
-        grounds = cluster.extension(_Kept, _Kept).grounds
-        strict = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
-        known = grounds.get(key := (resolved.topology, strict))
-        if not isinstance(known, ScoringGround):
-            known = ScoringGround.of(resolved.constraints, cluster.nodes.count, strict=strict)
-            grounds.put(key, known, 2 * cluster.nodes.rows.nbytes)
-        return replace(known, constraints=resolved.constraints)
+        topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
+        # Upstream scores nodes that lack a topology label only under the system default constraints.
+        require_all = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
+        topology = topologies.get(key := (resolved.topology, require_all))
+        if not isinstance(topology, ScoreTopology):
+            topology = ScoreTopology.build(
+                resolved.constraints, cluster.nodes.count, require_all_topologies=require_all
+            )
+            topologies.put(key, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved.constraints)
 
-    def applying(
+    def applicable_constraints(
         self, pod: PodRecord, cluster: ClusterState, action: str
     ) -> tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]:
         """Return the constraints of the pod, or the defaults, with what each selects."""
-        own = pod.pod.spec.topology_spread_constraints
-        if own:
-            wanted = [c for c in own if c.when_unsatisfiable == action]
-            return wanted, tuple(self._selector(c, pod.pod.labels) for c in wanted)
-        wanted = [c for c in self._defaults if c.when_unsatisfiable == action]
-        default = default_selector(pod, cluster) if wanted else Selector()
-        return ([], ()) if default.everything else (wanted, (default,) * len(wanted))
+        pod_constraints = pod.pod.spec.topology_spread_constraints
+        if pod_constraints:
+            constraints = [c for c in pod_constraints if c.when_unsatisfiable == action]
+            return constraints, tuple(self._selector(c, pod.pod.labels) for c in constraints)
+        constraints = [c for c in self._defaults if c.when_unsatisfiable == action]
+        default = default_selector(pod, cluster) if constraints else Selector()
+        # Upstream applies no default constraints if no Service or controller selects the pod.
+        return ([], ()) if default.matches_everything else (constraints, (default,) * len(constraints))
 
     def _selector(self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> Selector:
         selector = parse_label_selector(constraint.label_selector)
-        if not self._match_label_keys or selector.nothing:
+        if not self._match_label_keys or selector.matches_nothing:
             return selector
         added = tuple(
             Requirement(key, "In", (labels[key],)) for key in constraint.match_label_keys if key in labels
         )
         return Selector((*selector.requirements, *added))
 
-    def _over_nodes(
+    def _resolve_against_nodes(
         self,
         pod: PodRecord,
         cluster: ClusterState,
-        wanted: Sequence[TopologySpreadConstraint],
+        constraints: Sequence[TopologySpreadConstraint],
         selectors: Sequence[Selector],
     ) -> _ResolvedConstraints:
-        if not wanted:
+        if not constraints:
             return _ResolvedConstraints((), (), None)
-        everywhere = np.ones(cluster.nodes.count, bool)
-        affine = any(c.node_affinity_policy != "Ignore" for c in wanted)
-        matching = required_node_mask(pod.pod.spec, cluster) if affine else everywhere
-        tainted = any(c.node_taints_policy == "Honor" for c in wanted)
-        tolerated = self.tolerated(pod, cluster) if tainted else everywhere
-        built, topology, intern = [], [], cluster.extension(_Kept, _Kept).intern
-        for constraint, selector in zip(wanted, selectors, strict=True):
-            affinity = constraint.node_affinity_policy != "Ignore"
-            taints = constraint.node_taints_policy == "Honor"
+        all_nodes = np.ones(cluster.nodes.count, bool)
+        any_honors_affinity = any(c.node_affinity_policy != "Ignore" for c in constraints)
+        matching = required_node_mask(pod.pod.spec, cluster) if any_honors_affinity else all_nodes
+        any_honors_taints = any(c.node_taints_policy == "Honor" for c in constraints)
+        tolerated = self.tolerated_nodes(pod, cluster) if any_honors_taints else all_nodes
+        built, topology, intern = [], [], cluster.extension(_ConstraintCache, _ConstraintCache).intern
+        for constraint, selector in zip(constraints, selectors, strict=True):
+            honors_affinity = constraint.node_affinity_policy != "Ignore"
+            honors_taints = constraint.node_taints_policy == "Honor"
             key, included = intern(
-                (matching if affinity else everywhere) & (tolerated if taints else everywhere)
+                (matching if honors_affinity else all_nodes) & (tolerated if honors_taints else all_nodes)
             )
             topology.append((constraint.topology_key, key))
             built.append(
                 SpreadConstraint(
-                    key=constraint.topology_key,
+                    topology_key=constraint.topology_key,
                     max_skew=constraint.max_skew,
                     min_domains=constraint.min_domains if constraint.min_domains is not None else 1,
                     selector=selector,
                     column=cluster.nodes.column(constraint.topology_key),
-                    included=included,
-                    honors=("nodeAffinity",) * affinity + ("nodeTaints",) * taints,
+                    included_nodes=included,
+                    honored_policies=("nodeAffinity",) * honors_affinity + ("nodeTaints",) * honors_taints,
                     empty_selector_counts=self._empty_selector_counts,
                 )
             )
         return _ResolvedConstraints(
-            tuple(built), tuple(topology), cluster.nodes.taint_counts if tainted else None
+            tuple(built), tuple(topology), cluster.nodes.taint_counts if any_honors_taints else None
         )
 
-    def tolerated(self, pod: PodRecord, cluster: ClusterState) -> Mask:
+    def tolerated_nodes(self, pod: PodRecord, cluster: ClusterState) -> Mask:
         """Return the nodes whose NoSchedule and NoExecute taints the pod tolerates, bool (N,)."""
         tolerations = pod.pod.spec.tolerations
-        refused = [
-            taint.is_hard and not is_tolerated(tolerations, taint, comparison=self._comparison)
+        is_untolerated = [
+            taint.is_hard
+            and not is_tolerated(tolerations, taint, allow_comparison=self._comparison_operators)
             for taint in cluster.nodes.taints
         ]
-        carried = cluster.nodes.taint_counts[:, np.array(refused, bool)]
-        return np.asarray(~carried.any(axis=1))
+        untolerated_counts = cluster.nodes.taint_counts[:, np.array(is_untolerated, bool)]
+        return np.asarray(~untolerated_counts.any(axis=1))

@@ -9,52 +9,56 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.cluster.class_weights import ClassWeights
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
 from kschedctl.plugins.spread_constraints import SpreadConstraint
 
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-PLUGIN: Final = "PodTopologySpread"
+PLUGIN_NAME: Final = "PodTopologySpread"
 REASON_SKEW: Final = "node(s) didn't match pod topology spread constraints"
-REASON_LABEL: Final = f"{REASON_SKEW} (missing required label)"
+REASON_MISSING_LABEL: Final = f"{REASON_SKEW} (missing required label)"
 
-_FAR = np.iinfo(np.int64).max // 2
+_NO_MINIMUM = np.iinfo(np.int64).max // 2
 """The sentinel for the minimum count when there are no domains."""
 
 
-class HardCounts(Struct, frozen=True):
+class HardConstraintCounts(Struct, frozen=True):
     """One hard constraint with its counts.
 
     Attributes:
         constraint: The constraint.
         counts: int64 (D,), matching pods of each domain on eligible nodes.
-        present: bool (D,), domains that have an eligible node.
-        labelled: bool (N,), nodes that carry the keys of all hard constraints.
+        eligible_domains: bool (D,), domains that have an eligible node.
+        has_all_keys: bool (N,), nodes that carry the keys of all hard constraints.
         eligible: bool (N,), nodes whose pods count.
         weights: Not 0 for classes of pods that a hypothetical change counts.
-        own: 1 where the candidate itself matches, else 0.
+        self_match: 1 where the candidate itself matches, else 0.
     """
 
     constraint: SpreadConstraint
     counts: Ints
-    present: Mask
-    labelled: Mask
+    eligible_domains: Mask
+    has_all_keys: Mask
     eligible: Mask
     weights: ClassWeights
-    own: int
+    self_match: int
 
     @property
     def minimum(self) -> int:
         """The smallest count, or 0 if there are too few domains."""
-        present = self.counts[self.present]
-        return 0 if len(present) < max(self.constraint.min_domains, 1) else int(present[present.argmin()])
+        eligible_counts = self.counts[self.eligible_domains]
+        return (
+            0
+            if len(eligible_counts) < max(self.constraint.min_domains, 1)
+            else int(eligible_counts[eligible_counts.argmin()])
+        )
 
-    def minimum_without(self) -> Ints:
+    def minimum_of_other_domains(self) -> Ints:
         """Return, for each domain, the smallest count among the other domains, int64 (D,)."""
-        counts = np.where(self.present, self.counts, _FAR)
+        counts = np.where(self.eligible_domains, self.counts, _NO_MINIMUM)
         if len(counts) < 2:
-            return np.full(len(counts), _FAR)
+            return np.full(len(counts), _NO_MINIMUM)
         lowest = int(counts.argmin())
         others = np.full(len(counts), counts[lowest])
         others[lowest] = np.delete(counts, lowest).min()
@@ -65,8 +69,8 @@ class HardCounts(Struct, frozen=True):
         if delta is not None:
             return self.skew(rows, delta) > self.constraint.max_skew
         # Evaluate once per domain, since there are few of them.
-        counts = self.counts if self.constraint.column.complete else np.append(self.counts, 0)
-        skewed: Mask = counts > self.constraint.max_skew + self.minimum - self.own
+        counts = self.counts if self.constraint.column.is_on_every_node else np.append(self.counts, 0)
+        skewed: Mask = counts > self.constraint.max_skew + self.minimum - self.self_match
         return skewed[rows.column(self.constraint.column.codes)]
 
     def skew(self, rows: Rows, delta: Ints | None) -> Ints:
@@ -77,13 +81,13 @@ class HardCounts(Struct, frozen=True):
         codes = rows.column(self.constraint.column.codes)
         count: Ints = np.append(self.counts, 0)[codes]
         if delta is None:
-            return count + self.own - self.minimum
+            return count + self.self_match - self.minimum
         count = count + delta
-        if int(self.present.sum()) < max(self.constraint.min_domains, 1):
-            return count + self.own
-        others = np.append(self.minimum_without(), self.minimum)[codes]
-        counted = np.append(self.present, False)[codes]
-        return count + self.own - np.where(counted, np.minimum(count, others), self.minimum)
+        if int(self.eligible_domains.sum()) < max(self.constraint.min_domains, 1):
+            return count + self.self_match
+        others = np.append(self.minimum_of_other_domains(), self.minimum)[codes]
+        counted = np.append(self.eligible_domains, False)[codes]
+        return count + self.self_match - np.where(counted, np.minimum(count, others), self.minimum)
 
 
 class SpreadRowCounts(Struct, frozen=True):
@@ -91,12 +95,12 @@ class SpreadRowCounts(Struct, frozen=True):
 
     deltas: Ints
 
-    def take(self, at: Ints) -> SpreadRowCounts:
+    def take(self, positions: Ints) -> SpreadRowCounts:
         """Return an independent copy for some rows."""
-        return SpreadRowCounts(self.deltas[at])
+        return SpreadRowCounts(self.deltas[positions])
 
 
-class SoftCounts(Struct, frozen=True):
+class SoftConstraintCounts(Struct, frozen=True):
     """One soft constraint, ready to score.
 
     Attributes:
@@ -110,15 +114,15 @@ class SoftCounts(Struct, frozen=True):
     counts: Ints
 
 
-class SoftState(Struct, frozen=True):
+class SpreadScoreState(Struct, frozen=True):
     """The soft constraints, and which nodes are not scored.
 
     Attributes:
         counts: The constraints.
-        ignored: bool (N,), nodes that get nothing.
-        ignores: Whether there are any.
+        ignored_nodes: bool (N,), nodes that get nothing.
+        has_ignored_nodes: Whether there are any.
     """
 
-    counts: tuple[SoftCounts, ...]
-    ignored: Mask
-    ignores: bool
+    counts: tuple[SoftConstraintCounts, ...]
+    ignored_nodes: Mask
+    has_ignored_nodes: bool

@@ -8,36 +8,36 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.normalize import reversed_share_of_maximum
+from kschedctl.framework.normalize_score import default_normalize_score_reversed
 from kschedctl.framework.plugin import Plugin, PreFilterResult, PreScoreResult, Scores
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
 from kschedctl.framework.verdicts import PASS, Reason, Verdicts
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Taint
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.plugins.explanations.taints import soft_taints_gap, untolerated_text
-from kschedctl.plugins.hints.nodes import taint_interests
-from kschedctl.plugins.signatures import Fragments, of_tolerations
+from kschedctl.plugins.explanations.taints import soft_taint_score_gap, untolerated_text
+from kschedctl.plugins.queueing_hints.nodes import taint_interests
+from kschedctl.plugins.signatures import SignatureFragments, tolerations_signature
 
 REASON = "node(s) had untolerated taint(s)"
-_SOFT = "PreferNoSchedule"
+_PREFER_NO_SCHEDULE = "PreferNoSchedule"
 
 
-class _State(Struct, frozen=True):
+class _UntoleratedTaints(Struct, frozen=True):
     untolerated: frozenset[Taint]
     columns: tuple[int, ...]
     """The indices of the untolerated taints in `NodeTable.taints`."""
     tolerations: tuple[Toleration, ...]
 
 
-class TaintToleration(Plugin[_State, _State]):
+class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
     """Matches tolerations once per distinct taint instead of once per node."""
 
     spec = PluginSpec(
@@ -52,81 +52,93 @@ class TaintToleration(Plugin[_State, _State]):
         score_title="Taint",
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the tolerations."""
-        return of_tolerations(pod.pod.spec)
+        return tolerations_signature(pod.pod.spec)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on nodes that become tolerable and on new tolerations."""
-        return taint_interests(comparison=self.context.gates.enabled("TaintTolerationComparisonOperators"))
+        return taint_interests(
+            comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators")
+        )
 
-    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_State]:
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_UntoleratedTaints]:
         """Compute the hard taints that the pod does not tolerate."""
         return PreFilterResult(self._untolerated(cluster, pod, lambda taint: taint.is_hard))
 
-    def _untolerated(self, cluster: ClusterState, pod: PodRecord, counts: Callable[[Taint], bool]) -> _State:
+    def _untolerated(
+        self, cluster: ClusterState, pod: PodRecord, is_relevant: Callable[[Taint], bool]
+    ) -> _UntoleratedTaints:
         comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
         tolerations = pod.pod.spec.tolerations
         taints = cluster.nodes.taints
         columns = [
             i
             for i, taint in enumerate(taints)
-            if counts(taint) and not is_tolerated(tolerations, taint, comparison=comparison)
+            if is_relevant(taint) and not is_tolerated(tolerations, taint, allow_comparison=comparison)
         ]
-        return _State(frozenset(taints[i] for i in columns), tuple(columns), tolerations)
+        return _UntoleratedTaints(frozenset(taints[i] for i in columns), tuple(columns), tolerations)
 
-    def filter(self, state: _State, rows: Rows) -> Verdicts:
+    def filter(self, state: _UntoleratedTaints, rows: Rows) -> Verdicts:
         """Reject rows that carry any of the untolerated taints."""
         if not state.columns:
             return PASS
-        carried = rows.column(rows.cluster.nodes.taint_counts).T.take(state.columns, axis=0)
-        return Verdicts.reject(np.logical_or.reduce(carried), Code.UNRESOLVABLE, self._reason(state, rows))
+        taint_counts = rows.column(rows.cluster.nodes.taint_counts).T.take(state.columns, axis=0)
+        return Verdicts.reject(
+            np.logical_or.reduce(taint_counts), Code.UNRESOLVABLE, self._reason(state, rows)
+        )
 
-    def _reason(self, state: _State, rows: Rows) -> Reason:
-        return _first_taint(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON
+    def _reason(self, state: _UntoleratedTaints, rows: Rows) -> Reason:
+        return _first_taint_reason(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[_State]:
+    ) -> PreScoreResult[_UntoleratedTaints]:
         """Compute the soft taints that the pod does not tolerate. Never skip."""
-        return PreScoreResult(self._untolerated(cluster, pod, lambda taint: taint.effect == _SOFT))
+        return PreScoreResult(
+            self._untolerated(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
+        )
 
-    def score(self, state: _State, rows: Rows) -> Scores:
+    def score(self, state: _UntoleratedTaints, rows: Rows) -> Scores:
         """Return how many untolerated soft taints each row has, duplicates counted."""
-        carried = rows.column(rows.cluster.nodes.taint_counts)[:, list(state.columns)]
-        return np.asarray(carried.sum(axis=1, dtype=np.int64))
+        taint_counts = rows.column(rows.cluster.nodes.taint_counts)[:, list(state.columns)]
+        return np.asarray(taint_counts.sum(axis=1, dtype=np.int64))
 
-    def normalize(self, state: _State, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
+    def normalize(self, state: _UntoleratedTaints, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
         """Give higher scores to nodes with fewer untolerated taints."""
-        return reversed_share_of_maximum(scores)
+        return default_normalize_score_reversed(scores)
 
-    def details(self, state: _State, rows: Rows, row: int) -> tuple[Detail, ...]:
+    def details(self, state: _UntoleratedTaints, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return every untolerated taint of the node."""
         taints = [taint for taint in rows.node(row).spec.taints if taint in state.untolerated]
         reason = self._reason(state, rows)
-        told = reason if isinstance(reason, str) else reason(row)
+        reason_text = reason if isinstance(reason, str) else reason(row)
         texts = [untolerated_text(taint, state.tolerations) for taint in taints]
         return tuple(
-            Detail(self.name, told, text, text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key))
+            Detail(self.name, reason_text, text, text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key))
             for taint, text in zip(taints, texts, strict=True)
         )
 
-    def details_of(self, state: _State, rows: Rows, index: npt.NDArray[np.int64]) -> list[tuple[Detail, ...]]:
+    def details_of(
+        self, state: _UntoleratedTaints, rows: Rows, index: npt.NDArray[np.int64]
+    ) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between nodes with the same taints."""
         nodes = rows.cluster.nodes.objects
         taints = [nodes[row].spec.taints for row in rows.index[index].tolist()]
-        examples = dict(zip(taints, index.tolist(), strict=True))
-        details = super().details_of(state, rows, np.array(list(examples.values()), np.int64))
-        return list(map(dict(zip(examples, details, strict=True)).__getitem__, taints))
+        row_by_taints = dict(zip(taints, index.tolist(), strict=True))
+        details = super().details_of(state, rows, np.array(list(row_by_taints.values()), np.int64))
+        return list(map(dict(zip(row_by_taints, details, strict=True)).__getitem__, taints))
 
     def score_gap(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
     ) -> str:
         """Return the soft taints that count against either node."""
-        return soft_taints_gap(pod.pod.spec.tolerations, [cluster.nodes.objects[r] for r in (other, row)])
+        return soft_taint_score_gap(
+            pod.pod.spec.tolerations, [cluster.nodes.objects[r] for r in (other, row)]
+        )
 
 
-def _first_taint(state: _State, rows: Rows) -> Callable[[int], str]:
+def _first_taint_reason(state: _UntoleratedTaints, rows: Rows) -> Callable[[int], str]:
     """Build the 1.34 reason, which names each node's first untolerated taint."""
 
     def text(row: int) -> str:

@@ -7,15 +7,15 @@ from collections.abc import Sequence
 import numpy as np
 import numpy.typing as npt
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.placement import GroupScope, Placement
+from kschedctl.framework.placement import Placement, PodGroupInfo
 from kschedctl.framework.plugin import Plugin
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.status import Code, Status
 
-_UNKNOWN = "cannot determine domain for already scheduled pods: "
+_UNKNOWN_DOMAIN_PREFIX = "cannot determine domain for already scheduled pods: "
 
 
 class TopologyPlacementGenerator(Plugin[None, None]):
@@ -27,28 +27,30 @@ class TopologyPlacementGenerator(Plugin[None, None]):
     )
 
     def generate_placements(
-        self, group: GroupScope, cluster: ClusterState, rows: npt.NDArray[np.int64]
+        self, group: PodGroupInfo, cluster: ClusterState, rows: npt.NDArray[np.int64]
     ) -> tuple[Placement, ...] | Status:
         """Return one placement per domain, or only the domain of any already scheduled members."""
         key = group.topology_key
         if key is None:
             return (Placement("", rows),)
-        strict = self.context.facts.groups.ignores_empty_domains
-        own = _domain_of(group.scheduled, key, cluster, strict=strict)
-        if isinstance(own, Status):
-            return own
+        ignores_empty = self.context.facts.groups.ignores_empty_domains
+        scheduled_domain = _scheduled_pods_domain(
+            group.scheduled_pods, key, cluster, ignores_empty=ignores_empty
+        )
+        if isinstance(scheduled_domain, Status):
+            return scheduled_domain
         domains: dict[str, list[int]] = {}
         for row in rows.tolist():
             domain = cluster.nodes.labels(row).get(key)
-            if domain is not None and own in (None, domain) and (domain or not strict):
+            if domain is not None and scheduled_domain in (None, domain) and (domain or not ignores_empty):
                 domains.setdefault(domain, []).append(row)
         return tuple(Placement(name, np.array(domains[name], np.int64)) for name in sorted(domains))
 
 
-def _domain_of(
-    pods: Sequence[PodRecord], key: str, cluster: ClusterState, *, strict: bool
+def _scheduled_pods_domain(
+    pods: Sequence[PodRecord], key: str, cluster: ClusterState, *, ignores_empty: bool
 ) -> str | Status | None:
-    found: str | None = None
+    common_domain: str | None = None
     for pod in pods:
         row = int(cluster.pods.node[pod.id])
         if row < 0:
@@ -57,14 +59,14 @@ def _domain_of(
         domain = cluster.nodes.labels(row).get(key)
         if domain is None:
             return _error(f"no topology domain found for pod {pod.full_name}")
-        if strict and not domain:
+        if ignores_empty and not domain:
             return _error(f"empty topology domain found for pod {pod.full_name}")
-        if found and found != domain:
-            both = f'"{found}", "{domain}"' if strict else f"{found}, {domain}"
-            return _error(f"more than 1 domain found for pod group: {both}")
-        found = domain
-    return found
+        if common_domain and common_domain != domain:
+            domains_text = f'"{common_domain}", "{domain}"' if ignores_empty else f"{common_domain}, {domain}"
+            return _error(f"more than 1 domain found for pod group: {domains_text}")
+        common_domain = domain
+    return common_domain
 
 
 def _error(text: str) -> Status:
-    return Status(Code.ERROR, (_UNKNOWN + text,))
+    return Status(Code.ERROR, (_UNKNOWN_DOMAIN_PREFIX + text,))

@@ -6,27 +6,33 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail, Status
 from kschedctl.framework.verdicts import Verdicts
-from kschedctl.objects.go import quote
+from kschedctl.objects.go_semantics import quote
 from kschedctl.plugins.explanations.volumes import storage_cause
-from kschedctl.plugins.hints.volumes import ZONE
-from kschedctl.plugins.signatures import Fragments, of_volumes
-from kschedctl.volumes.advice import advice
+from kschedctl.plugins.queueing_hints.volumes import VOLUME_ZONE_INTERESTS
+from kschedctl.plugins.signatures import SignatureFragments, volumes_signature
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.zones import UnknownZones, ZoneConstraint, ZoneProblem, violations, zone_constraints
+from kschedctl.volumes.hints import storage_hint
+from kschedctl.volumes.zones import (
+    UnknownZones,
+    ZoneConstraint,
+    ZoneProblem,
+    violating_nodes,
+    zone_constraints,
+)
 
 REASON = "node(s) had no available volume zone"
 
-_TEXTS = {
+_MESSAGE_BY_PROBLEM = {
     ZoneProblem.CLAIM_UNNAMED: "PersistentVolumeClaim had no name",
     ZoneProblem.CLAIM_MISSING: "persistentvolumeclaim {} not found",
     ZoneProblem.NEITHER_VOLUME_NOR_CLASS: "PersistentVolumeClaim had no pv name and storageClass name",
@@ -45,19 +51,19 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
         ignores_pods=True,
     )
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> Fragments:
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the volumes."""
-        return of_volumes(pod)
+        return volumes_signature(pod)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to PVs, PVCs, StorageClasses and nodes."""
-        return ZONE
+        return VOLUME_ZONE_INTERESTS
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[Sequence[ZoneConstraint]]:
         """Compute the constraints. Skip if no volume has a usable zone or region label."""
         constraints = zone_constraints(pod.pod, ClusterStorage.of(cluster).catalog)
         if isinstance(constraints, UnknownZones):
-            reason = _TEXTS[constraints.problem].format(quote(constraints.subject))
+            reason = _MESSAGE_BY_PROBLEM[constraints.problem].format(quote(constraints.missing_name))
             return PreFilterResult((), status=Status(Code.UNRESOLVABLE, (reason,)))
         return PreFilterResult(constraints, skip=not constraints)
 
@@ -67,25 +73,25 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
 
     def advice(self, pod: PodRecord, cluster: ClusterState) -> str | None:
         """Suggest a fix for a missing or unready PVC, StorageClass or PV."""
-        return advice(pod.pod, ClusterStorage.of(cluster).catalog)
+        return storage_hint(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: Sequence[ZoneConstraint], rows: Rows) -> Verdicts:
         """Reject rows that violate any zone constraint."""
         outside = np.zeros(rows.cluster.nodes.count, bool)
         for constraint in state:
-            outside |= violations(constraint, rows.cluster.nodes)
+            outside |= violating_nodes(constraint, rows.cluster.nodes)
         return Verdicts.reject(rows.column(outside), Code.UNRESOLVABLE, REASON)
 
     def details(self, state: Sequence[ZoneConstraint], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return which volume belongs to which zone."""
         node = int(rows.index[row])
-        return tuple(_detail(c) for c in state if violations(c, rows.cluster.nodes)[node])
+        return tuple(_zone_detail(c) for c in state if violating_nodes(c, rows.cluster.nodes)[node])
 
 
-def _detail(constraint: ZoneConstraint) -> Detail:
-    from kschedctl.volumes.wording import place_of_labels
+def _zone_detail(constraint: ZoneConstraint) -> Detail:
+    from kschedctl.volumes.messages import describe_label_values
 
-    where = place_of_labels(constraint.key, constraint.values)
-    text = f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {where}"
+    location = describe_label_values(constraint.key, constraint.values)
+    text = f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {location}"
     cause = Cause.of_pvc(CauseCode.VOLUME_TOPOLOGY, constraint.claim.namespace, constraint.claim.name)
-    return Detail(VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {where}", text, cause=cause)
+    return Detail(VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {location}", text, cause=cause)

@@ -19,17 +19,17 @@ class Candidate(Struct, frozen=True):
     Attributes:
         row: The node.
         victims: Ids of the pods to evict, most important first. An extender may list a pod more than once.
-        violations: The number of victims that violate a PodDisruptionBudget.
-        breaking: The ids of those victims.
+        num_pdb_violations: The number of victims that violate a PodDisruptionBudget.
+        violating_victims: The ids of those victims.
     """
 
     row: int
     victims: tuple[int, ...]
-    violations: int
-    breaking: frozenset[int] = frozenset()
+    num_pdb_violations: int
+    violating_victims: frozenset[int] = frozenset()
 
     @property
-    def evicted(self) -> tuple[int, ...]:
+    def unique_victims(self) -> tuple[int, ...]:
         """The victims without duplicates."""
         return tuple(dict.fromkeys(self.victims))
 
@@ -39,94 +39,109 @@ class Candidates(Mapping[int, Candidate]):
 
     Attributes:
         rows: int64 (C,), the nodes, in the order they were tried.
-        bounds: int64 (C + 1,), each node's offset into `victims`. Every node has at least one victim.
+        victim_offsets: int64 (C + 1,), each node's offset into `victims`. Every node has at least one victim.
         victims: int64 (V,), ids of the pods to evict, most important first within each node.
-        breaking: bool (V,), whether each victim violates a PodDisruptionBudget.
-        stated: int64 (C,), violation counts reported by an extender, or None to count `breaking`.
+        violates_pdb: bool (V,), whether each victim violates a PodDisruptionBudget.
+        extender_violations: int64 (C,), violation counts reported by an extender, or None to count `violates_pdb`.
     """
 
     def __init__(
         self,
         rows: npt.NDArray[np.int64],
-        bounds: npt.NDArray[np.int64],
+        victim_offsets: npt.NDArray[np.int64],
         victims: npt.NDArray[np.int64],
-        breaking: npt.NDArray[np.bool_],
-        stated: npt.NDArray[np.int64] | None = None,
+        violates_pdb: npt.NDArray[np.bool_],
+        extender_violations: npt.NDArray[np.int64] | None = None,
     ) -> None:
         self.rows = rows
-        self.bounds = bounds
+        self.victim_offsets = victim_offsets
         self.victims = victims
-        self.breaking = breaking
-        self.stated = stated
+        self.violates_pdb = violates_pdb
+        self.extender_violations = extender_violations
 
     @classmethod
-    def none(cls) -> Candidates:
+    def empty(cls) -> Candidates:
         """Return an empty set of candidates."""
-        nothing = np.zeros(0, np.int64)
-        return cls(nothing, np.zeros(1, np.int64), nothing, np.zeros(0, bool))
+        no_ids = np.zeros(0, np.int64)
+        return cls(no_ids, np.zeros(1, np.int64), no_ids, np.zeros(0, bool))
 
     @property
-    def violations(self) -> npt.NDArray[np.int64]:
+    def num_pdb_violations(self) -> npt.NDArray[np.int64]:
         """int64 (C,): the number of PDB violations on each node."""
-        return self.stated if self.stated is not None else self.total(self.breaking.astype(np.int64))
+        return (
+            self.extender_violations
+            if self.extender_violations is not None
+            else self.sum_by_node(self.violates_pdb.astype(np.int64))
+        )
 
-    def total(self, values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
+    def sum_by_node(self, values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
         """Return the sums over the victims of each candidate: int64 (V,) -> (C,)."""
-        return np.add.reduceat(values, self.bounds[:-1]) if len(self.rows) else np.zeros(0, np.int64)
+        return np.add.reduceat(values, self.victim_offsets[:-1]) if len(self.rows) else np.zeros(0, np.int64)
 
     def first(self, count: int) -> Candidates:
         """Return the first `count` candidates."""
-        end = int(self.bounds[min(count, len(self))])
-        rows, bounds = self.rows[:count], self.bounds[: count + 1]
-        stated = None if self.stated is None else self.stated[:count]
-        return Candidates(rows, bounds, self.victims[:end], self.breaking[:end], stated)
+        end = int(self.victim_offsets[min(count, len(self))])
+        rows, offsets = self.rows[:count], self.victim_offsets[: count + 1]
+        violations = None if self.extender_violations is None else self.extender_violations[:count]
+        return Candidates(rows, offsets, self.victims[:end], self.violates_pdb[:end], violations)
 
-    def among(self, rows: npt.NDArray[np.int64]) -> Candidates:
+    def on_rows(self, rows: npt.NDArray[np.int64]) -> Candidates:
         """Return the candidates on `rows`, int64 (R,), in that order."""
-        at = np.full(max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64)
-        at[self.rows] = np.arange(len(self.rows))
-        chosen = at[rows]
-        chosen = chosen[chosen >= 0]
-        sizes = np.diff(self.bounds)[chosen]
-        bounds = np.append(0, np.cumsum(sizes))
-        victims = np.arange(bounds[-1]) + np.repeat(self.bounds[chosen] - bounds[:-1], sizes)
-        stated = None if self.stated is None else self.stated[chosen]
-        return Candidates(self.rows[chosen], bounds, self.victims[victims], self.breaking[victims], stated)
+        position_by_row = np.full(
+            max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64
+        )
+        position_by_row[self.rows] = np.arange(len(self.rows))
+        positions = position_by_row[rows]
+        positions = positions[positions >= 0]
+        sizes = np.diff(self.victim_offsets)[positions]
+        offsets = np.append(0, np.cumsum(sizes))
+        victims = np.arange(offsets[-1]) + np.repeat(self.victim_offsets[positions] - offsets[:-1], sizes)
+        violations = None if self.extender_violations is None else self.extender_violations[positions]
+        return Candidates(
+            self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], violations
+        )
 
     def with_rows(self, rows: npt.NDArray[np.int64], others: Candidates) -> Candidates:
-        """Replace the candidates on `rows`, int64 (R,), with `others`. Neither side may have `stated` counts."""
-        kept = self.among(self.rows[~np.isin(self.rows, rows)])
+        """Replace the candidates on `rows`, int64 (R,), with `others`.
+
+        Neither side may have `extender_violations` counts.
+        """
+        unchanged = self.on_rows(self.rows[~np.isin(self.rows, rows)])
         return Candidates(
-            np.append(kept.rows, others.rows),
-            np.append(kept.bounds, kept.bounds[-1] + others.bounds[1:]),
-            np.append(kept.victims, others.victims),
-            np.append(kept.breaking, others.breaking),
+            np.append(unchanged.rows, others.rows),
+            np.append(unchanged.victim_offsets, unchanged.victim_offsets[-1] + others.victim_offsets[1:]),
+            np.append(unchanged.victims, others.victims),
+            np.append(unchanged.violates_pdb, others.violates_pdb),
         )
 
     @property
     def nbytes(self) -> int:
         """The size of its arrays."""
-        return array_bytes(self.rows, self.bounds, self.victims, self.breaking, self.stated)
+        return array_bytes(
+            self.rows, self.victim_offsets, self.victims, self.violates_pdb, self.extender_violations
+        )
 
     @cached_property
-    def _place(self) -> dict[int, int]:
+    def _position_by_row(self) -> dict[int, int]:
         return dict(zip(self.rows.tolist(), range(len(self.rows)), strict=True))
 
     def __getitem__(self, row: int) -> Candidate:
-        at = self._place[row]
-        span = slice(int(self.bounds[at]), int(self.bounds[at + 1]))
-        breaking = frozenset(self.victims[span][self.breaking[span]].tolist())
-        violations = len(breaking) if self.stated is None else int(self.stated[at])
-        return Candidate(row, tuple(self.victims[span].tolist()), violations, breaking)
+        position = self._position_by_row[row]
+        span = slice(int(self.victim_offsets[position]), int(self.victim_offsets[position + 1]))
+        violating = frozenset(self.victims[span][self.violates_pdb[span]].tolist())
+        violations = (
+            len(violating) if self.extender_violations is None else int(self.extender_violations[position])
+        )
+        return Candidate(row, tuple(self.victims[span].tolist()), violations, violating)
 
     def __iter__(self) -> Iterator[int]:
-        return iter(self._place)
+        return iter(self._position_by_row)
 
     def __len__(self) -> int:
         return len(self.rows)
 
 
-class DryRun(Struct, frozen=True):
+class DryRunResult(Struct, frozen=True):
     """The result of a dry run: the candidates, and the rejection or error status of each other row."""
 
     candidates: Candidates
@@ -146,8 +161,8 @@ class PreemptionResult(Struct, frozen=True):
         eligible: Whether the pod was eligible to preempt.
         candidates: Candidates by node row, in the order they were tried.
         failed: The status of each potential node that is not a candidate.
-        criteria: The criterion that eliminated each losing candidate, by row.
-        chosen: The rows tied for best. kube-scheduler picks one at random.
+        eliminated_by: The criterion that eliminated each losing candidate, by row.
+        best_rows: The rows tied for best. kube-scheduler picks one at random.
         nominated: The first chosen row by name, or None if there is no candidate.
         message: The PostFilter message without its prefix. Empty if a node was chosen.
         error: Whether `message` is an error.
@@ -157,8 +172,8 @@ class PreemptionResult(Struct, frozen=True):
     eligible: bool
     candidates: Mapping[int, Candidate] = field(default_factory=dict)
     failed: Mapping[int, Status] = field(default_factory=dict)
-    criteria: Mapping[int, str] = field(default_factory=dict)
-    chosen: tuple[int, ...] = ()
+    eliminated_by: Mapping[int, str] = field(default_factory=dict)
+    best_rows: tuple[int, ...] = ()
     nominated: int | None = None
     message: str = ""
     error: bool = False

@@ -19,13 +19,18 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.shown_gates import shown_gates
-from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster, read_instance_types, read_node_groups
+from kschedctl.admission.inferred_gates import infer_gates
+from kschedctl.autoscaling.settings import (
+    AutoscalingSettings,
+    LoadedCluster,
+    read_instance_types,
+    read_node_groups,
+)
 from kschedctl.cluster.mutation.mutator import PodMutator
-from kschedctl.cluster.mutation.platform_admission import detect_platform, platform_named
-from kschedctl.cluster.start_times import NO_START, start_of
-from kschedctl.errors import KschedError, Place, UsageError, shown_path
-from kschedctl.extenders.call import Transport
+from kschedctl.cluster.mutation.platform_admission import detect_platform, get_platform
+from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
+from kschedctl.errors import KschedError, Place, UsageError, printable_path
+from kschedctl.extenders.transport import Transport
 from kschedctl.findings.registry import check_caveat_id, run_checks
 from kschedctl.findings.subjects import (
     ClusterInput,
@@ -43,14 +48,14 @@ from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_su
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.sources.completeness import OBJECT_MALFORMED
-from kschedctl.sources.load import Loaded, load
+from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.snapshot import Header, Note
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kschedctl.autoscaling.cluster_autoscaler.files import NodeGroupFile
-    from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
+    from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
+    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.whatif.changes.changes import Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
@@ -107,7 +112,7 @@ class Cluster(Struct, frozen=True, dict=True):
     pod_templates: PodTemplates | None = None
     mutator: PodMutator | None = None
     change_caveats: tuple[Caveat, ...] = ()
-    autoscaling: Autoscaling | None = None
+    autoscaling: AutoscalingSettings | None = None
     live_context: str | None = None
     unstored: frozenset[type[TopLevel]] = frozenset()
     kubelet_version: str | None = None
@@ -133,7 +138,7 @@ class Cluster(Struct, frozen=True, dict=True):
     @classmethod
     def of(
         cls,
-        loaded: Loaded,
+        loaded: LoadedObjects,
         source: Sequence[str],
         scheduler: SchedulerConfiguration | WrittenScheduler | None = None,
         options: SchedulingOptions = EVERY_FAILURE,
@@ -142,42 +147,52 @@ class Cluster(Struct, frozen=True, dict=True):
 
         Unless the scheduler sets them, the version and feature gates are inferred from the cluster.
         """
-        shown: Mapping[str, str] = {}
-        written: WrittenScheduler | None = None
+        inferred_gates: Mapping[str, str] = {}
+        given_settings: WrittenScheduler | None = None
         kubelet: str | None = None
         settings = scheduler if isinstance(scheduler, WrittenScheduler) else WrittenScheduler()
-        headers, platform = loaded.headers, platform_named(settings.platform)
+        headers, platform = loaded.headers, get_platform(settings.platform)
         if platform == UNDETECTED:
             platform = detect_platform(loaded.objects, running_version(loaded) or "")
         if not isinstance(scheduler, SchedulerConfiguration):
             version = settings.version or running_version(loaded)
             kubelet = None if version else kubelet_version(loaded.objects)
-            written = replace(settings, version=version or kubelet)
-            shown = shown_gates(loaded.objects)
-            scheduler = written.configuration(shown=shown)
-            if (exposed := written.with_exposed(platform, loaded.objects)) is not written:
+            given_settings = replace(settings, version=version or kubelet)
+            inferred_gates = infer_gates(loaded.objects)
+            scheduler = given_settings.configuration(shown=inferred_gates)
+            if (
+                exposed_settings := given_settings.with_exposed(platform, loaded.objects)
+            ) is not given_settings:
                 try:
-                    written, scheduler = exposed, exposed.configuration(shown=shown)
+                    given_settings, scheduler = (
+                        exposed_settings,
+                        exposed_settings.configuration(shown=inferred_gates),
+                    )
                 except KschedError as error:
-                    text = f"ignored {exposed.path}: {error.message}; pass the configuration with --scheduler-config"
+                    text = (
+                        f"ignored {exposed_settings.path}: {error.message}; pass the "
+                        "configuration with --scheduler-config"
+                    )
                     headers += (Header(notes=(Note(code=OBJECT_MALFORMED, text=text),)),)
-            changed = scheduler.gates.changed
-            shown = {
-                name: why for name, why in shown.items() if changed.get(name) and name not in written.gates
+            changed_gates = scheduler.gates.changed
+            inferred_gates = {
+                name: evidence
+                for name, evidence in inferred_gates.items()
+                if changed_gates.get(name) and name not in given_settings.gates
             }
         return cls(
             loaded.objects,
             with_platform_profiles(scheduler, platform),
             options,
-            tuple(map(shown_path, source)),
+            tuple(map(printable_path, source)),
             loaded.skipped,
             headers,
-            loaded.absent,
-            shown=shown,
-            written=written,
-            left_out=loaded.left_out,
+            loaded.absent_kinds,
+            shown=inferred_gates,
+            written=given_settings,
+            left_out=loaded.skipped_directories,
             mutator=PodMutator(loaded.objects, platform, learn=settings.learn_mutations),
-            autoscaling=Autoscaling(LoadedCluster(loaded.objects)),
+            autoscaling=AutoscalingSettings(LoadedCluster(loaded.objects)),
             unstored=loaded.unstored,
             kubelet_version=kubelet,
         )
@@ -185,13 +200,13 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def session(self) -> Session:
         """The scheduling session for these objects."""
-        at = start_of(self.taken_at)
-        looked_at = None if at == NO_START else at
+        snapshot_time = parse_start_time(self.taken_at)
+        snapshot_nanos = None if snapshot_time == NO_START_TIME else snapshot_time
         return Session(
             self.objects,
             self.scheduler,
             self.options,
-            looked_at=looked_at,
+            snapshot_time=snapshot_nanos,
             transport=self.transport,
             mutator=self.mutator,
             autoscaling=self.autoscaling,
@@ -242,15 +257,15 @@ class Cluster(Struct, frozen=True, dict=True):
             InputError: A file is invalid.
             UsageError: EC2 instance types are given for a redacted snapshot.
         """
-        old = self.autoscaling or Autoscaling(LoadedCluster(self.objects))
-        if enabled == old.enabled and instance_types is None and node_groups is None:
+        current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects))
+        if enabled == current_settings.enabled and instance_types is None and node_groups is None:
             return self
         settings = replace(
-            old,
-            loaded=LoadedCluster(old.loaded.objects),
+            current_settings,
+            loaded=LoadedCluster(current_settings.loaded.objects),
             enabled=enabled,
-            instance_types=read_instance_types(instance_types) or old.instance_types,
-            node_groups=read_node_groups(node_groups) or old.node_groups,
+            instance_types=read_instance_types(instance_types) or current_settings.instance_types,
+            node_groups=read_node_groups(node_groups) or current_settings.node_groups,
         )
         types = settings.instance_types
         if types is not None and types.ec2_types and any(header.redacted for header in self.headers):
@@ -278,24 +293,24 @@ class Cluster(Struct, frozen=True, dict=True):
         if self.written is None:
             return None
         key = tuple(sorted(changed.items()))
-        if key not in self._by_gates:
+        if key not in self._copies_by_gates:
             gates = {**self.written.gates, **dict.fromkeys(self.shown, True), **changed}
             scheduler = replace(self.written, gates=gates).configuration()
             scheduler = with_platform_profiles(
                 scheduler, self.mutator.platform if self.mutator else UNDETECTED
             )
-            self._by_gates[key] = replace(self, scheduler=scheduler)
-        return self._by_gates[key]
+            self._copies_by_gates[key] = replace(self, scheduler=scheduler)
+        return self._copies_by_gates[key]
 
     @cached_property
-    def _by_gates(self) -> dict[tuple[tuple[str, bool], ...], Cluster]:
+    def _copies_by_gates(self) -> dict[tuple[tuple[str, bool], ...], Cluster]:
         return {}
 
     def with_options(self, options: SchedulingOptions) -> Cluster:
         """Return a copy with different options that shares this cluster's session."""
-        other = replace(self, options=options)
-        other.__dict__["session"] = self.session  # options are passed per decision
-        return other
+        cluster_copy = replace(self, options=options)
+        cluster_copy.__dict__["session"] = self.session  # options are passed per decision
+        return cluster_copy
 
     def with_allowed_caveats(self, *ids: str) -> Cluster:
         """Return a copy whose reports accept these findings too, as with `--allow-caveat`.

@@ -25,19 +25,19 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.options import SimulationOptions
 from kschedctl.questions.prepared import PreparedSimulation
-from kschedctl.reports.compare.build import ComparedSide, moved_pods, side_by_side
+from kschedctl.reports.compare.build import ComparedSide, comparison_report, moved_pods
 from kschedctl.reports.compare.model import SideBySide
-from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.simulate.build import explainer
-from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.simulate import Plan, simulate
-from kschedctl.workloads.controllers import is_daemon, is_static
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
-_MOST_EXPLAINED: Final = 50
+_MAX_EXPLAINED: Final = 50
 
 
 class ComparisonQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -54,13 +54,13 @@ class ComparisonQuestion(SimulationOptions, frozen=True, kw_only=True):
     anew: bool = False
 
 
-_AS_THEY_ARE: Final = ComparisonQuestion()
+_DEFAULT_QUESTION: Final = ComparisonQuestion()
 
 
 def compare(
     first: Cluster,
     second: Cluster,
-    question: ComparisonQuestion = _AS_THEY_ARE,
+    question: ComparisonQuestion = _DEFAULT_QUESTION,
     *,
     stdin: bytes = b"",
     observer: Observer = SILENT,
@@ -75,35 +75,37 @@ def compare(
         InputError: The manifests or cluster objects are invalid.
     """
     sides = [
-        _Side(cluster, question, changes, stdin, observer)
+        _ComparisonSide(cluster, question, changes, stdin, observer)
         for cluster, changes in ((first, ()), (second, question.changes))
     ]
-    found, counting = _with_the_same_pods(sides)
-    names = [moved.pod for moved in moved_pods(found[0], found[1])][:_MOST_EXPLAINED]
+    results, counting = _run_with_same_pods(sides)
+    names = [moved.pod for moved in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]
     if names:
-        found = [side.run(counting, frozenset(names)) for side in sides]
+        results = [side.run(counting, frozenset(names)) for side in sides]
     texts = sides[1].prepared.change_texts
-    return side_by_side(found[0], found[1], changes=texts, anew=question.anew, labels=question.labels)
+    return comparison_report(
+        results[0], results[1], changes=texts, reschedule_running=question.anew, labels=question.labels
+    )
 
 
-def _with_the_same_pods(sides: Sequence[_Side]) -> tuple[list[ComparedSide], Plan]:
+def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
     """Run both sides with one plan under which they create the same pods. Return the results and that plan."""
-    plan = Plan(counts=True)
-    found = [side.run(plan) for side in sides]
-    if not any(one.found.world.counted for one in found):
-        return found, plan
-    held = [one.most_to_make for one in found]
-    if held[0] != held[1] and None not in held:
-        plan = Plan(counts=True, at_least=max(filter(None, held)))
-        found = [side.run(plan) for side in sides]
-    first, second = (one.ends_of_counted for one in found)
-    if first != second or None in held:
-        plan = Plan()
-        found = [side.run(plan) for side in sides]
-    return found, plan
+    spec = SimulationSpec(count_excess_pods=True)
+    results = [side.run(spec) for side in sides]
+    if not any(result.result.api_state.extra_copies for result in results):
+        return results, spec
+    pod_limits = [result.max_equivalent_pods for result in results]
+    if pod_limits[0] != pod_limits[1] and None not in pod_limits:
+        spec = SimulationSpec(count_excess_pods=True, min_pods_per_workload=max(filter(None, pod_limits)))
+        results = [side.run(spec) for side in sides]
+    first, second = (result.counted_pod_outcomes for result in results)
+    if first != second or None in pod_limits:
+        spec = SimulationSpec()
+        results = [side.run(spec) for side in sides]
+    return results, spec
 
 
-class _Side:
+class _ComparisonSide:
     """One side of a comparison. It can be rerun to explain individual pods."""
 
     def __init__(
@@ -118,30 +120,37 @@ class _Side:
             cluster, replace(question, changes=changes), BytesIO(stdin), observer
         )
         if question.anew:
-            prepared = replace(prepared, cluster=cluster.with_objects(placed_anew(cluster.objects)))
+            prepared = replace(prepared, cluster=cluster.with_objects(with_pods_unbound(cluster.objects)))
         self.prepared, self._observer = prepared, observer
 
-    def run(self, counting: Plan, explained: frozenset[str] = frozenset()) -> ComparedSide:
-        """Simulate this side, counting pods as that plan does, and explain the pods named in `explained`."""
+    def run(self, counting: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()) -> ComparedSide:
+        """Simulate this side, counting pods as that plan does, and explain the pods named in `pods_to_explain`."""
         prepared = self.prepared
         result = simulate(
             prepared.cluster.session,
             prepared.scheduling,
-            prepared.plan(counts=counting.counts, at_least=counting.at_least),
-            inspector=_explaining(prepared.head, explained) if explained else None,
-            inspect_all=bool(explained),
+            prepared.plan(
+                count_excess_pods=counting.count_excess_pods,
+                min_pods_per_workload=counting.min_pods_per_workload,
+            ),
+            inspector=_inspector_for_pods(prepared.head, pods_to_explain) if pods_to_explain else None,
+            inspect_all=bool(pods_to_explain),
             observer=self._observer,
         )
         return ComparedSide(result, prepared.checked(prepared.settled(result)))
 
 
-def _explaining(head: ReportHead, names: frozenset[str]) -> Callable[[Session], Callable[[Decision], Any]]:
+def _inspector_for_pods(
+    header: ReportHeader, names: frozenset[str]
+) -> Callable[[Session], Callable[[Decision], Any]]:
     """Return an inspector that explains the named pods, with every plugin's score for every node."""
-    explain = explainer(head)
+    explain = make_explainer(header)
 
     def for_session(session: Session) -> Callable[[Decision], Explanation | None]:
-        in_full = replace(session.scheduler.options, every_failure=True, score_single=True, reuse=False)
-        scheduler = Scheduler(session.scheduler.configuration, in_full, session.scheduler.transport)
+        detailed_options = replace(
+            session.scheduler.options, every_failure=True, score_single=True, reuse=False
+        )
+        scheduler = Scheduler(session.scheduler.configuration, detailed_options, session.scheduler.transport)
 
         def inspect(decision: Decision) -> Explanation | None:
             if decision.pod.full_name not in names:
@@ -158,13 +167,19 @@ def _explaining(head: ReportHead, names: frozenset[str]) -> Callable[[Session], 
     return for_session
 
 
-def placed_anew(objects: Sequence[TopLevel]) -> list[TopLevel]:
+def with_pods_unbound(objects: Sequence[TopLevel]) -> list[TopLevel]:
     """Return the objects with running pods made pending, except DaemonSet, static and terminating pods."""
-    return [_waiting(obj) if isinstance(obj, Pod) else obj for obj in objects]
+    return [_as_pending(obj) if isinstance(obj, Pod) else obj for obj in objects]
 
 
-def _waiting(pod: Pod) -> Pod:
-    if not pod.spec.node_name or pod.is_terminal or pod.is_terminating or is_daemon(pod) or is_static(pod):
+def _as_pending(pod: Pod) -> Pod:
+    if (
+        not pod.spec.node_name
+        or pod.is_terminal
+        or pod.is_terminating
+        or is_daemon_set_pod(pod)
+        or is_static_pod(pod)
+    ):
         return pod
     status = replace(pod.status, phase="Pending", nominated_node_name="")
     return replace(pod, spec=replace(pod.spec, node_name=""), status=status)

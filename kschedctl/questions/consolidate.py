@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import BinaryIO
 
-from kschedctl.autoscaling.instance_types.files import load_instance_types
+from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import (
     Disruptions,
@@ -26,14 +26,14 @@ from kschedctl.questions.options import SimulationOptions
 from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.build import consolidation_report
 from kschedctl.reports.consolidation.model import Consolidation
-from kschedctl.reports.simulate.build import explainer
+from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.disruption.survival import Survival
-from kschedctl.whatif.fleet.catalogue import catalogue_for
-from kschedctl.whatif.fleet.consolidation import MOST_WALKS, ConsolidationWish
-from kschedctl.whatif.fleet.consolidation import consolidate as shrink
-from kschedctl.whatif.simulate import changed_world
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS, ConsolidationRequirements
+from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
+from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
+from kschedctl.whatif.simulate import build_api_state
 
 
 class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -54,7 +54,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
     headroom: Sequence[Headroom] = ()
     survive_nodes: int = 0
     survive_zones: int = 0
-    most_walks: int = MOST_WALKS
+    most_walks: int = DEFAULT_MAX_REMOVAL_ORDERS
     fail_mode: FailMode = FailMode.GONE
 
 
@@ -72,43 +72,49 @@ def consolidate(
             has a headroom resource.
         InputError: The catalogue or the manifests are invalid.
     """
-    file = (
+    instance_types_file = (
         load_instance_types(question.catalogue, stdin)
         if question.catalogue
         else cluster.session.autoscaling.instance_types
     )
-    ignored = []
+    ignored_flag_caveat = []
     if cluster.autoscales:
         reason = (
             "--autoscale is ignored with --shrink: removing a node saves nothing if an autoscaler replaces it"
         )
         cluster = cluster.with_autoscaling(False)
-        ignored.append(NodeAutoscaling(cluster.session, ignored=reason))
+        ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=reason))
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    plan = prepared.plan()
-    catalogue = None if file is None else catalogue_for(file, changed_world(cluster.objects, plan).nodes)
+    spec = prepared.plan()
+    catalog = (
+        None
+        if instance_types_file is None
+        else catalog_for_cluster(instance_types_file, build_api_state(cluster.objects, spec).nodes)
+    )
     check_resources(question.headroom, cluster.session.cluster.nodes.objects)
-    wish = ConsolidationWish(
-        plan,
+    requirements = ConsolidationRequirements(
+        spec,
         question.headroom,
-        () if catalogue is None else catalogue.shapes,
+        () if catalog is None else catalog.shapes,
         question.keep,
-        Survival(question.survive_nodes, question.survive_zones, question.fail_mode),
+        FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode),
         question.most_walks,
     )
-    explain = explainer(prepared.head, every_failure=True)
-    shrunk = shrink(cluster.session, prepared.scheduling, wish, explain, observer)
+    explain = make_explainer(prepared.head, every_failure=True)
+    result = shrink(cluster.session, prepared.scheduling, requirements, explain, observer)
     # The drains come first if there are any, because the report's other figures are theirs.
     settled = [
-        prepared.settled(run, Effects(drains=True, changes=True))
-        for run in (*shrunk.drains[:1], shrunk.found)
+        prepared.settled(simulation, Effects(drains=True, changes=True))
+        for simulation in (*result.drains[:1], result.simulation)
     ]
-    head = prepared.checked(*settled, Disruptions(cluster.input, shrunk.found, wish.survival), *ignored)
+    header = prepared.checked(
+        *settled, Disruptions(cluster.input, result.simulation, requirements.survival), *ignored_flag_caveat
+    )
     return consolidation_report(
-        shrunk,
-        wish,
-        head,
-        path=None if file is None else file.path,
-        priced=catalogue is not None and catalogue.priced,
+        result,
+        requirements,
+        header,
+        path=None if instance_types_file is None else instance_types_file.path,
+        has_prices=catalog is not None and catalog.priced,
         changes=prepared.change_texts,
     )

@@ -22,9 +22,9 @@ from kschedctl.findings.subjects import (
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.group_advice import with_suggestions
 from kschedctl.questions.inspectors import add_suggestions, inspector
 from kschedctl.questions.options import SimulationOptions
+from kschedctl.questions.pod_group_fixes import with_group_fixes
 from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
@@ -33,11 +33,11 @@ from kschedctl.reports.upgrade.build import with_upgrade
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.targets import parse_selector
-from kschedctl.whatif.disruption.after_removal import after_removal
-from kschedctl.whatif.disruption.drain import DrainPlan
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
-from kschedctl.whatif.disruption.scale_down.nodes import check_scale_down
-from kschedctl.whatif.disruption.upgrade import UpgradePlan
+from kschedctl.whatif.disruption.pending_until_node_removal import find_pending_until_node_removal
+from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
+from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
@@ -76,70 +76,74 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         InputError: The manifests are invalid.
     """
     prepared = PreparedSimulation.read(cluster, question, observer=observer)
-    head, options, spec = prepared.head, prepared.scheduling, prepared.plan(tells=question.timeline)
-    flags = DrainOptions(
+    header, options, spec = prepared.head, prepared.scheduling, prepared.plan(record_events=question.timeline)
+    drain_options = DrainOptions(
         question.force,
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
         question.disable_eviction,
         None if question.grace_period < 0 else question.grace_period,
     )
 
-    def run(loaded: Session, *, find_surge: bool = False) -> tuple[DrainPlan, int | None]:
+    def run(base_session: Session, *, find_surge: bool = False) -> tuple[DrainSimulation, int | None]:
         if question.upgrade is None:
-            plan = drain_nodes(
-                loaded,
+            drain_result = drain_nodes(
+                base_session,
                 options,
                 question.nodes,
-                flags=flags,
-                plan=spec,
-                inspector=inspector(cluster, head),
+                drain_options=drain_options,
+                spec=spec,
+                make_inspector=inspector(cluster, header),
                 observer=observer,
             )
-            return plan, None
+            return drain_result, None
         return simulate_upgrade(
-            loaded,
+            base_session,
             options,
             spec,
             question.nodes,
             question.upgrade,
             find_surge=find_surge,
-            flags=flags,
-            inspector=inspector(cluster, head),
+            drain_options=drain_options,
+            make_inspector=inspector(cluster, header),
             observer=observer,
         )
 
-    plan, surge = run(cluster.session, find_surge=True)
+    drain_result, surge = run(cluster.session, find_surge=True)
     if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
-        add_suggestions(plan, cluster, plan.nodes)
-    evicts = not question.disable_eviction and any(drained.goes for drained in plan.pods)
-    settled = prepared.settled(plan, Effects(drains=evicts, changes=True))
-    head = prepared.checked(
+        add_suggestions(drain_result, cluster, drain_result.nodes)
+    evicts = not question.disable_eviction and any(drained.is_evictable for drained in drain_result.pods)
+    settled = prepared.settled(drain_result, Effects(drains=evicts, changes=True))
+    header = prepared.checked(
         settled,
-        DrainedNodes(plan, question.timeout, question.skip_wait_for_delete_timeout),
-        *([UpgradedPools(plan)] if isinstance(plan, UpgradePlan) else []),
+        DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
+        *([UpgradedPools(drain_result)] if isinstance(drain_result, UpgradeSimulation) else []),
     )
     report = drain_report(
-        plan,
-        head,
+        drain_result,
+        header,
         prepared.change_texts,
         list(settled.unevaluated),
         timeline=question.timeline,
-        after_removal=after_removal(plan),
+        after_removal=find_pending_until_node_removal(drain_result),
     )
-    if isinstance(plan, UpgradePlan):
-        report = with_upgrade(report, plan, surge)
+    if isinstance(drain_result, UpgradeSimulation):
+        report = with_upgrade(report, drain_result, surge)
     else:
-        checked = check_scale_down(cluster.session, options, question.changes, plan.nodes)
-        report = replace(report, scale_down=list(map(scale_down_report, checked)))
-    if plan.held:
+        scale_down_results = check_scale_down(cluster.session, options, question.changes, drain_result.nodes)
+        report = replace(report, scale_down=list(map(scale_down_report, scale_down_results)))
+    if drain_result.pdb_blocked_pods:
         from kschedctl.advice.pdb_fixes import pdb_fixes
-        from kschedctl.reports.suggest.drains import pdb_fix_reports
+        from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports
 
-        report = replace(report, suggestions=pdb_fix_reports(pdb_fixes(plan, flags)))
+        report = replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, drain_options)))
     if not all(group.satisfied for group in report.groups):
-        report = replace(report, groups=with_suggestions(report.groups, plan.tasks, plan.session, cluster))
-    if plan.pending and plan.session.has_autoscaler:
+        report = replace(
+            report, groups=with_group_fixes(report.groups, drain_result.tasks, drain_result.session, cluster)
+        )
+    if drain_result.pending and drain_result.session.has_autoscaler:
         from kschedctl.questions.scale_up import with_autoscaler_advice
 
-        report = with_autoscaler_advice(report, plan, cluster, lambda loaded: run(loaded)[0])
+        report = with_autoscaler_advice(
+            report, drain_result, cluster, lambda base_session: run(base_session)[0]
+        )
     return report

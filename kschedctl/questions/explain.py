@@ -19,35 +19,40 @@ from typing import BinaryIO
 
 import msgspec
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.costs import COSTS
-from kschedctl.advice.guard import best_effort
-from kschedctl.advice.limits import BRIEF, FULL, Limits
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.errors import Place
 from kschedctl.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.questions.ask import (
-    PodQuestion,
-    question_of_existing,
-    questions_of_manifests,
-    questions_of_pending,
-)
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.gates import deciding_gates
-from kschedctl.questions.nodes import NodesAskedAbout, stories_of
-from kschedctl.questions.policies import deciding_policies
-from kschedctl.reports.explain.build import ReportHead, bound_explanation, explanation_of, refusal_of
+from kschedctl.questions.feature_gate_effects import feature_gate_notes
+from kschedctl.questions.node_details import NodeDetailSelection, selected_node_details
+from kschedctl.questions.pod_selection import (
+    PodEvaluationRequest,
+    request_for_existing,
+    requests_for_pending_pods,
+    requests_from_manifests,
+)
+from kschedctl.questions.spread_policies import spread_policy_notes
+from kschedctl.reports.explain.blocked_rollout import predecessors_report
+from kschedctl.reports.explain.build import (
+    ReportHeader,
+    bound_explanation,
+    build_explanation,
+    invalid_pod_explanation,
+)
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
-from kschedctl.reports.explain.rollout import predecessors_report
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.node_search import sampling_target
-from kschedctl.volumes.attached_elsewhere import ClaimUsers
-from kschedctl.whatif.evaluation.explain import judging, running_on
+from kschedctl.scheduling.node_search import num_feasible_nodes_to_find
+from kschedctl.volumes.multi_attach import ClaimUsers
+from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod
 
 
 def explain(
@@ -67,8 +72,8 @@ def explain(
         InputErrors: There are several such problems.
         UnsupportedError: The result depends on an unsupported feature.
     """
-    questions = questions_of_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
-    return [explain_question(one) for one in questions]
+    requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
+    return [explain_request(request) for request in requests]
 
 
 def explain_existing(
@@ -81,7 +86,7 @@ def explain_existing(
     Raises:
         UsageError: The object was not found, or would create no pod.
     """
-    return explain_question(question_of_existing(cluster, name, namespace, kind))
+    return explain_request(request_for_existing(cluster, name, namespace, kind))
 
 
 def explain_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[Explanation]:
@@ -90,7 +95,10 @@ def explain_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
     Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily to limit
     memory use.
     """
-    return (explain_question(one, rooms=False) for one in questions_of_pending(cluster, namespace))
+    return (
+        explain_request(request, with_node_capacities=False)
+        for request in requests_for_pending_pods(cluster, namespace)
+    )
 
 
 def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[Explanation]:
@@ -102,12 +110,12 @@ def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[
 
 def _explain_bound(cluster: Cluster, records: Sequence[PodRecord]) -> list[Explanation]:
     state = cluster.session.cluster
-    head, users = ReportHead(cluster.scheduler_summary(None), cluster.summary), ClaimUsers(state)
+    header, claim_users = ReportHeader(cluster.scheduler_summary(None), cluster.summary), ClaimUsers(state)
     return [
         bound_explanation(
-            not_started_report(record, state, users),
-            head,
-            PodQuestion(cluster, record, cluster.place).pod_summary(
+            not_started_report(record, state, claim_users),
+            header,
+            PodEvaluationRequest(cluster, record, cluster.place).pod_summary(
                 priority=record.priority, running_on=record.pod.node_name
             ),
         )
@@ -117,166 +125,197 @@ def _explain_bound(cluster: Cluster, records: Sequence[PodRecord]) -> list[Expla
 
 def explain_pod(cluster: Cluster, pod: Pod, place: Place | None = None) -> Explanation:
     """Explain a pod that does not exist yet. `place` is its source location."""
-    return explain_question(PodQuestion(cluster, pod, place))
+    return explain_request(PodEvaluationRequest(cluster, pod, place))
 
 
-def explain_question(
-    question: PodQuestion,
-    suggest: Limits | None = BRIEF,
-    costs: Mapping[str, float] = COSTS,
-    nodes: NodesAskedAbout | None = None,
+def explain_request(
+    request: PodEvaluationRequest,
+    search_limits: SearchLimits | None = DEFAULT_LIMITS,
+    fix_costs: Mapping[str, float] = COSTS,
+    detail_nodes: NodeDetailSelection | None = None,
     *,
-    rooms: bool = True,
+    with_node_capacities: bool = True,
 ) -> Explanation:
     """Explain one pod.
 
     Args:
-        question: The pod and its cluster.
-        suggest: Limits of the search for fixes, or None to skip it.
-        costs: The cost of each kind of fix.
-        nodes: Nodes to report in detail.
-        rooms: Whether to include every node's capacity.
+        request: The pod and its cluster.
+        search_limits: Limits of the search for fixes, or None to skip it.
+        fix_costs: The cost of each kind of fix.
+        detail_nodes: Nodes to report in detail.
+        with_node_capacities: Whether to include every node's capacity.
 
     Raises:
         UsageError: A requested node was not found.
     """
-    if nodes is None and isinstance(question.pod, PodRecord) and is_not_started(question.pod.pod):
-        return _explain_bound(question.cluster, [question.pod])[0]
-    if (scale_up := question.scale_up()) is None:
-        return _explain(question, suggest, costs, nodes, rooms=rooms)
-    with scale_up.applied():
-        report = _explain(question, suggest, costs, nodes, rooms=rooms, has_new_nodes=scale_up.adds_nodes)
-    fixes = report.suggestions if suggest is None else scale_up.fixes(report.suggestions)
+    if detail_nodes is None and isinstance(request.pod, PodRecord) and is_not_started(request.pod.pod):
+        return _explain_bound(request.cluster, [request.pod])[0]
+    if (scale_up := request.simulate_scale_up()) is None:
+        return _explain(
+            request, search_limits, fix_costs, detail_nodes, with_node_capacities=with_node_capacities
+        )
+    with scale_up.new_nodes_applied():
+        report = _explain(
+            request,
+            search_limits,
+            fix_costs,
+            detail_nodes,
+            with_node_capacities=with_node_capacities,
+            has_new_nodes=scale_up.adds_nodes,
+        )
+    fixes = report.suggestions if search_limits is None else scale_up.merge_fixes(report.suggestions)
     return msgspec.structs.replace(report, cluster=scale_up.summarize(report.cluster), suggestions=fixes)
 
 
 def _explain(
-    question: PodQuestion,
-    suggest: Limits | None,
-    costs: Mapping[str, float],
-    nodes: NodesAskedAbout | None,
+    request: PodEvaluationRequest,
+    search_limits: SearchLimits | None,
+    fix_costs: Mapping[str, float],
+    detail_nodes: NodeDetailSelection | None,
     *,
-    rooms: bool,
+    with_node_capacities: bool,
     has_new_nodes: bool = False,
 ) -> Explanation:
-    cluster, summary = question.cluster, question.cluster_summary  # before the pod is added
-    node = running_on(cluster.session, question.pod)
-    with judging(cluster.session, question.pod, question.others) as found:
-        summary = cluster.checked(summary, question.subject(found))
-        if isinstance(found, Invalid):
-            head = ReportHead(cluster.scheduler_summary(None), summary)
-            refusal = refusal_of(found, head, question.pod_summary(running_on=node))
-            fixes = [] if suggest is None else _suggested(question, found, suggest, costs)
-            return msgspec.structs.replace(
-                refusal, suggestions=fixes, surprises=deciding_gates(question, found)
+    cluster, summary = request.cluster, request.cluster_summary  # before the pod is added
+    current_node = current_node_name(cluster.session, request.pod)
+    with evaluate_pod(cluster.session, request.pod, request.gang_candidates) as decision:
+        summary = cluster.checked(summary, request.subject(decision))
+        if isinstance(decision, AdmissionRejection):
+            header = ReportHeader(cluster.scheduler_summary(None), summary)
+            invalid_report = invalid_pod_explanation(
+                decision, header, request.pod_summary(running_on=current_node)
             )
-        profile = found.framework.profile if found.framework else None
-        head = ReportHead(cluster.scheduler_summary(profile), summary)
-        report = explanation_of(
-            found, head, question.pod_summary(priority=found.pod.priority, running_on=node)
+            fixes = (
+                [] if search_limits is None else _suggest_fixes(request, decision, search_limits, fix_costs)
+            )
+            return msgspec.structs.replace(
+                invalid_report, suggestions=fixes, surprises=feature_gate_notes(request, decision)
+            )
+        profile = decision.framework.profile if decision.framework else None
+        header = ReportHeader(cluster.scheduler_summary(profile), summary)
+        report = build_explanation(
+            decision, header, request.pod_summary(priority=decision.pod.priority, running_on=current_node)
         )
         # These notes compare with copies of the cluster, which lack the new nodes.
         notes = (
-            [] if has_new_nodes else [*deciding_policies(question, found), *deciding_gates(question, found)]
+            []
+            if has_new_nodes
+            else [*spread_policy_notes(request, decision), *feature_gate_notes(request, decision)]
         )
         if profile is not None and report.scored:
-            percentage = _percentage(cluster.scheduler, profile)
-            notes += filter(None, [unsampled_note(found.cluster.nodes.count, percentage)])
+            percentage = _percentage_to_score(cluster.scheduler, profile)
+            notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage)])
         if notes:
             report = msgspec.structs.replace(report, surprises=[*report.surprises, *notes])
-        if suggest is not None and found.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED):
+        if search_limits is not None and decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED):
             report = msgspec.structs.replace(
                 report,
-                suggestions=_suggested(question, found, suggest, costs),
-                searched="fully" if suggest is FULL else "briefly",
+                suggestions=_suggest_fixes(request, decision, search_limits, fix_costs),
+                searched="fully" if search_limits is FULL_LIMITS else "briefly",
             )
-        if rooms and report.nodes:
-            from kschedctl.reports.rooms.build import rooms_now
+        if with_node_capacities and report.nodes:
+            from kschedctl.reports.free_capacity.build import current_node_capacities
 
-            report = msgspec.structs.replace(report, rooms=rooms_now(found.cluster))
-        if nodes is not None:
-            report = msgspec.structs.replace(report, stories=stories_of(question, found, nodes, costs))
-        if node is None and isinstance(question.pod, PodRecord):
-            queue = queue_state(found)
+            report = msgspec.structs.replace(report, rooms=current_node_capacities(decision.cluster))
+        if detail_nodes is not None:
+            report = msgspec.structs.replace(
+                report, stories=selected_node_details(request, decision, detail_nodes, fix_costs)
+            )
+        if current_node is None and isinstance(request.pod, PodRecord):
+            queue = queue_state(decision)
             if report.scheduled and any(caveat.code == "scheduler-differs" for caveat in summary.caveats):
                 queue = under_other_configuration(queue)
             report = msgspec.structs.replace(report, queue=queue)
-        if node is None and (written := question.compared_with_written(found)) is not None:
-            report = msgspec.structs.replace(report, written=written)
-    if node is None and report.outcome == "Unschedulable":
-        from kschedctl.advice.surge import BlockedPod, blocking_predecessors
+        if current_node is None and (comparison := request.compare_with_recorded(decision)) is not None:
+            report = msgspec.structs.replace(report, written=comparison)
+    if current_node is None and report.outcome == "Unschedulable":
+        from kschedctl.advice.rollout_surge import BlockedPod, blocking_old_pods
 
-        blocked = BlockedPod(cluster.session, question.pod, question.others, question.in_cluster)
-        if (old := blocking_predecessors(blocked)) is not None:
-            report = msgspec.structs.replace(report, predecessors=predecessors_report(old))
-    if suggest is not None and report.group is not None and _speaks_for_its_group(question):
-        report = msgspec.structs.replace(report, suggestions=_suggested_for_group(question, suggest, costs))
+        blocked = BlockedPod(cluster.session, request.pod, request.gang_candidates, request.is_from_cluster)
+        if (old_pods := blocking_old_pods(blocked)) is not None:
+            report = msgspec.structs.replace(report, predecessors=predecessors_report(old_pods))
+    if search_limits is not None and report.group is not None and _is_first_of_group(request):
+        report = msgspec.structs.replace(
+            report, suggestions=_suggest_group_fixes(request, search_limits, fix_costs)
+        )
     return report
 
 
 @best_effort
-def _suggested(
-    question: PodQuestion, found: Decision | Invalid, limits: Limits, costs: Mapping[str, float]
+def _suggest_fixes(
+    request: PodEvaluationRequest,
+    decision: Decision | AdmissionRejection,
+    limits: SearchLimits,
+    fix_costs: Mapping[str, float],
 ) -> list[SuggestionReport]:
     """Search for fixes for a single pod. Pod groups are searched separately."""
-    from kschedctl.advice.search import suggestions, suggestions_for_rejected
-    from kschedctl.advice.workload_proof import Progress
-    from kschedctl.questions.home import home_of
+    from kschedctl.advice.search import suggest_fixes, suggestions_for_rejected
+    from kschedctl.advice.workload_verifier import WorkloadProgress
+    from kschedctl.questions.patch_target import patch_target_for_request
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    session = question.cluster.session
-    one_more_replica = question.in_cluster and isinstance(question.pod, Pod)
-    progress = Progress(rolling=False if one_more_replica else None)
-    if isinstance(found, Invalid):
-        made = (
-            suggestions_for_rejected(session, question.pod, progress) if isinstance(question.pod, Pod) else []
+    session = request.cluster.session
+    is_extra_replica = request.is_from_cluster and isinstance(request.pod, Pod)
+    progress = WorkloadProgress(is_rolling_out=False if is_extra_replica else None)
+    if isinstance(decision, AdmissionRejection):
+        fixes = (
+            suggestions_for_rejected(session, request.pod, progress) if isinstance(request.pod, Pod) else []
         )
-    elif found.group or not found.pod.pod.source:
-        made = []
+    elif decision.group or not decision.pod.pod.source:
+        fixes = []
     else:
-        made = suggestions(
+        fixes = suggest_fixes(
             session,
-            question.pod,
-            found,
+            request.pod,
+            decision,
             limits=limits,
-            costs=costs,
-            closed=question.cluster.closed,
+            costs=fix_costs,
+            closed_nodes=request.cluster.closed,
             progress=progress,
         )
-    return suggestion_reports(made, home_of(question)) if made else []
+    return suggestion_reports(fixes, patch_target_for_request(request)) if fixes else []
 
 
-def _speaks_for_its_group(question: PodQuestion) -> bool:
+def _is_first_of_group(request: PodEvaluationRequest) -> bool:
     """Check whether this is the first requested pod of its group, whose report carries the group's fixes."""
-    pod = question.pod
+    pod = request.pod
     if isinstance(pod, PodRecord):
         return True
-    own = (other for other in question.others if other.spec.pod_group == pod.spec.pod_group)
-    return next(own, pod) == pod
+    group_members = (other for other in request.gang_candidates if other.spec.pod_group == pod.spec.pod_group)
+    return next(group_members, pod) == pod
 
 
 @best_effort
-def _suggested_for_group(
-    question: PodQuestion, limits: Limits, costs: Mapping[str, float]
+def _suggest_group_fixes(
+    request: PodEvaluationRequest, limits: SearchLimits, fix_costs: Mapping[str, float]
 ) -> list[SuggestionReport]:
-    from kschedctl.advice.groups import group_suggestions
-    from kschedctl.questions.home import home_of_members
+    from kschedctl.advice.group_search import group_suggestions
+    from kschedctl.questions.patch_target import patch_target_for_members
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    cluster = question.cluster
-    made = group_suggestions(
-        cluster.session, question.pod, question.others, limits=limits, costs=costs, closed=cluster.closed
+    cluster = request.cluster
+    group_fixes = group_suggestions(
+        cluster.session,
+        request.pod,
+        request.gang_candidates,
+        limits=limits,
+        costs=fix_costs,
+        closed_nodes=cluster.closed,
     )
-    return suggestion_reports(made.found, home_of_members(question, made.alike)) if made.found else []
+    return (
+        suggestion_reports(group_fixes.fixes, patch_target_for_members(request, group_fixes.equivalent_pods))
+        if group_fixes.fixes
+        else []
+    )
 
 
-def _percentage(scheduler: SchedulerConfiguration, profile: Profile) -> int:
-    own = profile.percentage_of_nodes_to_score
-    return scheduler.percentage_of_nodes_to_score if own is None else own
+def _percentage_to_score(scheduler: SchedulerConfiguration, profile: Profile) -> int:
+    profile_percentage = profile.percentage_of_nodes_to_score
+    return scheduler.percentage_of_nodes_to_score if profile_percentage is None else profile_percentage
 
 
 def unsampled_note(nodes: int, percentage: int) -> str:
     """Return a note if percentageOfNodesToScore has no effect at this cluster size, or an empty string."""
-    if not percentage or sampling_target(nodes, 1) < nodes:
+    if not percentage or num_feasible_nodes_to_find(nodes, 1) < nodes:
         return ""
     return f"percentageOfNodesToScore: {percentage} has no effect on clusters with fewer than 100 nodes"

@@ -19,42 +19,48 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.errors import KschedError, shown_path
+from kschedctl.errors import KschedError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import (
     CheckedScenario,
 )
 from kschedctl.observer import SILENT, Observer
-from kschedctl.parallel import ALONE, Workers
+from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.scheduler import scheduler_of
-from kschedctl.questions.simulate import SimulationQuestion, options_of, plan_of, run_of, run_question
-from kschedctl.reports.gate.build import broken_scenario, checked_scenario, gate_report
+from kschedctl.questions.simulate import (
+    SimulationQuestion,
+    scheduling_options,
+    simulate_with_report,
+    simulate_without_report,
+    simulation_spec,
+)
+from kschedctl.reports.gate.build import gate_report, scenario_error_result, scenario_result
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
-from kschedctl.whatif.scenarios.expectations import check_all
-from kschedctl.whatif.scenarios.purchases import Basis
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.nodes_needed_and_cost import ScenarioInputs
 from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, load_scenarios
 
 ClusterLoader = Callable[[tuple[str, ...]], Cluster]
 """Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
 
 
-_DEFAULTS = SchedulingOptions()
+_DEFAULT_OPTIONS = SchedulingOptions()
 
 
 def gate(
     files: Sequence[str],
     load: ClusterLoader,
-    options: SchedulingOptions = _DEFAULTS,
+    options: SchedulingOptions = _DEFAULT_OPTIONS,
     *,
     manifests: Sequence[str] = (),
     stdin: BinaryIO | None = None,
     observer: Observer = SILENT,
-    workers: Workers = ALONE,
+    workers: Workers = IN_PROCESS,
     ignore_pending: bool = False,
 ) -> Gate:
     """Run scenarios and check their expectations. An error in one scenario does not stop the others.
@@ -76,33 +82,37 @@ def gate(
     clusters: dict[tuple[str, ...], Cluster] = {}
 
     @cache
-    def cluster_of(paths: tuple[str, ...], autoscaling: ScenarioAutoscaling) -> Cluster:
+    def get_cluster(paths: tuple[str, ...], autoscaling: ScenarioAutoscaling) -> Cluster:
         if paths not in clusters:
             clusters[paths] = load(paths)
         return with_scenario_autoscaling(clusters[paths], autoscaling)
 
     scenarios = load_scenarios(files, stdin)
-    stream = _KeptStream(None if STDIN in files else stdin)
-    results, unused = [], _unused_paths(manifests, scenarios)
-    for done, scenario in enumerate(scenarios):
-        observer.progress("scenarios", done, len(scenarios))
+    stream = _BufferedStream(None if STDIN in files else stdin)
+    results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
+    for done_count, scenario in enumerate(scenarios):
+        observer.progress("scenarios", done_count, len(scenarios))
         try:
-            asked = scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
-            asked = replace(asked, ignore_pending=ignore_pending or asked.ignore_pending)
+            effective_scenario = (
+                scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
+            )
+            effective_scenario = replace(
+                effective_scenario, ignore_pending=ignore_pending or effective_scenario.ignore_pending
+            )
             results.append(
-                _run(
-                    asked,
-                    cluster_of(scenario.cluster, scenario.autoscaling).with_allowed_caveats(
+                _run_scenario(
+                    effective_scenario,
+                    get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(
                         *allowed_by(scenario)
                     ),
                     stream,
                     observer,
                     workers,
-                    unused,
+                    unused_manifest_caveats,
                 )
             )
         except KschedError as error:
-            results.append(broken_scenario(scenario, error))
+            results.append(scenario_error_result(scenario, error))
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters.values()), None) or scheduler_of()
     return gate_report(results, scheduler_summary(scheduler, options, None))
@@ -113,7 +123,7 @@ def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[s
     used = (
         {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
     )
-    return [shown_path(path) for path in paths if abspath(path) not in used]
+    return [printable_path(path) for path in paths if abspath(path) not in used]
 
 
 def allowed_by(scenario: Scenario) -> list[str]:
@@ -123,7 +133,7 @@ def allowed_by(scenario: Scenario) -> list[str]:
         UsageError: An id is unknown.
     """
     for index, name in enumerate(scenario.allow_caveats):
-        check_caveat_id(name, scenario.place("allowCaveats", index))
+        check_caveat_id(name, scenario.locate_field("allowCaveats", index))
     return list(scenario.allow_caveats)
 
 
@@ -142,13 +152,13 @@ def with_scenario_autoscaling(cluster: Cluster, settings: ScenarioAutoscaling) -
     )
 
 
-class _KeptStream:
+class _BufferedStream:
     """Buffers a stream, if there is one, so that several scenarios can read it."""
 
     def __init__(self, stream: BinaryIO | None) -> None:
         self._stream = stream
 
-    def again(self) -> BinaryIO | None:
+    def reopen(self) -> BinaryIO | None:
         """Return a new stream with the full content."""
         return None if self._stream is None else BytesIO(self._content)
 
@@ -158,50 +168,59 @@ class _KeptStream:
         return self._stream.read()
 
 
-def _run(
+def _run_scenario(
     scenario: Scenario,
     cluster: Cluster,
-    stream: _KeptStream,
+    stream: _BufferedStream,
     observer: Observer,
     workers: Workers,
     unused_paths: Sequence[str],
 ) -> ScenarioResult:
-    release = read_manifests(
+    manifest_set = read_manifests(
         cluster,
         scenario.manifests,
         namespace=scenario.namespace,
-        stdin=stream.again() if STDIN in scenario.manifests else None,
+        stdin=stream.reopen() if STDIN in scenario.manifests else None,
         observer=observer,
     )
     question = question_of(scenario)
     expectations = scenario.expectations
-    run = run_question(cluster, question, release, drains=expectations.drains)
-    basis = Basis(cluster.session, options_of(cluster, question), plan_of(question, release))
-    checks = check_all(expectations, run.found, release, basis, observer, workers)
+    run = simulate_with_report(cluster, question, manifest_set, will_drain=expectations.evicts_pods)
+    inputs = ScenarioInputs(
+        cluster.session, scheduling_options(cluster, question), simulation_spec(question, manifest_set)
+    )
+    checks = check_expectations(expectations, run.result, manifest_set, inputs, observer, workers)
     summary = cluster.checked(
-        run.report.cluster, CheckedScenario(cluster.input, run.found, expectations, checks, unused_paths)
+        run.report.cluster, CheckedScenario(cluster.input, run.result, expectations, checks, unused_paths)
     )
     if any(finding.drained for check in checks for finding in check.findings):
         from kschedctl.questions.blocked_drains import with_drain_advice  # slow to import
 
-        checks = [with_drain_advice(c, expectations.upgradable, run.found, cluster, release) for c in checks]
+        checks = [
+            with_drain_advice(c, expectations.upgradable, run.result, cluster, manifest_set) for c in checks
+        ]
     if (
         expectations.no_unread
     ):  # the fields are violations of that expectation, so the scenario fails in any case
         summary = replace(
             summary, caveats=[caveat for caveat in summary.caveats if caveat.code != "unknown-fields"]
         )
-    result = checked_scenario(scenario, checks, replace(run.report, cluster=summary), release)
-    previewed = summary.scale_up is not None or not run.found.pending
+    result = scenario_result(scenario, checks, replace(run.report, cluster=summary), manifest_set)
+    was_previewed = summary.scale_up is not None or not run.result.pending
     if (
         not (result.passed or result.blockers)
-        and previewed
+        and was_previewed
         and not cluster.autoscales
-        and run.found.session.has_autoscaler
+        and run.result.session.has_autoscaler
     ):
-        scaling = cluster.with_autoscaling()
+        autoscaled_cluster = cluster.with_autoscaling()
         with suppress(KschedError):  # the result for the current nodes still stands
-            scaled, basis = run_of(scaling, question, release), replace(basis, loaded=scaling.session)
-            checks = check_all(expectations, scaled, release, basis, observer, workers)
+            autoscaled_result, inputs = (
+                simulate_without_report(autoscaled_cluster, question, manifest_set),
+                replace(inputs, base_session=autoscaled_cluster.session),
+            )
+            checks = check_expectations(
+                expectations, autoscaled_result, manifest_set, inputs, observer, workers
+            )
             return replace(result, passes_with_autoscaling=all(check.passed for check in checks))
     return result

@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
-from kschedctl.admission.groups import problems_of_group
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.pod_groups import new_group_problems
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.workloads import workload_problems
 from kschedctl.errors import InputError, Place
-from kschedctl.framework.versions.served import served_problem
-from kschedctl.objects.groups import CompositePodGroup, PodGroup, Workload
+from kschedctl.framework.versions.served_apis import unserved_api_error
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.simulation.session import admission_context
 from kschedctl.sources.document import raise_all
-from kschedctl.sources.held_template import held_at
-from kschedctl.whatif.evaluation.candidates import no_matches
-from kschedctl.whatif.manifests import Release, load_release, with_referenced_templates
-from kschedctl.workloads import WORKLOADS
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.whatif.evaluation.candidates import api_version_errors
+from kschedctl.whatif.manifests import ManifestSet, load_manifests, with_referenced_templates
+from kschedctl.workloads import WORKLOAD_TYPES
 
 
 def read_manifests(
@@ -29,7 +29,7 @@ def read_manifests(
     namespace: str | None = None,
     stdin: BinaryIO | None = None,
     observer: Observer = SILENT,
-) -> Release:
+) -> ManifestSet:
     """Read manifests for a cluster. An invalid workload or pod group is an error; an invalid pod is a result.
 
     Args:
@@ -45,52 +45,52 @@ def read_manifests(
         UsageError: The target of a priority change is in neither the manifests nor the cluster.
     """
     templates = cluster.pod_templates
-    release = load_release(
+    manifest_set = load_manifests(
         paths, namespace=namespace, pod_templates=templates, stdin=stdin, observer=observer
     )
-    raise_all(no_matches(release))
-    raise_all(list(_refused_workloads(release)))
-    release = with_referenced_templates(release, cluster.objects)
+    raise_all(api_version_errors(manifest_set))
+    raise_all(list(_invalid_workload_errors(manifest_set)))
+    manifest_set = with_referenced_templates(manifest_set, cluster.objects)
     if cluster.priorities and paths:
-        from kschedctl.questions.prioritized import prioritized  # rarely needed
+        from kschedctl.questions.priority_overrides import with_priority_overrides  # rarely needed
 
-        release = prioritized(release, cluster)
+        manifest_set = with_priority_overrides(manifest_set, cluster)
     if cluster.scheduler.gates.enabled("GenericWorkload"):
-        raise_all(list(_refused_groups(release, cluster)))
-    return release
+        raise_all(list(_invalid_pod_group_errors(manifest_set, cluster)))
+    return manifest_set
 
 
-def _is_of_another_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
+def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
     """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
     version = cluster.scheduler.version
-    return isinstance(obj, Workload) and bool(served_problem("Workload", obj.api_version, version))
+    return isinstance(obj, Workload) and bool(unserved_api_error("Workload", obj.api_version, version))
 
 
-def _refused_workloads(release: Release) -> Iterator[InputError]:
-    for obj, place in zip(release.objects, release.at, strict=True):
-        if isinstance(obj, WORKLOADS) and held_at(obj) is None:
+def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
+    for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
+        if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
             for problem in workload_problems(obj):
-                yield _refused(obj, problem, place)
+                yield _rejection_error(obj, problem, location)
 
 
-def _refused(obj: TopLevel, problem: FieldProblem, place: Place) -> InputError:
+def _rejection_error(obj: TopLevel, problem: FieldProblem, location: Place) -> InputError:
     return InputError(
         f"the API server would reject {obj.kind} {obj.full_name}: {problem.message}",
-        place=Place(place.file, place.document, place.line, problem.path or None, place.template),
+        place=Place(location.file, location.document, location.line, problem.path or None, location.template),
         hint=problem.hint,
     )
 
 
-def _refused_groups(release: Release, cluster: Cluster) -> Iterator[InputError]:
-    placed = [
-        (obj, place)
-        for obj, place in zip(release.objects, release.at, strict=True)
+def _invalid_pod_group_errors(manifest_set: ManifestSet, cluster: Cluster) -> Iterator[InputError]:
+    located_groups = [
+        (obj, location)
+        for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
         if isinstance(obj, PodGroup | CompositePodGroup | Workload)
-        and not _is_of_another_version(obj, cluster)
+        and not _uses_other_schema_version(obj, cluster)
     ]
-    if not placed:
+    if not located_groups:
         return
-    context = admission_context([*cluster.objects, *release.objects], cluster.scheduler.gates)
-    for group, place in placed:
-        for problem in problems_of_group(group, context):
-            yield _refused(group, problem, place)
+    context = admission_context([*cluster.objects, *manifest_set.objects], cluster.scheduler.gates)
+    for group, location in located_groups:
+        for problem in new_group_problems(group, context):
+            yield _rejection_error(group, problem, location)

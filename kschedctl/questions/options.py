@@ -12,7 +12,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.simulate import Plan
+from kschedctl.whatif.simulate import SimulationSpec
 
 
 class ChangeSet(Struct, frozen=True, kw_only=True):
@@ -67,10 +67,12 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
             change_texts=[*(base.change_texts or ()), *(self.change_texts or ())],
         )
 
-    def plan(self, objects: Sequence[TopLevel], **others: Any) -> Plan:
+    def plan(self, objects: Sequence[TopLevel], **others: Any) -> SimulationSpec:
         """Return what to simulate, given the manifests' objects. An option sets the field of the same name."""
-        names = set(Plan.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {"manifests"}
-        return Plan(objects, **{name: getattr(self, name) for name in names}, **others)
+        names = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {
+            "manifests"
+        }
+        return SimulationSpec(objects, **{name: getattr(self, name) for name in names}, **others)
 
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
         """Return the scheduler options, without the detail that only an explanation needs."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import BinaryIO
 
-from kschedctl.autoscaling.instance_types.files import load_instance_types
+from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import (
@@ -28,14 +28,14 @@ from kschedctl.questions.options import SimulationOptions
 from kschedctl.questions.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
-from kschedctl.reports.simulate.inspection import Inspector
+from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.disruption.survival import Survival
-from kschedctl.whatif.fleet.catalogue import catalogue_for
-from kschedctl.whatif.fleet.mix import cheapest_fleet
-from kschedctl.whatif.fleet.wish import Wish
-from kschedctl.whatif.simulate import changed_world
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
+from kschedctl.whatif.node_planning.requirements import PlanRequirements
+from kschedctl.whatif.simulate import build_api_state
 
 
 class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -70,53 +70,59 @@ def plan(
             headroom resource, or the trials ran out before any mix worked.
         InputError: The catalogue or the manifests are invalid.
     """
-    file = (
+    instance_types_file = (
         load_instance_types(question.catalogue, stdin)
         if question.catalogue
         else cluster.session.autoscaling.instance_types
     )
-    if file is None:
+    if instance_types_file is None:
         raise UsageError("plan requires a catalogue or instance types")
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    changed = prepared.plan(
+    spec = prepared.plan(
         manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
     )
     # A node type may copy a node that a change adds.
-    catalogue = catalogue_for(file, changed_world(cluster.objects, changed).nodes)
-    templates = [shape.template for shape in catalogue.shapes if shape.template is not None]
+    catalog = catalog_for_cluster(instance_types_file, build_api_state(cluster.objects, spec).nodes)
+    templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
     check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *templates])
-    wish = Wish(
-        changed,
-        catalogue.shapes,
+    requirements = PlanRequirements(
+        spec,
+        catalog.shapes,
         question.headroom,
         question.survive_nodes,
         question.survive_zones,
         question.most_trials,
         question.fail_mode,
     )
-    fleet = cheapest_fleet(
-        cluster.session, prepared.scheduling, wish, Inspector(nodes=False).inspect, observer
+    node_plan = find_cheapest_mix(
+        cluster.session,
+        prepared.scheduling,
+        requirements,
+        Inspector(keep_node_results=False).inspect,
+        observer,
     )
-    if cluster.autoscales and question.headroom and fleet.found.world.scale_up.nodes:
-        fleet.found.world.scale_up.assume(["--headroom is not kept on the nodes that an autoscaler adds"])
-    if file.partial and not fleet.possible:
+    if cluster.autoscales and question.headroom and node_plan.simulation.api_state.scale_up.nodes:
+        node_plan.simulation.api_state.scale_up.add_assumptions(
+            ["--headroom is not kept on the nodes that an autoscaler adds"]
+        )
+    if instance_types_file.is_partial and not node_plan.meets_requirements:
         raise InputError(
             "no plan found, but the list of instance types is incomplete",
-            place=Place(file=file.path),
+            place=Place(file=instance_types_file.path),
             hint="Save it again without --max-items or --no-paginate.",
         )
-    survival = Survival(question.survive_nodes, question.survive_zones, question.fail_mode)
-    head = prepared.checked(
-        prepared.settled(fleet.found, Effects(new_nodes=bool(templates), changes=True)),
-        PlannedNodes(cluster.input, fleet.found),
-        Disruptions(cluster.input, fleet.found, survival),
+    failure_tolerance = FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode)
+    header = prepared.checked(
+        prepared.settled(node_plan.simulation, Effects(new_nodes=bool(templates), changes=True)),
+        PlannedNodes(cluster.input, node_plan.simulation),
+        Disruptions(cluster.input, node_plan.simulation, failure_tolerance),
     )
     return plan_report(
-        fleet,
-        wish,
-        catalogue,
-        head,
-        path=file.path,
+        node_plan,
+        requirements,
+        catalog,
+        header,
+        catalog_path=instance_types_file.path,
         max_cost=question.max_cost,
         changes=prepared.change_texts,
     )

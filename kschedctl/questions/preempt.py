@@ -18,25 +18,25 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.questions.ask import (
-    PodQuestion,
-    question_of_existing,
-    questions_of_manifests,
-    questions_of_pending,
-)
 from kschedctl.questions.cluster import Cluster
-from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.preempt.build import answer_of, refusal_answer
+from kschedctl.questions.pod_selection import (
+    PodEvaluationRequest,
+    request_for_existing,
+    requests_for_pending_pods,
+    requests_from_manifests,
+)
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.free_capacity.build import current_node_capacities
+from kschedctl.reports.preempt.build import build_preemption_report, invalid_pod_report
 from kschedctl.reports.preempt.model import Preemption
-from kschedctl.reports.rooms.build import rooms_now
 from kschedctl.scheduling.decision import Decision
-from kschedctl.whatif.evaluation.explain import evaluating_resize, judging, running_on
-from kschedctl.whatif.evaluation.preemption import PreemptionStudy, study
+from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod, evaluate_resize
+from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis, analyze_preemption
 
 
 def preempt(
@@ -55,8 +55,8 @@ def preempt(
         InputErrors: There are several such problems.
         UnsupportedError: The result depends on an unsupported feature.
     """
-    questions = questions_of_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
-    return [preempt_question(one) for one in questions]
+    requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
+    return [evaluate_preemption(request) for request in requests]
 
 
 def preempt_existing(
@@ -69,7 +69,7 @@ def preempt_existing(
     Raises:
         UsageError: The object was not found, or would create no pod.
     """
-    return preempt_question(question_of_existing(cluster, name, namespace, kind))
+    return evaluate_preemption(request_for_existing(cluster, name, namespace, kind))
 
 
 def preempt_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[Preemption]:
@@ -77,52 +77,58 @@ def preempt_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
 
     Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily.
     """
-    return (preempt_question(one, rooms=False) for one in questions_of_pending(cluster, namespace))
+    return (
+        evaluate_preemption(request, rooms=False) for request in requests_for_pending_pods(cluster, namespace)
+    )
 
 
 def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = None) -> Preemption:
     """Evaluate preemption for a new or existing pod. `place` is its source location."""
-    return preempt_question(PodQuestion(cluster, pod, place))
+    return evaluate_preemption(PodEvaluationRequest(cluster, pod, place))
 
 
-def preempt_question(question: PodQuestion, *, rooms: bool = True) -> Preemption:
+def evaluate_preemption(request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
     """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
-    if not question.cluster.autoscales or (scale_up := question.scale_up()) is None:
-        return _preempt(question, rooms=rooms)
-    with scale_up.applied():
-        report = _preempt(question, rooms=rooms)
+    if not request.cluster.autoscales or (scale_up := request.simulate_scale_up()) is None:
+        return _preempt(request, with_node_capacities=rooms)
+    with scale_up.new_nodes_applied():
+        report = _preempt(request, with_node_capacities=rooms)
     return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True))
 
 
-def _preempt(question: PodQuestion, *, rooms: bool) -> Preemption:
-    cluster, summary = question.cluster, question.cluster_summary  # before the pod is added
-    node = running_on(cluster.session, question.pod)
-    resizing = next((pod for pod in cluster.session.deferred_resizes if pod is question.pod), None)
-    evaluation: AbstractContextManager[Decision | Invalid]
-    if resizing is None:
-        evaluation = judging(cluster.session, question.pod, question.others)
+def _preempt(request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
+    cluster, summary = request.cluster, request.cluster_summary  # before the pod is added
+    current_node = current_node_name(cluster.session, request.pod)
+    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is request.pod), None)
+    evaluation: AbstractContextManager[Decision | AdmissionRejection]
+    if resizing_pod is None:
+        evaluation = evaluate_pod(cluster.session, request.pod, request.gang_candidates)
     else:
-        evaluation = evaluating_resize(cluster.session, resizing)
-    with evaluation as found:
-        if isinstance(found, Invalid):
-            summary = cluster.checked(summary, question.subject(found))
-            head = ReportHead(cluster.scheduler_summary(None), summary)
-            return refusal_answer(found, head, question.pod_summary(running_on=node))
-        analysis = study(cluster.session, found)
-        subject = question.subject(found, list(_all_victims(analysis)), is_resize=resizing is not None)
+        evaluation = evaluate_resize(cluster.session, resizing_pod)
+    with evaluation as decision:
+        if isinstance(decision, AdmissionRejection):
+            summary = cluster.checked(summary, request.subject(decision))
+            header = ReportHeader(cluster.scheduler_summary(None), summary)
+            return invalid_pod_report(decision, header, request.pod_summary(running_on=current_node))
+        analysis = analyze_preemption(cluster.session, decision)
+        subject = request.subject(decision, list(_all_victims(analysis)), is_resize=resizing_pod is not None)
         summary = cluster.checked(summary, subject)
-        profile = found.framework.profile if found.framework else None
-        head = ReportHead(cluster.scheduler_summary(profile), summary)
-        who = question.pod_summary(priority=found.pod.priority, running_on=node)
-        profiles = [known.scheduler_name for known in cluster.scheduler.profiles]
-        answer = answer_of(analysis, head, who, profiles)
-        return replace(answer, rooms=rooms_now(found.cluster)) if rooms else answer
+        profile = decision.framework.profile if decision.framework else None
+        header = ReportHeader(cluster.scheduler_summary(profile), summary)
+        summary_of_pod = request.pod_summary(priority=decision.pod.priority, running_on=current_node)
+        profiles = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
+        report = build_preemption_report(analysis, header, summary_of_pod, profiles)
+        return (
+            replace(report, rooms=current_node_capacities(decision.cluster))
+            if with_node_capacities
+            else report
+        )
 
 
-def _all_victims(analysis: PreemptionStudy) -> Iterator[PodRecord]:
+def _all_victims(analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
     """Yield the victims, including those that the replacement pods preempt."""
-    if analysis.of_group:
-        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.charges)
+    if analysis.is_for_pod_group:
+        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.pdb_charges)
     remaining = list(analysis.cascade.victims) if analysis.cascade else []
     while remaining:
         victim = remaining.pop()

@@ -14,14 +14,14 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.options import SimulationOptions
-from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.change_text import text_of
-from kschedctl.whatif.manifests import Release
+from kschedctl.whatif.changes.change_text import describe_change
+from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-from kschedctl.whatif.simulate import Plan, SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
 if TYPE_CHECKING:
     from kschedctl.findings.required_kinds import Effects
@@ -33,7 +33,7 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
 
     cluster: Cluster
     options: SimulationOptions
-    release: Release
+    release: ManifestSet
 
     @classmethod
     def read(
@@ -51,8 +51,8 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
             read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer),
         )
 
-    def plan(self, **fields: Any) -> Plan:
-        """Return what to simulate. `fields` override those of the `Plan`."""
+    def plan(self, **fields: Any) -> SimulationSpec:
+        """Return what to simulate. `fields` override those of the `SimulationSpec`."""
         return replace(self.options.plan(self.release.objects), **fields)
 
     @property
@@ -64,10 +64,10 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
     def change_texts(self) -> Sequence[str]:
         """The caller's descriptions of the changes, or generated ones."""
         texts = self.options.change_texts
-        return [text_of(change) for change in self.options.changes] if texts is None else texts
+        return [describe_change(change) for change in self.options.changes] if texts is None else texts
 
     @cached_property
-    def head(self) -> ReportHead:
+    def head(self) -> ReportHeader:
         """The report's header before anything is simulated."""
         return head_of(self.cluster)
 
@@ -76,22 +76,26 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
         settled = SettledCluster(self.cluster.input, result, self.release)
         return settled if further is None else replace(settled, further=further)
 
-    def checked(self, settled: SettledCluster, *others: Subject) -> ReportHead:
+    def checked(self, settled: SettledCluster, *others: Subject) -> ReportHeader:
         """Return the report's header, with the findings about the simulation and the `others`."""
         result = settled.result
         still_pending = [task.name for task in result.tasks if task.was_pending and not task.placed]
         summary = replace(self.head.cluster, already_pending=still_pending)
-        if result.world.autoscaling.enabled:
+        if result.api_state.autoscaling.enabled:
             summary = checked_scale_up(
-                self.cluster, summary, ScaleUpOutcome.of(result), counted=True, session=result.session
+                self.cluster,
+                summary,
+                ScaleUpOutcome.from_simulation(result),
+                counted=True,
+                session=result.session,
             )
         return replace(self.head, cluster=self.cluster.checked(summary, settled, *others))
 
 
-def head_of(cluster: Cluster) -> ReportHead:
+def head_of(cluster: Cluster) -> ReportHeader:
     """Return the header for a cluster as loaded."""
     pending = [record.full_name for record in cluster.session.pending() if not record.pod.is_terminating]
-    return ReportHead(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending))
+    return ReportHeader(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending))
 
 
 def checked_scale_up(
@@ -105,5 +109,5 @@ def checked_scale_up(
     """Add the new nodes and the findings about them. Pass the `session` if manifests may have added an autoscaler."""
     session = session or cluster.session
     if session.has_autoscaler:
-        summary = with_scale_up(summary, outcome, counted=counted)
+        summary = with_scale_up(summary, outcome, counts_new_nodes=counted)
     return cluster.checked(summary, NodeAutoscaling(session, outcome, counted))

@@ -9,21 +9,25 @@ from typing import BinaryIO, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.shown_gates import SHOWN
-from kschedctl.cluster.mutation.platform_admission import platform_named
+from kschedctl.admission.inferred_gates import INFERABLE_GATES
+from kschedctl.cluster.mutation.platform_admission import get_platform
 from kschedctl.errors import ConfigurationError, UsageError
-from kschedctl.framework.configuration import SchedulerConfiguration, field_of, load_configuration
-from kschedctl.framework.configuration.platforms import exposed_configuration
+from kschedctl.framework.configuration import (
+    SchedulerConfiguration,
+    field_path_from_error,
+    load_configuration,
+)
+from kschedctl.framework.configuration.platforms import find_platform_configuration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.registry import Registry
 from kschedctl.framework.versions import DEFAULT, Version, feature_gates, is_version, parse_version
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import Platform
-from kschedctl.plugins.outside import enabling, with_installed
+from kschedctl.plugins.out_of_tree import config_with_plugins, with_installed_plugins
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.sources.document import Document, load_document
-from kschedctl.sources.load import Loaded
+from kschedctl.sources.load import LoadedObjects
 
 _KUBELET_RELEASE: Final = re.compile(r"v?1\.(\d{1,4})\.(\d{1,4})", re.ASCII)
 _NO_GATES: Final[Mapping[str, bool]] = {}
@@ -60,9 +64,9 @@ class WrittenScheduler(Struct, frozen=True):
         Raises:
             KschedError: `configuration` would fail for any cluster.
         """
-        platform_named(self.platform)
+        get_platform(self.platform)
         if self.version is not None:
-            self.configuration(shown=SHOWN)
+            self.configuration(shown=INFERABLE_GATES)
 
     def configuration(
         self, running: str | None = None, shown: Collection[str] | None = None
@@ -79,29 +83,33 @@ class WrittenScheduler(Struct, frozen=True):
             UsageError: A gate is unknown or locked, or `weights` names a Score plugin that no profile
                 enables.
         """
-        return _weighted(self._configuration(running, shown), self.weights)
+        return _with_score_weights(self._configuration(running, shown), self.weights)
 
     def with_exposed(self, platform: Platform, objects: Sequence[TopLevel]) -> WrittenScheduler:
         """Use the configuration in the cluster's objects, unless the user supplied a file or plugins."""
         is_custom = self.document is not None or set(self.registry) != set(IN_TREE)
-        exposed = None if is_custom else exposed_configuration(platform, objects)
+        exposed = None if is_custom else find_platform_configuration(platform, objects)
         return self if exposed is None else replace(self, path=exposed[0], document=exposed[1])
 
     def plugin_annotations(self) -> tuple[str, ...]:
         """Return patterns for the annotations that custom plugins may read, which a live read must keep."""
-        registry = with_installed(self.registry, self.document.data if self.document else None)
+        registry = with_installed_plugins(self.registry, self.document.data if self.document else None)
         declared = (p.spec.annotations for name, p in registry.items() if p is not IN_TREE.get(name))
         return tuple(key for keys in declared for key in (("*",) if keys is None else keys))
 
-    def _configuration(self, running: str | None, shown: Collection[str] | None) -> SchedulerConfiguration:
-        text = self.version or running
+    def _configuration(
+        self, cluster_version: str | None, inferred_gates: Collection[str] | None
+    ) -> SchedulerConfiguration:
+        text = self.version or cluster_version
         version = DEFAULT if text is None else parse_version(text)
-        features = feature_gates(version, {**self.gates, **_shown_on(version, self.gates, shown or ())})
+        features = feature_gates(
+            version, {**self.gates, **_inferred_gates_to_enable(version, self.gates, inferred_gates or ())}
+        )
         if self.path is None or self.document is None:
             added = [plugin for name, plugin in self.registry.items() if name not in IN_TREE]
-            data = enabling(added) if added else None
+            data = config_with_plugins(added) if added else None
             return load_configuration(data, version, features, self.registry)
-        registry = with_installed(self.registry, self.document.data)
+        registry = with_installed_plugins(self.registry, self.document.data)
         try:
             return load_configuration(
                 self.document.data,
@@ -112,11 +120,11 @@ class WrittenScheduler(Struct, frozen=True):
                 ignore_unknown=self.ignore_unknown,
             )
         except ConfigurationError as error:
-            place = self.document.position.place_of_object(field_of(error.message))
+            place = self.document.position.place_of_object(field_path_from_error(error.message))
             raise ConfigurationError(error.message, place=place, hint=error.hint) from error
 
 
-def written_scheduler(
+def read_scheduler_settings(
     path: str | None = None,
     *,
     version: str | None = None,
@@ -162,31 +170,31 @@ def scheduler_of(
         UsageError: A gate is unknown or locked.
     """
     version = version and str(version)  # a Version was a string in the first release
-    return written_scheduler(
+    return read_scheduler_settings(
         path, version=version, gates=gates, stdin=stdin, registry=registry, ignore_unknown=ignore_unknown
     ).configuration()
 
 
-def versions_in(text: str | None) -> tuple[str, str] | None:
+def parse_version_pair(text: str | None) -> tuple[str, str] | None:
     """Split a pair of versions such as `1.34,1.37`. Return None if there is no comma.
 
     Raises:
         UsageError: The list does not have exactly two versions.
     """
-    found = [part.strip() for part in (text or "").split(",")]
-    if len(found) < 2:
+    versions = [part.strip() for part in (text or "").split(",")]
+    if len(versions) < 2:
         return None
-    if len(found) > 2 or not all(found):
+    if len(versions) > 2 or not all(versions):
         raise UsageError(
             f"expected two versions, got {text!r}", hint="Separate them with a comma: 1.34,1.37."
         )
-    return found[0], found[1]
+    return versions[0], versions[1]
 
 
-def running_version(loaded: Loaded) -> str | None:
+def running_version(loaded: LoadedObjects) -> str | None:
     """Return the Kubernetes version that the snapshot or API server reported, if any."""
-    written = (header.kubernetes_version for header in loaded.headers)
-    return next((text for text in written if is_version(text)), None)
+    reported_versions = (header.kubernetes_version for header in loaded.headers)
+    return next((text for text in reported_versions if is_version(text)), None)
 
 
 def kubelet_version(objects: Sequence[TopLevel]) -> str | None:
@@ -197,28 +205,38 @@ def kubelet_version(objects: Sequence[TopLevel]) -> str | None:
     return None if newest is None else "1.{}.{}".format(*newest)
 
 
-def _weighted(configuration: SchedulerConfiguration, weights: Mapping[str, int]) -> SchedulerConfiguration:
+def _with_score_weights(
+    configuration: SchedulerConfiguration, weights: Mapping[str, int]
+) -> SchedulerConfiguration:
     """Return the configuration with score weights overridden."""
     if not weights:
         return configuration
-    known = {name for profile in configuration.profiles for name in profile.plugins(ExtensionPoint.SCORE)}
-    for name in weights.keys() - known:
+    score_plugins = {
+        name for profile in configuration.profiles for name in profile.plugins(ExtensionPoint.SCORE)
+    }
+    for name in weights.keys() - score_plugins:
         raise UsageError(
             f"no profile enables the Score plugin {name!r}",
-            hint=f"Enabled Score plugins: {', '.join(sorted(known))}.",
+            hint=f"Enabled Score plugins: {', '.join(sorted(score_plugins))}.",
         )
     profiles = []
     for profile in configuration.profiles:
-        own = {name: weights[name] for name in profile.score_weights if name in weights}
-        profiles.append(replace(profile, score_weights={**profile.score_weights, **own}))
+        overrides = {name: weights[name] for name in profile.score_weights if name in weights}
+        profiles.append(replace(profile, score_weights={**profile.score_weights, **overrides}))
     return replace(configuration, profiles=tuple(profiles))
 
 
-def _shown_on(version: Version, asked: Mapping[str, bool], shown: Collection[str]) -> dict[str, bool]:
+def _inferred_gates_to_enable(
+    version: Version, explicit_gates: Mapping[str, bool], inferred_gates: Collection[str]
+) -> dict[str, bool]:
     """Return the inferred gates to enable, except those that are set explicitly or lack a dependency."""
-    more = {name: True for name in shown if name in version.gates and name not in asked}
-    on = {name for name, gate in version.gates.items() if asked.get(name, gate.default)}
-    while lacking := [name for name in more if not on.union(more).issuperset(version.gates[name].needs)]:
-        for name in lacking:
-            del more[name]
-    return more
+    to_enable = {
+        name: True for name in inferred_gates if name in version.gates and name not in explicit_gates
+    }
+    enabled = {name for name, gate in version.gates.items() if explicit_gates.get(name, gate.default)}
+    while missing_dependency := [
+        name for name in to_enable if not enabled.union(to_enable).issuperset(version.gates[name].needs)
+    ]:
+        for name in missing_dependency:
+            del to_enable[name]
+    return to_enable

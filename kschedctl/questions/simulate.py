@@ -20,18 +20,18 @@ from msgspec.structs import replace
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.observer import SILENT, Observer
 from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.group_advice import with_suggestions
 from kschedctl.questions.inspectors import add_suggestions, inspector
 from kschedctl.questions.options import SimulationOptions
+from kschedctl.questions.pod_group_fixes import with_group_fixes
 from kschedctl.questions.prepared import PreparedSimulation, head_of
 from kschedctl.questions.rollout_notes import spread_notes, surge_steps
 from kschedctl.reports.simulate.build import simulation_report
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
-from kschedctl.simulation.scheduler.replay import Replay
-from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.simulate import Plan, SimulationResult
+from kschedctl.simulation.scheduler.replay import ReplaySettings
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 
 
@@ -53,12 +53,12 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
     detail: bool = False
 
 
-_AS_IT_IS = SimulationQuestion()
+_DEFAULT_QUESTION = SimulationQuestion()
 
 
 def simulate(
     cluster: Cluster,
-    question: SimulationQuestion = _AS_IT_IS,
+    question: SimulationQuestion = _DEFAULT_QUESTION,
     *,
     stdin: BinaryIO | None = None,
     observer: Observer = SILENT,
@@ -70,83 +70,95 @@ def simulate(
         InputError: The manifests or cluster objects are invalid.
     """
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    return run_question(cluster, question, prepared.release, observer, stdin).report
+    return simulate_with_report(cluster, question, prepared.release, observer, stdin).report
 
 
 class SimulationRun(Struct, frozen=True):
     """A simulation's raw result and its report."""
 
-    found: SimulationResult
+    result: SimulationResult
     report: Simulation
 
 
-def run_question(
+def simulate_with_report(
     cluster: Cluster,
     question: SimulationQuestion,
-    release: Release,
+    manifest_set: ManifestSet,
     observer: Observer = SILENT,
     stdin: BinaryIO | None = None,
     *,
-    drains: bool = False,
+    will_drain: bool = False,
 ) -> SimulationRun:
     """Like `simulate`, but take loaded manifests and also return the raw result.
 
-    Set `drains` if the caller will drain nodes afterward, to include the caveats for that.
+    Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that.
     """
-    prepared, detail = PreparedSimulation(cluster, question, release), question.detail
-    options, plan = options_of(cluster, question), replace(plan_of(question, release, stdin), counts=True)
-    found = run_plan(
+    prepared, detail = PreparedSimulation(cluster, question, manifest_set), question.detail
+    options, spec = (
+        scheduling_options(cluster, question),
+        replace(simulation_spec(question, manifest_set, stdin), count_excess_pods=True),
+    )
+    result = run_plan(
         cluster.session,
         options,
-        plan,
+        spec,
         inspector=inspector(cluster, prepared.head, detail=detail),
         inspect_all=detail,
         observer=observer,
     )
-    add_suggestions(found, cluster, release=release)
-    settled = prepared.settled(found, Effects(drains=drains))
+    add_suggestions(result, cluster, manifest_set=manifest_set)
+    settled = prepared.settled(result, Effects(drains=will_drain))
     report = simulation_report(
-        found,
+        result,
         prepared.checked(settled),
         changes=prepared.change_texts,
         rollout=str(question.rollout),
-        places=release.places,
+        locations=manifest_set.workload_locations,
         detail=detail,
         timeline=question.timeline,
-        not_judged=list(settled.unevaluated),
+        unevaluated_pods=list(settled.unevaluated),
     )
     if not all(group.satisfied for group in report.groups):
-        groups = with_suggestions(report.groups, found.tasks, found.session, cluster)
+        groups = with_group_fixes(report.groups, result.tasks, result.session, cluster)
         report = replace(report, groups=groups)
-    if found.pending and found.session.has_autoscaler:
+    if result.pending and result.session.has_autoscaler:
         from kschedctl.questions.scale_up import with_autoscaler_advice
 
         report = with_autoscaler_advice(
-            report, found, cluster, lambda loaded: run_plan(loaded, options, plan)
+            report, result, cluster, lambda base_session: run_plan(base_session, options, spec)
         )
-    if found.rollouts:
-        notes, steps = spread_notes(cluster, options, plan, found), surge_steps(cluster, options, plan, found)
+    if result.rollouts:
+        notes, steps = (
+            spread_notes(cluster, options, spec, result),
+            surge_steps(cluster, options, spec, result),
+        )
         report = replace(report, notes=[*report.notes, *notes, *steps], next_steps=steps)
-    return SimulationRun(found, report)
+    return SimulationRun(result, report)
 
 
-def run_of(cluster: Cluster, question: SimulationQuestion, release: Release) -> SimulationResult:
+def simulate_without_report(
+    cluster: Cluster, question: SimulationQuestion, manifest_set: ManifestSet
+) -> SimulationResult:
     """Run a simulation without the cost of building a report."""
-    explained = inspector(cluster, head_of(cluster)) if cluster.gaps else None
-    plan = replace(plan_of(question, release), counts=True)
-    return run_plan(cluster.session, options_of(cluster, question), plan, inspector=explained)
+    make_inspector = inspector(cluster, head_of(cluster)) if cluster.gaps else None
+    spec = replace(simulation_spec(question, manifest_set), count_excess_pods=True)
+    return run_plan(cluster.session, scheduling_options(cluster, question), spec, inspector=make_inspector)
 
 
-def plan_of(question: SimulationQuestion, release: Release, stdin: BinaryIO | None = None) -> Plan:
-    """Convert the options to a `Plan`.
+def simulation_spec(
+    question: SimulationQuestion, manifest_set: ManifestSet, stdin: BinaryIO | None = None
+) -> SimulationSpec:
+    """Convert the options to a `SimulationSpec`.
 
     Raises:
         InputError: The arrivals file is invalid.
     """
-    return question.plan(release.objects, replay=_replay(question, stdin), tells=question.timeline)
+    return question.plan(
+        manifest_set.objects, replay=_replay_settings(question, stdin), record_events=question.timeline
+    )
 
 
-def options_of(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
+def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
     """Return the scheduler options for a simulation."""
     detail = question.detail
     return replace(
@@ -154,8 +166,8 @@ def options_of(cluster: Cluster, question: SimulationQuestion) -> SchedulingOpti
     )
 
 
-def _replay(question: SimulationQuestion, stdin: BinaryIO | None) -> Replay | None:
+def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> ReplaySettings | None:
     if not question.replay and question.arrivals is None:
         return None
     arrivals = () if question.arrivals is None else load_arrivals(question.arrivals, stdin)
-    return Replay(arrivals, question.until)
+    return ReplaySettings(arrivals, question.until)

@@ -22,32 +22,47 @@ from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
 from kschedctl.observer import SILENT, Observer
-from kschedctl.parallel import ALONE, Workers, each
+from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.questions.cluster import Cluster
 from kschedctl.questions.gate import allowed_by, with_scenario_autoscaling
 from kschedctl.questions.manifests import read_manifests
 from kschedctl.questions.prepared import head_of
-from kschedctl.questions.scheduler import WrittenScheduler, written_scheduler
+from kschedctl.questions.scheduler import WrittenScheduler, read_scheduler_settings
 from kschedctl.questions.simulate import SimulationQuestion
-from kschedctl.questions.trial_results import TrialResults
-from kschedctl.questions.trials import CountedTransport, Keys, SharedInputs, Trial, broken, costs, run_trial
+from kschedctl.questions.sweep_results_file import SweepResultsFile
+from kschedctl.questions.sweep_trials import (
+    CountingTransport,
+    SharedInputs,
+    Trial,
+    TrialKeys,
+    error_result,
+    extender_request_estimates,
+    run_trial,
+)
 from kschedctl.reports.sweep.build import sweep_report
 from kschedctl.reports.sweep.model import ExtenderCost, SweepMap, SweepReport, SweepTrial
-from kschedctl.sources.load import Loaded, load
+from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.scenarios.purchases import with_files_loaded
+from kschedctl.whatif.scenarios.nodes_needed_and_cost import with_files_loaded
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
-from kschedctl.whatif.sweeps.grid import Axis, Setting, WrittenChange, combinations, in_order, load_sweep
+from kschedctl.whatif.sweeps.sweep_file import (
+    Axis,
+    AxisValue,
+    RawChange,
+    combinations,
+    in_application_order,
+    load_sweep,
+)
 
 T = TypeVar("T")
 
-ClusterOf = Callable[[tuple[str, ...], WrittenScheduler], Cluster]
+ClusterFactory = Callable[[tuple[str, ...], WrittenScheduler], Cluster]
 """Builds a cluster from paths and a scheduler. The paths are empty for a sweep that names no cluster."""
 
-_ALL_FIND_A_NODE: Final = Expectations(schedulable=ALL)
+_ALL_PODS_SCHEDULABLE: Final = Expectations(schedulable=ALL)
 
 
 class SweepQuestion(Struct, frozen=True, kw_only=True):
@@ -62,7 +77,7 @@ class SweepQuestion(Struct, frozen=True, kw_only=True):
         ignore_pending: Keep pods that were already pending out of the verdict.
     """
 
-    workers: Workers = ALONE
+    workers: Workers = IN_PROCESS
     results: str | None = None
     resume: bool = False
     plan_only: bool = False
@@ -70,13 +85,13 @@ class SweepQuestion(Struct, frozen=True, kw_only=True):
     ignore_pending: bool = False
 
 
-_AT_ONCE: Final = SweepQuestion()
+_DEFAULT_QUESTION: Final = SweepQuestion()
 
 
 def sweep(
     file: str,
-    cluster_of: ClusterOf,
-    question: SweepQuestion = _AT_ONCE,
+    cluster_of: ClusterFactory,
+    question: SweepQuestion = _DEFAULT_QUESTION,
     *,
     scheduler: WrittenScheduler | None = None,
     stdin: BinaryIO | None = None,
@@ -98,235 +113,268 @@ def sweep(
         UsageError: A library needed for parallel runs is not installed.
         WorkerError: A worker process exited unexpectedly.
     """
-    found = load_sweep(file, stdin)
-    written = scheduler or written_scheduler()
-    home = cluster_of(found.base.cluster, written)
-    axes = found.axes(home.objects)
-    _check_map(question.shown, axes)
-    base = replace(found.base, ignore_pending=question.ignore_pending or found.base.ignore_pending)
-    table = _Preparing(base, cluster_of, written, observer)
+    sweep_file = load_sweep(file, stdin)
+    scheduler_settings = scheduler or read_scheduler_settings()
+    base_cluster = cluster_of(sweep_file.base_scenario.cluster, scheduler_settings)
+    axes = sweep_file.expand_axes(base_cluster.objects)
+    _check_heat_map_axes(question.shown, axes)
+    base = replace(
+        sweep_file.base_scenario,
+        ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending,
+    )
+    builder = _TrialBuilder(base, cluster_of, scheduler_settings, observer)
     allowed = allowed_by(base)
-    done: dict[int, SweepTrial] = {}
+    results_by_index: dict[int, SweepTrial] = {}
     trials: list[Trial] = []
-    for place, settings in enumerate(combinations(axes)):
-        values = tuple(setting.label for setting in settings)
+    for grid_index, axis_values in enumerate(combinations(axes)):
+        values = tuple(axis_value.label for axis_value in axis_values)
         try:
-            trials.append(table.trial(place, values, in_order(axes, settings)))
+            trials.append(builder.build_trial(grid_index, values, in_application_order(axes, axis_values)))
         except KschedError as error:
-            done[place] = broken(values, error)
-    total = len(trials) + len(done)
-    keys = Keys(table.shared)
+            results_by_index[grid_index] = error_result(values, error)
+    total = len(trials) + len(results_by_index)
+    keys = TrialKeys(builder.shared_inputs)
     trials = [replace(trial, key=keys.key(trial)) for trial in trials]
-    with TrialResults(question.results, resume=question.resume) as results:
-        known = {
-            t.place: replace(results.known[t.key], values=list(t.values))
+    with SweepResultsFile(question.results, resume=question.resume) as results:
+        resumed = {
+            t.grid_index: replace(results.saved_results[t.key], values=list(t.axis_labels))
             for t in trials
-            if t.key in results.known
+            if t.key in results.saved_results
         }
-        left = [trial for trial in trials if trial.place not in known]
-        extenders = _costs(table.shared, left)
+        remaining = [trial for trial in trials if trial.grid_index not in resumed]
+        extenders = _extender_costs(builder.shared_inputs, remaining)
         for cost in extenders:
-            observer.warning(f"{len(left)} scenarios send about {cost.requests:,} requests to {cost.url}")
-        done |= known
+            observer.warning(
+                f"{len(remaining)} scenarios send about {cost.requests:,} requests to {cost.url}"
+            )
+        results_by_index |= resumed
         if not question.plan_only:
             # Group scenarios by cluster and scheduler, so that workers can reuse their caches.
-            left.sort(key=lambda trial: trial.cluster)
-            modules = _own_modules(table.shared)
-            for came in each(run_trial, table.shared, left, question.workers, by_value=modules):
-                results.keep(came)
-                done[came.place] = came.trial
-                observer.progress("scenarios", len(done), total)
-    allowed = sorted({*allowed, *_allowed_throughout(trials, done)})
+            remaining.sort(key=lambda trial: trial.cluster)
+            modules = _out_of_tree_modules(builder.shared_inputs)
+            for finished in parallel_map(
+                run_trial, builder.shared_inputs, remaining, question.workers, by_value=modules
+            ):
+                results.save(finished)
+                results_by_index[finished.grid_index] = finished.trial
+                observer.progress("scenarios", len(results_by_index), total)
+    allowed = sorted({*allowed, *_caveats_allowed_everywhere(trials, results_by_index)})
     return sweep_report(
-        found,
-        home.scheduler_summary(None),
-        head_of(home.with_allowed_caveats(*allowed)).cluster,
+        sweep_file,
+        base_cluster.scheduler_summary(None),
+        head_of(base_cluster.with_allowed_caveats(*allowed)).cluster,
         axes,
-        [] if question.plan_only else [done[place] for place in range(total)],
+        [] if question.plan_only else [results_by_index[grid_index] for grid_index in range(total)],
         scenarios=total,
-        resumed=len(known),
+        resumed=len(resumed),
         extenders=extenders,
-        shown=question.shown,
+        heat_map=question.shown,
         allowed_caveats=allowed,
     )
 
 
-def _allowed_throughout(trials: Sequence[Trial], done: Mapping[int, SweepTrial]) -> set[str]:
+def _caveats_allowed_everywhere(
+    trials: Sequence[Trial], results_by_index: Mapping[int, SweepTrial]
+) -> set[str]:
     """Return the ids of the caveats that are accepted by every scenario in which they count."""
-    counting = {
+    blocking_codes = {
         caveat.code
         for trial in trials
-        if trial.place in done
-        for caveat in done[trial.place].caveats
+        if trial.grid_index in results_by_index
+        for caveat in results_by_index[trial.grid_index].caveats
         if caveat.may_change_answer and caveat.code not in trial.allowed_caveats
     }
-    return {code for trial in trials for code in trial.allowed_caveats} - counting
+    return {code for trial in trials for code in trial.allowed_caveats} - blocking_codes
 
 
-def clusters_at(*paths: str) -> ClusterOf:
+def clusters_at(*paths: str) -> ClusterFactory:
     """Return a cluster loader for `sweep` that defaults to these paths and reads each input once."""
-    read: dict[tuple[str, ...], Loaded] = {}
+    loaded_by_paths: dict[tuple[str, ...], LoadedObjects] = {}
 
-    def cluster_of(own: tuple[str, ...], scheduler: WrittenScheduler) -> Cluster:
-        where = own or paths
-        if where not in read:
-            read[where] = load(where)
-        return Cluster.of(read[where], where, scheduler)
+    def make_cluster(sweep_paths: tuple[str, ...], scheduler: WrittenScheduler) -> Cluster:
+        effective_paths = sweep_paths or paths
+        if effective_paths not in loaded_by_paths:
+            loaded_by_paths[effective_paths] = load(effective_paths)
+        return Cluster.of(loaded_by_paths[effective_paths], effective_paths, scheduler)
 
-    return cluster_of
+    return make_cluster
 
 
-def _check_map(shown: SweepMap, axes: Sequence[Axis]) -> None:
+def _check_heat_map_axes(heat_map: SweepMap, axes: Sequence[Axis]) -> None:
     names = [axis.name for axis in axes]
-    for wanted in (shown.rows, shown.columns):
-        if wanted is not None and wanted not in names:
-            raise UsageError(f"axis {wanted!r} not found", hint=f"The axes are {', '.join(names)}.")
-    if shown.rows is not None and shown.rows == shown.columns:
+    for axis_name in (heat_map.rows, heat_map.columns):
+        if axis_name is not None and axis_name not in names:
+            raise UsageError(f"axis {axis_name!r} not found", hint=f"The axes are {', '.join(names)}.")
+    if heat_map.rows is not None and heat_map.rows == heat_map.columns:
         raise UsageError("a heat map needs two different axes", hint="Name another axis for the columns.")
 
 
-class _Preparing:
+class _TrialBuilder:
     """Prepares scenarios and their shared inputs. Each file is read once, even if it is invalid."""
 
     def __init__(
-        self, base: Scenario, cluster_of: ClusterOf, scheduler: WrittenScheduler, observer: Observer
+        self, base: Scenario, make_cluster: ClusterFactory, scheduler: WrittenScheduler, observer: Observer
     ) -> None:
-        self.shared = SharedInputs([], [])
-        self._base = base
-        self._cluster_of = cluster_of
+        self.shared_inputs = SharedInputs([], [])
+        self._base_scenario = base
+        self._make_cluster = make_cluster
         self._scheduler = scheduler
         self._observer = observer
-        self._known: dict[object, object] = {}
+        self._cache: dict[object, object] = {}
 
-    def trial(self, place: int, values: tuple[str, ...], settings: Sequence[Setting]) -> Trial:
+    def build_trial(
+        self, grid_index: int, values: tuple[str, ...], axis_values: Sequence[AxisValue]
+    ) -> Trial:
         """Build a scenario by applying settings in order.
 
         Raises:
             KschedError: One of its inputs is invalid.
         """
-        base = self._base
-        model = next((one.scenario for one in settings if one.scenario is not None), base)
-        cluster = self._cluster(
-            model.cluster or base.cluster, settings, model.autoscaling, tuple(allowed_by(model))
+        base = self._base_scenario
+        scenario = next(
+            (axis_value.scenario for axis_value in axis_values if axis_value.scenario is not None), base
         )
-        namespace = model.namespace or base.namespace
-        manifests, changes = list(base.manifests), self._parsed(base.changes, base.context)
-        for one in settings:
-            source, context = (one.scenario, one.scenario.context) if one.scenario else (one, base.context)
+        cluster = self._cluster_index(
+            scenario.cluster or base.cluster, axis_values, scenario.autoscaling, tuple(allowed_by(scenario))
+        )
+        namespace = scenario.namespace or base.namespace
+        manifests, changes = list(base.manifests), self._parse_changes(base.changes, base.context)
+        for axis_value in axis_values:
+            source, context = (
+                (axis_value.scenario, axis_value.scenario.context)
+                if axis_value.scenario
+                else (axis_value, base.context)
+            )
             manifests += source.manifests
-            changes += self._parsed(source.changes, context)
+            changes += self._parse_changes(source.changes, context)
         question = SimulationQuestion.of(
-            model,
+            scenario,
             manifests=(),
             changes=changes,
             change_texts=None,
             namespace=namespace,
-            ignore_pending=model.ignore_pending or base.ignore_pending,
+            ignore_pending=scenario.ignore_pending or base.ignore_pending,
         )
-        release = self._release(tuple(manifests), namespace, cluster)
-        expectations = next((e for e in (model.expectations, base.expectations) if e != Expectations()), None)
+        manifest_set = self._manifest_set_index(tuple(manifests), namespace, cluster)
+        expectations = next(
+            (e for e in (scenario.expectations, base.expectations) if e != Expectations()), None
+        )
         if expectations is not None:
-            expectations = self._once(repr(expectations), partial(with_files_loaded, expectations))
-        seed = next((one.seed for one in settings if one.seed is not None), None)
+            expectations = self._cached(repr(expectations), partial(with_files_loaded, expectations))
+        seed = next((axis_value.seed for axis_value in axis_values if axis_value.seed is not None), None)
         return Trial(
-            place,
+            grid_index,
             values,
             cluster,
-            release,
+            manifest_set,
             question,
-            expectations or _ALL_FIND_A_NODE,
+            expectations or _ALL_PODS_SCHEDULABLE,
             seed,
-            allowed_caveats=allowed_by(model),
+            allowed_caveats=allowed_by(scenario),
         )
 
-    def _cluster(
+    def _cluster_index(
         self,
         paths: tuple[str, ...],
-        settings: Sequence[Setting],
+        axis_values: Sequence[AxisValue],
         autoscaling: ScenarioAutoscaling,
         allowed: tuple[str, ...],
     ) -> int:
-        chosen = [one for one in settings if one.scheduler or one.version or one.weights]
+        scheduler_values = [
+            axis_value
+            for axis_value in axis_values
+            if axis_value.scheduler or axis_value.version or axis_value.weights
+        ]
         key = (
             paths,
             autoscaling,
             allowed,
-            *((one.scheduler, one.version, tuple(one.weights.items())) for one in chosen),
+            *(
+                (axis_value.scheduler, axis_value.version, tuple(axis_value.weights.items()))
+                for axis_value in scheduler_values
+            ),
         )
 
         def make() -> int:
             scheduler = self._scheduler
-            for one in chosen:
-                if one.scheduler:
-                    other = self._once(one.scheduler, partial(written_scheduler, one.scheduler))
-                    scheduler = replace(scheduler, path=other.path, document=other.document)
-                if one.version:
-                    scheduler = replace(scheduler, version=one.version)
-                scheduler = replace(scheduler, weights={**scheduler.weights, **one.weights})
-            cluster = self._cluster_of(paths, scheduler)
-            for overrides in dict.fromkeys((self._base.autoscaling, autoscaling)):
+            for axis_value in scheduler_values:
+                if axis_value.scheduler:
+                    file_settings = self._cached(
+                        axis_value.scheduler, partial(read_scheduler_settings, axis_value.scheduler)
+                    )
+                    scheduler = replace(scheduler, path=file_settings.path, document=file_settings.document)
+                if axis_value.version:
+                    scheduler = replace(scheduler, version=axis_value.version)
+                scheduler = replace(scheduler, weights={**scheduler.weights, **axis_value.weights})
+            cluster = self._make_cluster(paths, scheduler)
+            for overrides in dict.fromkeys((self._base_scenario.autoscaling, autoscaling)):
                 cluster = with_scenario_autoscaling(cluster, overrides)
             if cluster.transport is not None:
-                cluster = replace(cluster, transport=CountedTransport(cluster.transport))
-            self.shared.clusters.append(cluster.with_allowed_caveats(*self._base.allow_caveats, *allowed))
-            return len(self.shared.clusters) - 1
-
-        return self._once(key, make)
-
-    def _release(self, paths: tuple[str, ...], namespace: str | None, cluster: int) -> int:
-        def make() -> int:
-            release = read_manifests(
-                self.shared.clusters[cluster], paths, namespace=namespace, observer=self._observer
+                cluster = replace(cluster, transport=CountingTransport(cluster.transport))
+            self.shared_inputs.clusters.append(
+                cluster.with_allowed_caveats(*self._base_scenario.allow_caveats, *allowed)
             )
-            self.shared.releases.append(release)
-            return len(self.shared.releases) - 1
+            return len(self.shared_inputs.clusters) - 1
+
+        return self._cached(key, make)
+
+    def _manifest_set_index(self, paths: tuple[str, ...], namespace: str | None, cluster: int) -> int:
+        def make() -> int:
+            manifest_set = read_manifests(
+                self.shared_inputs.clusters[cluster], paths, namespace=namespace, observer=self._observer
+            )
+            self.shared_inputs.manifest_sets.append(manifest_set)
+            return len(self.shared_inputs.manifest_sets) - 1
 
         # The key includes the cluster, because pod group validation depends on its version.
-        return self._once((paths, namespace, cluster if paths else None), make)
+        return self._cached((paths, namespace, cluster if paths else None), make)
 
-    def _parsed(self, changes: Sequence[WrittenChange], context: ChangeContext) -> list[Change]:
-        def parse(kind: str, what: str) -> list[Change]:
-            return parse_change(kind, what, context)
+    def _parse_changes(self, changes: Sequence[RawChange], context: ChangeContext) -> list[Change]:
+        def parse(kind: str, argument: str) -> list[Change]:
+            return parse_change(kind, argument, context)
 
-        found: list[Change] = []
-        for kind, what in changes:
-            if isinstance(what, str):
-                found += self._once((kind, what, context), partial(parse, kind, what))
+        parsed: list[Change] = []
+        for kind, argument in changes:
+            if isinstance(argument, str):
+                parsed += self._cached((kind, argument, context), partial(parse, kind, argument))
             else:
-                found.append(context.patch(what))
-        return found
+                parsed.append(context.patch(argument))
+        return parsed
 
-    def _once(self, key: object, make: Callable[[], T]) -> T:
+    def _cached(self, key: object, make: Callable[[], T]) -> T:
         """Call `make` once per key, caching its result or its `KschedError`."""
-        if key not in self._known:
+        if key not in self._cache:
             try:
-                self._known[key] = make()
+                self._cache[key] = make()
             except KschedError as error:
-                self._known[key] = error
-        found = self._known[key]
-        if isinstance(found, KschedError):
-            raise found
-        return cast("T", found)
+                self._cache[key] = error
+        cached = self._cache[key]
+        if isinstance(cached, KschedError):
+            raise cached
+        return cast("T", cached)
 
 
-def _costs(shared: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:
+def _extender_costs(shared: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:
     """Estimate the number of requests to each extender. Invalid scenarios send none."""
-    known: dict[object, dict[str, int]] = {}
-    sums: dict[str, int] = {}
+    cache: dict[object, dict[str, int]] = {}
+    requests_by_url: dict[str, int] = {}
     for trial in trials:
-        cluster, release = shared.clusters[trial.cluster], shared.releases[trial.release]
-        key = (trial.cluster, trial.release, repr(trial.question.changes))
-        if key not in known:
+        cluster, manifest_set = shared.clusters[trial.cluster], shared.manifest_sets[trial.manifest_set_index]
+        key = (trial.cluster, trial.manifest_set_index, repr(trial.question.changes))
+        if key not in cache:
             try:
-                known[key] = {one.url_prefix: count for one, count in costs(cluster, release, trial)}
+                cache[key] = {
+                    extender.url_prefix: count
+                    for extender, count in extender_request_estimates(cluster, manifest_set, trial)
+                }
             except KschedError:
-                known[key] = {}
-        for url, count in known[key].items():
-            sums[url] = sums.get(url, 0) + count
-    return [ExtenderCost(url=url, requests=count) for url, count in sums.items()]
+                cache[key] = {}
+        for url, count in cache[key].items():
+            requests_by_url[url] = requests_by_url.get(url, 0) + count
+    return [ExtenderCost(url=url, requests=count) for url, count in requests_by_url.items()]
 
 
-def _own_modules(shared: SharedInputs) -> list[ModuleType]:
+def _out_of_tree_modules(shared: SharedInputs) -> list[ModuleType]:
     """Return the modules of out-of-tree plugins."""
     plugins = {
         plugin

@@ -67,10 +67,10 @@ from __future__ import annotations
 
 from kschedctl.objects.pod import Pod
 from kschedctl.questions.cluster import Cluster
-from kschedctl.whatif.evaluation.candidates import candidates_of
-from kschedctl.whatif.manifests import load_release, with_referenced_templates
-from kschedctl.whatif.transaction.answers import Filled, PlacementAnswer, Removed
+from kschedctl.whatif.evaluation.candidates import candidates_from_manifests
+from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
 from kschedctl.whatif.transaction.diagnosis import Diagnosis, NodesAlike
+from kschedctl.whatif.transaction.results import Filled, PlacementAnswer, Removed
 from kschedctl.whatif.transaction.transaction import PodLike, Transaction
 
 __all__ = [
@@ -94,5 +94,8 @@ def pods_in(cluster: Cluster, *paths: str, namespace: str | None = None) -> list
         InputError: The manifests are invalid or contain no pod.
         InputErrors: There are several such problems.
     """
-    release = with_referenced_templates(load_release(paths, namespace=namespace), cluster.objects)
-    return [found.pod for found in candidates_of(release, cluster.objects, paths).candidates]
+    manifest_set = with_referenced_templates(load_manifests(paths, namespace=namespace), cluster.objects)
+    return [
+        candidate.pod
+        for candidate in candidates_from_manifests(manifest_set, cluster.objects, paths).candidates
+    ]

@@ -12,27 +12,27 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
-from kschedctl.reports.medium import BRIEF, FULL, UNLIMITED, Limits, Medium
 from kschedctl.reports.node_names import LocatedNode
+from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, UNLIMITED, OutputMedium, RowLimits
 from kschedctl.reports.table import Table
 from kschedctl.reports.tone import Tone
 
 if TYPE_CHECKING:
     from kschedctl.framework.registry import Registry
-    from kschedctl.reports.figures import Figure
+    from kschedctl.reports.charts import Chart
 
 _MAX_FACTS: Final = 5
-CAVEAT: Final = "caveat"
+CAVEAT_LABEL: Final = "caveat"
 """Label of a caveat. The terminal prints each caveat once across several reports."""
 
 
-EVENT: Final = "event"
+EVENT_LABEL: Final = "event"
 """Label of the event that kube-scheduler would emit. Writers leave its text unchanged."""
-RECORDED: Final = "recorded"
+RECORDED_LABEL: Final = "recorded"
 """Label of the message that the cluster's own scheduler recorded. Writers leave its text unchanged."""
 
 
-class Context(Struct, frozen=True):
+class DocumentContext(Struct, frozen=True):
     """Settings for building a document.
 
     Attributes:
@@ -45,16 +45,16 @@ class Context(Struct, frozen=True):
 
 
 class Headline(Struct, frozen=True):
-    """The one-sentence verdict. `short`, if set, replaces `text` with `-q`."""
+    """The one-sentence verdict. `short_text`, if set, replaces `text` with `-q`."""
 
     tone: Tone
     text: str
-    short: str = ""
+    short_text: str = ""
     is_qualified: bool = False
     """Whether the text mentions a caveat that limits it."""
 
     @property
-    def mark(self) -> Tone:
+    def display_tone(self) -> Tone:
         """The tone to show. A check mark would contradict a qualified success."""
         return Tone.MIXED if self.is_qualified and self.tone is Tone.YES else self.tone
 
@@ -67,7 +67,7 @@ class KeyFigure(Struct, frozen=True):
     tone: Tone = Tone.PLAIN
 
 
-class Why(Protocol):
+class NodeReason(Protocol):
     """A reason."""
 
     @property
@@ -79,72 +79,76 @@ class Why(Protocol):
         """The nodes that it applies to."""
 
 
-class Concerned(Struct, frozen=True):
+class ReasonsForPods(Struct, frozen=True):
     """The reasons for one group of pods.
 
     Attributes:
-        who: The pods. Empty if the context makes that clear.
-        who_short: A shorter form for narrow output.
+        pods_text: The pods. Empty if the context makes that clear.
+        short_pods_text: A shorter form for narrow output.
         reasons: The reasons, most common first.
         message: Printed if there are no reasons.
     """
 
-    who: str
-    who_short: str
-    reasons: Sequence[Why]
+    pods_text: str
+    short_pods_text: str
+    reasons: Sequence[NodeReason]
     message: str = ""
 
 
-class Reasons(Struct, frozen=True):
+class ReasonsTable(Struct, frozen=True):
     """A table of reasons and the nodes they apply to.
 
     Attributes:
         title: The title of the first column.
         groups: The reasons by group of pods.
-        total: The cluster's node count. If set, a complete node list may be printed as "all".
+        total_nodes: The cluster's node count. If set, a complete node list may be printed as "all".
         nodes: Pools and zones for summarizing long node lists. Filled in from the document.
     """
 
     title: str
-    groups: Sequence[Concerned]
-    total: int | None = None
+    groups: Sequence[ReasonsForPods]
+    total_nodes: int | None = None
     nodes: Sequence[LocatedNode] = ()
 
     @classmethod
-    def plain(cls, title: str, reasons: Sequence[Why], total: int | None = None) -> Reasons:
+    def single_group(
+        cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None
+    ) -> ReasonsTable:
         """Build a table with a single unnamed group."""
-        return cls(title, [Concerned("", "", reasons)], total)
+        return cls(title, [ReasonsForPods("", "", reasons)], total_nodes)
 
 
 class Fact(Struct, frozen=True):
     """A short label with one line per text.
 
-    `below` holds nested lines as (depth, text), and `limits` caps how many of those are shown.
+    `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown.
     """
 
     label: str
     texts: Sequence[str]
-    below: Sequence[tuple[int, str]] = ()
-    limits: Limits = UNLIMITED
+    nested_lines: Sequence[tuple[int, str]] = ()
+    limits: RowLimits = UNLIMITED
 
 
 class FactList(Struct, frozen=True):
-    """A list of facts. It merges with the preceding list unless it has a `title` or is set `apart`."""
+    """A list of facts. It merges with the preceding list unless it has a `title` or is set `is_separate`."""
 
     facts: Sequence[Fact]
     title: str = ""
-    apart: bool = False
+    is_separate: bool = False
 
     @classmethod
-    def of(cls, pairs: Iterable[tuple[str, str]], title: str = "", *, apart: bool = False) -> FactList:
+    def from_pairs(
+        cls, pairs: Iterable[tuple[str, str]], title: str = "", *, is_separate: bool = False
+    ) -> FactList:
         """Build a list from (label, text) pairs. An empty label continues the previous fact."""
-        found: list[Fact] = []
+        facts: list[Fact] = []
         for label, text in pairs:
-            if label or not found:
-                found.append(Fact(label, [text]))
+            if label or not facts:
+                facts.append(Fact(label, [text]))
             else:
-                found[-1] = Fact(found[-1].label, [*found[-1].texts, text])
-        return cls(found, title, apart)
+                facts[-1] = Fact(facts[-1].label, [*facts[-1].texts, text])
+        return cls(facts, title, is_separate)
 
 
 class TextLines(Struct, frozen=True):
@@ -152,17 +156,17 @@ class TextLines(Struct, frozen=True):
 
     Attributes:
         lines: The lines.
-        head: An optional heading.
+        heading: An optional heading.
         dim: Whether to de-emphasize them.
         limits: How many lines to show.
-        whole: Whether they are commands, which must not be wrapped or shortened.
+        no_wrap: Whether they are commands, which must not be wrapped or shortened.
     """
 
     lines: Sequence[str]
-    head: str = ""
+    heading: str = ""
     dim: bool = False
-    limits: Limits = UNLIMITED
-    whole: bool = False
+    limits: RowLimits = UNLIMITED
+    no_wrap: bool = False
 
 
 class Section(Struct, frozen=True):
@@ -181,10 +185,13 @@ class CheckItem(Struct, frozen=True):
 
 
 class Checklist(Struct, frozen=True):
-    """A scenario's expectations and results. `answer` holds its name and status, and `about` its description."""
+    """A scenario's expectations and results.
 
-    answer: Headline
-    about: str
+    `headline` holds its name and status, and `description` its description.
+    """
+
+    headline: Headline
+    description: str
     outcome: str
     checks: Sequence[CheckItem]
     caveats: Sequence[str] = ()
@@ -210,28 +217,28 @@ class HeatMap(Struct, frozen=True):
     rows: Sequence[str]
     columns: Sequence[str]
     cells: Sequence[Sequence[HeatCell | None]]
-    limits: Limits = UNLIMITED
+    limits: RowLimits = UNLIMITED
     notes: Sequence[str] = ()
 
-    def shown(self, medium: Medium) -> Sequence[int]:
+    def visible_rows(self, medium: OutputMedium) -> Sequence[int]:
         """Return the indexes of the rows to show, in their original order."""
-        most = self.limits.get(medium, len(self.rows))
+        max_rows = self.limits.get(medium, len(self.rows))
         heats = [max((cell.heat for cell in row if cell), default=0.0) for row in self.cells]
-        hottest = sorted(range(len(self.rows)), key=lambda at: -heats[at])[:most]
+        hottest = sorted(range(len(self.rows)), key=lambda index: -heats[index])[:max_rows]
         return sorted(hottest)
 
 
-class Only(Struct, frozen=True):
+class MediaSpecificBlock(Struct, frozen=True):
     """A block that is built lazily, and only for the given media."""
 
-    media: frozenset[Medium]
-    make: Callable[[], Block]
+    media: frozenset[OutputMedium]
+    build: Callable[[], Block]
 
 
-Shown = Table | Reasons | FactList | TextLines | Section | Checklist | HeatMap
+RenderableBlock = Table | ReasonsTable | FactList | TextLines | Section | Checklist | HeatMap
 """A block that a writer can render."""
 
-Block = Shown | Only
+Block = RenderableBlock | MediaSpecificBlock
 """A part of a document."""
 
 
@@ -240,28 +247,28 @@ class ReportDocument(Struct, frozen=True):
 
     Attributes:
         verdict: The result.
-        lead: Sentences directly below the verdict.
-        about: Facts about the report's subject.
-        head: The scheduler and cluster.
+        lead_lines: Sentences directly below the verdict.
+        subject_facts: Facts about the report's subject.
+        header_line: The scheduler and cluster.
         changes: Changes applied to the cluster first.
-        figures: Builds the charts.
+        build_charts: Builds the charts.
         blocks: The body, most important first.
-        width: The minimum width for `-o wide`.
-        about_all: Whether it summarizes the other documents in the output.
+        min_width: The minimum width for `-o wide`.
+        is_summary: Whether it summarizes the other documents in the output.
         node_suffix: The suffix that the writer dropped from node names.
         nodes: The cluster's nodes. Writers use them to shorten names and to group by pool and zone.
         key_figures: The numbers that an HTML page shows below the verdict.
     """
 
     verdict: Headline
-    lead: Sequence[str] = ()
-    about: Sequence[FactList] = ()
-    head: str = ""
+    lead_lines: Sequence[str] = ()
+    subject_facts: Sequence[FactList] = ()
+    header_line: str = ""
     changes: Sequence[str] = ()
-    figures: Callable[[], Sequence[Figure]] = tuple
+    build_charts: Callable[[], Sequence[Chart]] = tuple
     blocks: Sequence[Block] = ()
-    width: int = 0
-    about_all: bool = False
+    min_width: int = 0
+    is_summary: bool = False
     node_suffix: str = ""
     nodes: Sequence[LocatedNode] = ()
     key_figures: Sequence[KeyFigure] = ()
@@ -269,20 +276,23 @@ class ReportDocument(Struct, frozen=True):
 
 def capped_facts(rows: Iterable[tuple[str, str]], labels: Collection[str]) -> list[Block]:
     """Lay out facts. Brief media show only the first few that have one of these labels."""
-    rows, brief = list(rows), []
+    rows, brief_rows = list(rows), []
     for label, group in groupby(rows, key=lambda row: row[0]):
         entries = list(group)
         if label in labels and len(entries) > _MAX_FACTS + 1:
             entries[_MAX_FACTS:] = [(label, f"{len(entries) - _MAX_FACTS:,} more, see -o wide")]
-        brief += entries
-    return [Only(BRIEF, lambda: FactList.of(brief)), Only(FULL, lambda: FactList.of(rows))]
+        brief_rows += entries
+    return [
+        MediaSpecificBlock(BRIEF_MEDIA, lambda: FactList.from_pairs(brief_rows)),
+        MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(rows)),
+    ]
 
 
-def wanted(blocks: Iterable[Block], medium: Medium) -> Iterator[Shown]:
+def blocks_for_medium(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:
     """Yield the blocks for a medium, merging adjacent fact lists."""
     facts: list[Fact] = []
-    for block in _made(blocks, medium):
-        if facts and (not isinstance(block, FactList) or block.apart or block.title):
+    for block in _resolve_blocks(blocks, medium):
+        if facts and (not isinstance(block, FactList) or block.is_separate or block.title):
             yield FactList(facts)
             facts = []
         if isinstance(block, FactList) and not block.title:
@@ -293,10 +303,10 @@ def wanted(blocks: Iterable[Block], medium: Medium) -> Iterator[Shown]:
         yield FactList(facts)
 
 
-def _made(blocks: Iterable[Block], medium: Medium) -> Iterator[Shown]:
+def _resolve_blocks(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:
     for block in blocks:
-        if isinstance(block, Only):
+        if isinstance(block, MediaSpecificBlock):
             if medium in block.media:
-                yield from _made([block.make()], medium)
+                yield from _resolve_blocks([block.build()], medium)
         else:
             yield block

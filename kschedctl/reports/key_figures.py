@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from kschedctl.objects.units import amount_texts
+from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.reports.document import KeyFigure
-from kschedctl.reports.money import money
-from kschedctl.reports.rooms.eligible import eligible_nodes
+from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
+from kschedctl.reports.prices import format_price
 from kschedctl.reports.tone import Tone
 
 if TYPE_CHECKING:
@@ -31,14 +31,16 @@ def explain_key_figures(report: Explanation) -> list[KeyFigure]:
     tone = Tone.PLAIN if report.feasible else Tone.NO
     figures = [KeyFigure("Feasible nodes", f"{report.feasible} of {report.cluster.nodes}", tone)]
     if report.scored and report.nodes:
-        figures.append(_count("Highest score", max(node.total or 0 for node in report.nodes)))
+        figures.append(_count_figure("Highest score", max(node.total or 0 for node in report.nodes)))
     if not report.feasible and (eligible := eligible_nodes(report.reasons)):
-        figures.append(_count("Otherwise eligible nodes", len(eligible)))
-        for room in report.room:
-            if room.largest_free < room.needs:
-                request, free = amount_texts(room.resource, (room.needs, room.largest_free))
-                figures.append(KeyFigure(f"Requested {room.resource}", request))
-                figures.append(KeyFigure(f"Most free {room.resource} on one of them", free, Tone.NO))
+        figures.append(_count_figure("Otherwise eligible nodes", len(eligible)))
+        for shortage in report.room:
+            if shortage.largest_free < shortage.needs:
+                request, free = format_distinct_amounts(
+                    shortage.resource, (shortage.needs, shortage.largest_free)
+                )
+                figures.append(KeyFigure(f"Requested {shortage.resource}", request))
+                figures.append(KeyFigure(f"Most free {shortage.resource} on one of them", free, Tone.NO))
     return figures
 
 
@@ -46,10 +48,10 @@ def preempt_key_figures(report: Preemption) -> list[KeyFigure]:
     """Count the victims and candidate nodes, if preemption was attempted."""
     if not (report.victims or report.no_candidates):
         return []
-    figures = [_count("Victims", len(report.victims))]
+    figures = [_count_figure("Victims", len(report.victims))]
     if report.group is None:
         figures.append(KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}"))
-    return figures + _problem("PDB violations", sum(victim.breaks_budget for victim in report.victims))
+    return figures + _problem_figure("PDB violations", sum(victim.breaks_budget for victim in report.victims))
 
 
 def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
@@ -58,13 +60,13 @@ def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
 
     return [
         KeyFigure("Pods scheduled", f"{report.placed} of {report.wanted}"),
-        *_pod_problems(report),
-        *_problem(
+        *_pod_problem_figures(report),
+        *_problem_figure(
             "Stuck rollouts" if rollout_state(report) == "stuck" else "Waiting rollouts",
             sum(bool(rollout.stuck) for rollout in report.rollouts),
         ),
-        *_problem("Pods lost", len(report.lost)),
-        *_utilization(report.load),
+        *_problem_figure("Pods lost", len(report.lost)),
+        *_utilization_figures(report.load),
     ]
 
 
@@ -72,34 +74,37 @@ def drain_key_figures(report: Drain) -> list[KeyFigure]:
     """Count evictions and blockers."""
     to_evict = sum(pod.treatment in ("evict", "delete", "refuse") for pod in report.pods)
     return [
-        _count("Nodes to drain", len(report.nodes)),
+        _count_figure("Nodes to drain", len(report.nodes)),
         KeyFigure("Pods evicted", f"{len(report.evicted)} of {to_evict}"),
-        *_problem("Pods blocked by PDBs", len({pod for held in report.deadlocks for pod in held.pods})),
-        *_pod_problems(report),
-        _count("Eviction waves", report.waves),
-        *(() if report.blocked else _utilization(report.load)),
+        *_problem_figure(
+            "Pods blocked by PDBs",
+            len({pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}),
+        ),
+        *_pod_problem_figures(report),
+        _count_figure("Eviction waves", report.waves),
+        *(() if report.blocked else _utilization_figures(report.load)),
     ]
 
 
 def capacity_key_figures(report: Capacity) -> list[KeyFigure]:
     """Count the additional pods and the nodes that take them."""
-    at_least = "" if report.limit is None else "at least "
+    prefix = "" if report.limit is None else "at least "
     return [
-        KeyFigure("Additional pods", f"{at_least}{sum(pod.fits for pod in report.pods)}"),
+        KeyFigure("Additional pods", f"{prefix}{sum(pod.fits for pod in report.pods)}"),
         KeyFigure("Nodes used", f"{sum(node.total > 0 for node in report.nodes)} of {len(report.nodes)}"),
-        *_problem("Short of the target", report.target.missing if report.target else 0),
-        *_utilization(report.load),
+        *_problem_figure("Short of the target", report.target.missing if report.target else 0),
+        *_utilization_figures(report.load),
     ]
 
 
 def plan_key_figures(report: NodePlan) -> list[KeyFigure]:
     """Sum up the added nodes and their cost."""
     return [
-        _count("Nodes to add", sum(added.count for added in report.nodes)),
-        *([KeyFigure("Cost per hour", money(report.cost))] if report.priced else []),
+        _count_figure("Nodes to add", sum(added.count for added in report.nodes)),
+        *([KeyFigure("Cost per hour", format_price(report.cost))] if report.priced else []),
         KeyFigure("Pods scheduled", f"{report.placed} of {report.pods}"),
-        *_problem("Pods preempted", len(report.evictions), Tone.MIXED),
-        *_utilization(report.load),
+        *_problem_figure("Pods preempted", len(report.evictions), Tone.MIXED),
+        *_utilization_figures(report.load),
     ]
 
 
@@ -107,9 +112,13 @@ def consolidation_key_figures(report: Consolidation) -> list[KeyFigure]:
     """Sum up the removed nodes and the savings."""
     return [
         KeyFigure("Nodes to remove", f"{len(report.nodes)} of {report.total}"),
-        *([KeyFigure("Savings per hour", money(report.cost - report.cost_after))] if report.priced else []),
-        _count("Pods moved", report.moved),
-        *_utilization(report.load),
+        *(
+            [KeyFigure("Savings per hour", format_price(report.cost - report.cost_after))]
+            if report.priced
+            else []
+        ),
+        _count_figure("Pods moved", report.moved),
+        *_utilization_figures(report.load),
     ]
 
 
@@ -120,42 +129,44 @@ def compare_key_figures(report: SideBySide) -> list[KeyFigure]:
             KeyFigure(f"Pods scheduled: {side.label}", f"{side.placed} of {side.wanted}")
             for side in report.sides
         ),
-        _count("Pods that differ", len(report.moved)),
+        _count_figure("Pods that differ", len(report.moved)),
     ]
 
 
 def gate_key_figures(report: Gate) -> list[KeyFigure]:
     """Count scenarios by result."""
-    return _scenarios(report, sum(scenario.passed for scenario in report.scenarios), len(report.scenarios))
+    return _scenario_figures(
+        report, sum(scenario.passed for scenario in report.scenarios), len(report.scenarios)
+    )
 
 
 def sweep_key_figures(report: SweepReport) -> list[KeyFigure]:
     """Count scenarios by result, unless this is a dry run."""
     if report.passed is None:
         return []
-    return _scenarios(report, sum(trial.passed for trial in report.trials), report.scenarios)
+    return _scenario_figures(report, sum(trial.passed for trial in report.trials), report.scenarios)
 
 
-def _scenarios(report: Gate | SweepReport, passed: int, total: int) -> list[KeyFigure]:
+def _scenario_figures(report: Gate | SweepReport, passed: int, total: int) -> list[KeyFigure]:
     return [
         KeyFigure("Scenarios passed", f"{passed} of {total}"),
-        *_problem("Failed", len(report.failed)),
-        *_problem("No result", len(report.errors), Tone.MIXED),
+        *_problem_figure("Failed", len(report.failed)),
+        *_problem_figure("No result", len(report.errors), Tone.MIXED),
     ]
 
 
-def _pod_problems(report: Simulation | Drain) -> list[KeyFigure]:
+def _pod_problem_figures(report: Simulation | Drain) -> list[KeyFigure]:
     pending = sum(group.count for group in report.pending)
     return [
-        *_problem("Pods pending", pending - len(report.not_judged)),
-        *_problem("Pods not evaluated", len(report.not_judged), Tone.MIXED),
-        *_problem("Pods rejected", sum(group.count for group in report.refused)),
-        *_problem("Pods not created", sum(group.count for group in report.not_created)),
-        *_problem("Pods preempted", len(report.evictions), Tone.MIXED),
+        *_problem_figure("Pods pending", pending - len(report.not_judged)),
+        *_problem_figure("Pods not evaluated", len(report.not_judged), Tone.MIXED),
+        *_problem_figure("Pods rejected", sum(group.count for group in report.refused)),
+        *_problem_figure("Pods not created", sum(group.count for group in report.not_created)),
+        *_problem_figure("Pods preempted", len(report.evictions), Tone.MIXED),
     ]
 
 
-def _utilization(loads: Sequence[ResourceLoad]) -> list[KeyFigure]:
+def _utilization_figures(loads: Sequence[ResourceLoad]) -> list[KeyFigure]:
     return [
         KeyFigure(f"Cluster {load.resource} requested", f"{load.before.share:.0%} → {load.after.share:.0%}")
         for load in loads
@@ -163,9 +174,9 @@ def _utilization(loads: Sequence[ResourceLoad]) -> list[KeyFigure]:
     ]
 
 
-def _count(label: str, count: int) -> KeyFigure:
+def _count_figure(label: str, count: int) -> KeyFigure:
     return KeyFigure(label, str(count))
 
 
-def _problem(label: str, count: int, tone: Tone = Tone.NO) -> list[KeyFigure]:
+def _problem_figure(label: str, count: int, tone: Tone = Tone.NO) -> list[KeyFigure]:
     return [KeyFigure(label, str(count), tone)] if count > 0 else []

@@ -45,8 +45,8 @@ def shared_suffix(names: Collection[str]) -> str:
         name[name.index(".") :] for name in sorted(names) if "." in name and not name[-1].isdigit()
     )
     suffix = max(suffixes, key=suffixes.__getitem__, default="")
-    distinct = len({name.removesuffix(suffix) for name in names}) == len(set(names))
-    return suffix if len(suffix) >= _MIN_SUFFIX and distinct else ""
+    stays_unique = len({name.removesuffix(suffix) for name in names}) == len(set(names))
+    return suffix if len(suffix) >= _MIN_SUFFIX and stays_unique else ""
 
 
 def nodes_phrase(names: Sequence[str]) -> str:
@@ -64,22 +64,27 @@ def failure_phrase(names: Sequence[str], nodes: Sequence[LocatedNode]) -> str:
     return " and ".join(f"zone {name}" if name in zones else name for name in names)
 
 
-def by_pool_or_zone(names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int) -> list[str]:
+def count_by_pool_or_zone(names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int) -> list[str]:
     """Count the named nodes by pool or by zone, largest group first: `12 in pool general`.
 
     Uses the grouping that takes in the fewest other nodes, so a zonal cause reads as zones and a taint as pools.
     Returns no lines if the labels are missing.
     """
     choices = []
-    for noun, group_of in (
+    for noun, group_by_node in (
         ("pool", {n.name: n.pool for n in nodes}),
         ("zone", {n.name: n.zone for n in nodes}),
     ):
-        counts = Counter(group_of.get(name) for name in names)
+        counts = Counter(group_by_node.get(name) for name in names)
         if None not in counts:
-            covered = sum(group in counts for group in group_of.values())
+            covered_nodes = sum(group in counts for group in group_by_node.values())
             choices.append(
-                (covered, len(counts), noun, sorted(counts.items(), key=lambda item: (-item[1], item[0])))
+                (
+                    covered_nodes,
+                    len(counts),
+                    noun,
+                    sorted(counts.items(), key=lambda item: (-item[1], item[0])),
+                )
             )
     if not choices:
         return []

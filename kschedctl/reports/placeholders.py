@@ -5,11 +5,11 @@ from __future__ import annotations
 from types import MappingProxyType
 from typing import Final
 
-_STATES: Final = MappingProxyType(
+_TEXT_BY_OUTCOME: Final = MappingProxyType(
     {"Unschedulable": "pending", "NotCreated": "not created", "Refused": "rejected", "NoProfile": "unknown"}
 )
 
 
-def placeholder(outcome: str) -> str:
+def node_placeholder(outcome: str) -> str:
     """Format an outcome in the style of kubectl's `<none>`."""
-    return f"<{_STATES.get(outcome, outcome.lower())}>"
+    return f"<{_TEXT_BY_OUTCOME.get(outcome, outcome.lower())}>"

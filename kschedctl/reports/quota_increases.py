@@ -11,7 +11,7 @@ from kschedctl.reports.next_steps import QUOTA_ADVICE
 
 if TYPE_CHECKING:
     from kschedctl.simulation.quota import ExceededLimit, QuotaLedger
-    from kschedctl.simulation.task import Task
+    from kschedctl.simulation.tracked_pod import TrackedPod
 
 
 class QuotaIncrease(ReportObject, frozen=True):
@@ -26,17 +26,27 @@ class QuotaIncrease(ReportObject, frozen=True):
 def quota_increases(limits: Iterable[ExceededLimit]) -> list[QuotaIncrease]:
     """Report the limits with exact quantities, because a rounded one might not be enough."""
     return [
-        QuotaIncrease(quota.full_name, limit.name, str(limit.allowed), str(limit.used + limit.wanted))
+        QuotaIncrease(quota.full_name, limit.name, str(limit.hard), str(limit.used + limit.requested))
         for quota, limit in limits
     ]
 
 
-def increases_for(tasks: Sequence[Task], quotas: QuotaLedger) -> list[QuotaIncrease]:
+def increases_for_blocked_pods(
+    tracked_pods: Sequence[TrackedPod], quotas: QuotaLedger
+) -> list[QuotaIncrease]:
     """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
-    blocked = {task.workload for task in tasks if task.blocked_by_quota}
-    waiting = (task for task in tasks if task.not_created and task.workload in blocked)
-    pods = [(task.record.pod, 1 + task.counted) for task in waiting if task.record is not None]
-    return quota_increases(quotas.exceeded(pods))
+    blocked_workloads = {tracked_pod.workload for tracked_pod in tracked_pods if tracked_pod.blocked_by_quota}
+    waiting = (
+        tracked_pod
+        for tracked_pod in tracked_pods
+        if tracked_pod.not_created and tracked_pod.workload in blocked_workloads
+    )
+    pods = [
+        (tracked_pod.record.pod, 1 + tracked_pod.extra_copies)
+        for tracked_pod in waiting
+        if tracked_pod.record is not None
+    ]
+    return quota_increases(quotas.exceeded_limits(pods))
 
 
 def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:
@@ -48,5 +58,7 @@ def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False
         + " and ".join(f"{limit.resource}: {limit.needed} (now {limit.hard})" for limit in limits)
         for quota, limits in groupby(increases, lambda increase: increase.quota)
     ]
-    later = ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
-    return f"Ask the quota's owner to raise {', and '.join(quotas)}, or change the pods to use less{later}"
+    rollout_note = (
+        ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
+    )
+    return f"Ask the quota's owner to raise {', and '.join(quotas)}, or change the pods to use less{rollout_note}"

@@ -12,17 +12,17 @@ from kschedctl.reports.model import API_VERSION, ReportObject
 _DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 
-def schema_of(report: type[ReportObject]) -> dict[str, Any]:
+def generate_schema(report: type[ReportObject]) -> dict[str, Any]:
     """Generate the schema of `-o json` output: one report, or a List of them."""
-    (own,), definitions = msgspec.json.schema_components([report], ref_template="#/$defs/{name}")
+    (report_schema,), definitions = msgspec.json.schema_components([report], ref_template="#/$defs/{name}")
     for definition in definitions.values():
         definition["required"] = list(definition["properties"])  # every key is always written
-    listed = {
+    list_schema = {
         "type": "object",
         "properties": {
             "apiVersion": {"const": API_VERSION},
             "kind": {"const": "List"},
-            "items": {"type": "array", "items": own},
+            "items": {"type": "array", "items": report_schema},
         },
         "required": ["apiVersion", "kind", "items"],
     }
@@ -30,7 +30,7 @@ def schema_of(report: type[ReportObject]) -> dict[str, Any]:
         "$schema": _DIALECT,
         "$id": f"https://{API_VERSION}/{report.__name__.lower()}.schema.json",
         "title": report.__name__,
-        "anyOf": [own, listed],
+        "anyOf": [report_schema, list_schema],
         "$defs": definitions,
     }
 

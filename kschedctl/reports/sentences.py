@@ -9,14 +9,14 @@ from types import MappingProxyType
 from typing import Final, Protocol
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.again import ask_again
 from kschedctl.reports.explain.model import OutcomeName
+from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
 
-_MOST_NAMES: Final = 4
-_UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
+_MAX_NAMES: Final = 4
+_DURATION_UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
 
-UNTRIED: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProxyType(
+UNEVALUATED_VERDICTS: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProxyType(
     {
         "Gated": (
             "is gated: kube-scheduler will not schedule it yet",
@@ -38,11 +38,11 @@ UNTRIED: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProxyType(
 """Singular and plural verdicts for pods whose scheduling cycle did not complete."""
 
 
-WANTING: Final = "objects that it depends on could not be read"
+UNREADABLE_DEPENDENCIES_TEXT: Final = "objects that it depends on could not be read"
 """The short reason why a pod cannot be evaluated."""
 
 
-class Snapshotted(Protocol):
+class ClusterReport(Protocol):
     """A report on a cluster."""
 
     @property
@@ -50,45 +50,45 @@ class Snapshotted(Protocol):
         """The cluster."""
 
 
-def subject(pod: PodSummary) -> str:
+def subject_text(pod: PodSummary) -> str:
     """Name the report's subject: `shop/web-1 and 41 equivalent pods`, `A pod of Deployment shop/api`."""
-    found = pod.workload
-    if found is None:
-        equal = f" and {plural(len(pod.equal_pods), 'equivalent pod')}" if pod.equal_pods else ""
-        return pod.full_name + equal
-    if found.from_cluster and found.kind in (
+    workload = pod.workload
+    if workload is None:
+        equivalent_text = f" and {plural(len(pod.equal_pods), 'equivalent pod')}" if pod.equal_pods else ""
+        return pod.full_name + equivalent_text
+    if workload.from_cluster and workload.kind in (
         "Deployment",
         "ReplicaSet",
         "ReplicationController",
         "StatefulSet",
     ):
-        return f"An additional replica of {found.kind} {found.namespace}/{found.name}"
-    name = f"A pod of {found.kind} {found.namespace}/{found.name}"
-    if found.pods is None:
+        return f"An additional replica of {workload.kind} {workload.namespace}/{workload.name}"
+    name = f"A pod of {workload.kind} {workload.namespace}/{workload.name}"
+    if workload.pods is None:
         return name
-    return f"{name} ({f'{found.pods} in parallel' if found.kind == 'Job' else plural(found.pods, 'replica')})"
+    return f"{name} ({f'{workload.pods} in parallel' if workload.kind == 'Job' else plural(workload.pods, 'replica')})"
 
 
 def pod_notes(
-    pod: PodSummary, cluster: ClusterSummary, *, complete: bool = False, in_group: bool = False
+    pod: PodSummary, cluster: ClusterSummary, *, show_all: bool = False, in_group: bool = False
 ) -> list[tuple[str, str]]:
     """Return labeled notes on equivalent pods, other replicas and the pod's current node."""
     rows = []
     if pod.equal_pods:
-        equal = listed(pod.equal_pods, len(pod.equal_pods) if complete else _MOST_NAMES)
-        rows.append(("same for", f"{equal} (each evaluated alone)"))
+        equivalent_text = join_names(pod.equal_pods, len(pod.equal_pods) if show_all else _MAX_NAMES)
+        rows.append(("same for", f"{equivalent_text} (each evaluated alone)"))
     if (
         pod.workload is not None
         and not in_group
-        and (told := _others(pod, pod.workload, cluster)) is not None
+        and (hint := _other_replicas_hint(pod, pod.workload, cluster)) is not None
     ):
-        rows.append(("note", told))
+        rows.append(("note", hint))
     if pod.running_on:
         rows.append(("note", f"Already bound to {pod.running_on}; evaluated as if it were recreated"))
     return rows
 
 
-def _others(pod: PodSummary, workload: WorkloadSummary, cluster: ClusterSummary) -> str | None:
+def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: ClusterSummary) -> str | None:
     """Suggest the command that evaluates a workload's other replicas, if it has any."""
     if workload.kind == "DaemonSet":
         return (
@@ -96,44 +96,50 @@ def _others(pod: PodSummary, workload: WorkloadSummary, cluster: ClusterSummary)
         )
     if workload.from_cluster:
         command = f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}"
-        return f"One additional replica was evaluated. To see how many fit: {ask_again(command, cluster)}"
+        return f"One additional replica was evaluated. To see how many fit: {follow_up_command(command, cluster)}"
     if workload.pods is not None and workload.pods <= 1:
         return None
     file = quote(pod.source.file) if pod.source and pod.source.file else "FILE"
-    return f"Only one replica was evaluated. To schedule all of them: {ask_again(f'simulate -f {file}', cluster)}"
+    return (
+        "Only one replica was evaluated. To schedule all of them: "
+        f"{follow_up_command(f'simulate -f {file}', cluster)}"
+    )
 
 
-def tally(placed: int, pods: int) -> str:
+def schedulable_count_text(placed: int, pods: int) -> str:
     """Summarize how many pods are schedulable."""
     return f"{placed} of {plural(pods, 'pod')} can be scheduled individually"
 
 
-def taken(report: Snapshotted, now: datetime | None) -> str:
+def snapshot_age_text(report: ClusterReport, now: datetime | None) -> str:
     """Format the snapshot's age, such as `taken 4 min ago`. Empty if unknown."""
-    at = report.cluster.taken_at
-    if at is None:
+    taken_at = report.cluster.taken_at
+    if taken_at is None:
         return ""
     if now is None:
-        return f"taken {at}"
-    seconds = max(0, int((now - datetime.fromisoformat(at)).total_seconds()))
-    return f"taken {duration(seconds)} ago"
+        return f"taken {taken_at}"
+    seconds = max(0, int((now - datetime.fromisoformat(taken_at)).total_seconds()))
+    return f"taken {format_duration(seconds)} ago"
 
 
-def duration(seconds: int) -> str:
+def format_duration(seconds: int) -> str:
     """Format a duration in its largest unit: `9 d`, `3 h`."""
-    for size, unit in _UNITS:
+    for size, unit in _DURATION_UNITS:
         if seconds >= size:
             return f"{seconds // size} {unit}"
     return "0 s"
 
 
-def listed(names: Sequence[str], most: int = _MOST_NAMES, counted: int = 0) -> str:
-    """Join up to `most` names and count the rest: `n1, n2, n3 and 12 more`.
+def join_names(names: Sequence[str], max_names: int = _MAX_NAMES, unnamed_count: int = 0) -> str:
+    """Join up to `max_names` names and count the rest: `n1, n2, n3 and 12 more`.
 
-    `counted` adds items that have no name.
+    `unnamed_count` adds items that have no name.
     """
-    if len(names) <= most and not counted:
+    if len(names) <= max_names and not unnamed_count:
         shown = list(names)
     else:
-        shown = [*names[: most - 1], f"{len(names) - min(most - 1, len(names)) + counted:,} more"]
+        shown = [
+            *names[: max_names - 1],
+            f"{len(names) - min(max_names - 1, len(names)) + unnamed_count:,} more",
+        ]
     return shown[0] if len(shown) == 1 else f"{', '.join(shown[:-1])} and {shown[-1]}"

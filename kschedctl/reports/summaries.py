@@ -24,9 +24,9 @@ from kschedctl.reports.model import (
     WorkloadSummary,
 )
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.workloads import Workload, replicas_of
+from kschedctl.workloads import Workload, replica_count
 from kschedctl.workloads.job import concurrent_pods
-from kschedctl.workloads.workload import known_as
+from kschedctl.workloads.workload import user_facing_key
 
 
 def scheduler_summary(
@@ -54,13 +54,13 @@ def cluster_summary(
     changes: Sequence[str] = (),
 ) -> ClusterSummary:
     """Summarize the cluster's current state."""
-    on_node = int((cluster.pods.node >= 0).sum())
+    bound_count = int((cluster.pods.node >= 0).sum())
     return ClusterSummary(
         source=list(source),
         taken_at=taken_at,
         nodes=cluster.nodes.count,
-        pods=on_node,
-        pending=len(cluster.pods) - on_node,
+        pods=bound_count,
+        pending=len(cluster.pods) - bound_count,
         caveats=list(caveats),
         changes=list(changes),
     )
@@ -81,7 +81,7 @@ def caveat_of(finding: Finding, allowed: Collection[str] = ()) -> Caveat:
             for kind, namespace, name in finding.objects
         ],
         workloads=list(map(str, finding.blocks)),
-        source=None if finding.place is None else SourcePlace.of(finding.place),
+        source=None if finding.source_location is None else SourcePlace.of(finding.source_location),
         summary=finding.summary,
         next_step="" if is_note else finding.check.next_step,
     )
@@ -106,7 +106,7 @@ def pod_summary(
     name: str,
     *,
     priority: int | None = None,
-    place: Place | None = None,
+    location: Place | None = None,
     running_on: str | None = None,
     workload: WorkloadSummary | None = None,
     equal_pods: Sequence[str] = (),
@@ -116,7 +116,7 @@ def pod_summary(
         namespace=namespace,
         name=name,
         priority=priority,
-        source=None if place is None else SourcePlace.of(place),
+        source=None if location is None else SourcePlace.of(location),
         running_on=running_on,
         workload=workload,
         equal_pods=list(equal_pods),
@@ -125,11 +125,11 @@ def pod_summary(
 
 def workload_summary(workload: Workload, *, from_cluster: bool) -> WorkloadSummary:
     """Summarize the workload whose replica is evaluated."""
-    key = known_as(workload)
+    key = user_facing_key(workload)
     return WorkloadSummary(
         kind=key.kind,
         namespace=key.namespace,
         name=key.name,
-        pods=concurrent_pods(workload) if isinstance(workload, Job) else replicas_of(workload),
+        pods=concurrent_pods(workload) if isinstance(workload, Job) else replica_count(workload),
         from_cluster=from_cluster,
     )

@@ -8,7 +8,7 @@ from typing import TypeVar, overload
 
 from msgspec import Struct
 
-from kschedctl.reports.medium import SHORT, Limits
+from kschedctl.reports.output_media import SHORT_ROW_LIMITS, RowLimits
 from kschedctl.reports.tone import Tone
 
 Item = TypeVar("Item")
@@ -28,7 +28,7 @@ class CellKind(Enum):
     NUMBER = "number"
     """Counts and amounts."""
     SHARE = "share"
-    """`Share` fractions, which may be drawn as bars."""
+    """`FractionCell` fractions, which may be drawn as bars."""
 
 
 class Column(Struct, frozen=True):
@@ -37,26 +37,26 @@ class Column(Struct, frozen=True):
     Attributes:
         title: The title. Writers adjust its case.
         kind: The content type.
-        long: A longer title for formats that have the space.
+        long_title: A longer title for formats that have the space.
         suffix: Text appended to either title.
-        merged: Blank a cell if it and all cells to its left repeat the row above.
+        merge_repeats: Blank a cell if it and all cells to its left repeat the row above.
         optional: Allow a footnote to replace the column if all its cells are equal.
-        alarming: Highlight nonzero values.
-        plain: Omit the title when rows are printed as a list.
-        verbatim: Keep the title's case because it is a name from the input.
-        detail: Leave the column to `-o wide` if names would have to be truncated otherwise.
+        highlight_nonzero: Highlight nonzero values.
+        omit_title_in_list: Omit the title when rows are printed as a list.
+        keep_title_case: Keep the title's case because it is a name from the input.
+        is_detail: Leave the column to `-o wide` if names would have to be truncated otherwise.
     """
 
     title: str
     kind: CellKind = CellKind.TEXT
-    long: str = ""
+    long_title: str = ""
     suffix: str = ""
-    merged: bool = False
+    merge_repeats: bool = False
     optional: bool = False
-    alarming: bool = False
-    plain: bool = False
-    verbatim: bool = False
-    detail: bool = False
+    highlight_nonzero: bool = False
+    omit_title_in_list: bool = False
+    keep_title_case: bool = False
+    is_detail: bool = False
 
     @property
     def heading(self) -> str:
@@ -66,7 +66,7 @@ class Column(Struct, frozen=True):
     @property
     def name(self) -> str:
         """The long title, or else the title."""
-        return self.long or self.title
+        return self.long_title or self.title
 
 
 class NodeNames(Struct, frozen=True):
@@ -75,7 +75,7 @@ class NodeNames(Struct, frozen=True):
     entries: Sequence[tuple[str, str]]
 
     @classmethod
-    def of(cls, names: Iterable[str]) -> NodeNames:
+    def from_names(cls, names: Iterable[str]) -> NodeNames:
         """Build a list without suffixes."""
         return cls([(name, "") for name in names])
 
@@ -83,53 +83,56 @@ class NodeNames(Struct, frozen=True):
         return ", ".join(name + suffix for name, suffix in self.entries)
 
 
-class Share(Struct, frozen=True):
-    """A fraction and its text. `part` may exceed 1 and is None if undefined. `drawn` enables the bar."""
+class FractionCell(Struct, frozen=True):
+    """A fraction and its text. `fraction` may exceed 1 and is None if undefined. `draw_bar` enables the bar."""
 
-    part: float | None
+    fraction: float | None
     text: str
-    drawn: bool = True
+    draw_bar: bool = True
 
     def __str__(self) -> str:
         return self.text
 
 
-Cell = str | int | NodeNames | Share | Tone
+Cell = str | int | NodeNames | FractionCell | Tone
 
 
 class Row(Struct, frozen=True):
-    """A table row. `chosen` highlights it, and `told` holds optional lines to print if the columns do not fit."""
+    """A table row.
+
+    `is_highlighted` highlights it, and `told` holds optional lines to print if the columns do not fit.
+    """
 
     cells: Sequence[Cell]
-    chosen: bool = False
+    is_highlighted: bool = False
     told: Sequence[str] = ()
 
 
 class LazyRows(Sequence[Row]):
     """Rows that are built on access, since most formats show only a few out of thousands."""
 
-    def __init__(self, items: Sequence[Item], row: Callable[[Item], Row]) -> None:
+    def __init__(self, items: Sequence[Item], build_row: Callable[[Item], Row]) -> None:
         self._items: Sequence[object] = items
-        self._row: Callable[[object], Row] = row  # type: ignore[assignment]
+        self._build_row: Callable[[object], Row] = build_row  # type: ignore[assignment]
 
     def __len__(self) -> int:
         return len(self._items)
 
     @overload
-    def __getitem__(self, place: int) -> Row: ...
+    def __getitem__(self, index: int) -> Row: ...
     @overload
-    def __getitem__(self, place: slice) -> Sequence[Row]: ...
-    def __getitem__(self, place: int | slice) -> Row | Sequence[Row]:
-        if isinstance(place, slice):
-            return LazyRows(self._items[place], self._row)
-        return self._row(self._items[place])
+    def __getitem__(self, index: slice) -> Sequence[Row]: ...
+    def __getitem__(self, index: int | slice) -> Row | Sequence[Row]:
+        if isinstance(index, slice):
+            return LazyRows(self._items[index], self._build_row)
+        return self._build_row(self._items[index])
 
 
 class Table(Struct, frozen=True):
-    """A table, most important rows first. `noun` names the rows beyond `limits`: `3 more nodes`."""
+    """A table, most important rows first. `row_noun` names the rows beyond `limits`: `3 more nodes`."""
 
     columns: Sequence[Column]
     rows: Sequence[Row]
-    noun: str = "line"
-    limits: Limits = SHORT
+    row_noun: str = "line"
+    limits: RowLimits = SHORT_ROW_LIMITS
     notes: Sequence[str] = ()

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import CAVEAT, Headline, ReportDocument
+from kschedctl.reports.document import CAVEAT_LABEL, Headline, ReportDocument
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.tone import Tone
 
@@ -24,11 +24,11 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat]) -> Report
     lead = [f"{_capitalized(label)}: {text}" for label, text in blocker_facts(blockers)]
     if simulated.tone is Tone.NO:
         headline = replace(simulated, text=f"{simulated.text}; {_clauses(blockers)}")
-        return replace(document, verdict=headline, lead=[*lead, *document.lead])
+        return replace(document, verdict=headline, lead_lines=[*lead, *document.lead_lines])
     summary = _capitalized(_clauses(blockers))
     headline = Headline(Tone.NO, summary, f"{summary}. If accepted: {simulated.text}")
     lead.append(f"If accepted ({allow_flags(blockers)}): {simulated.text}")
-    return replace(document, verdict=headline, lead=[*lead, *document.lead])
+    return replace(document, verdict=headline, lead_lines=[*lead, *document.lead_lines])
 
 
 def blocker_facts(blockers: Sequence[Caveat]) -> list[tuple[str, str]]:
@@ -72,7 +72,7 @@ def caveat_facts(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
     """Return a row for each caveat, except the blockers, which are shown as the cause."""
     return [
         (
-            CAVEAT,
+            CAVEAT_LABEL,
             f"{caveat.message} (accepted)"
             if caveat.accepted and caveat.may_change_answer
             else caveat.message,

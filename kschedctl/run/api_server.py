@@ -11,32 +11,32 @@ from typing import Any, Final, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.object_store import ObjectStore
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.meta import Condition, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON
 from kschedctl.run.clock import Clock
 
-DEFAULT_GRACE: Final = 30
-_TERMINAL: Final = ("Succeeded", "Failed")
+DEFAULT_GRACE_SECONDS: Final = 30
+_TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 
-Thing = AdmittedPod | Node | TopLevel
+ApiObject = AdmittedPod | Node | TopLevel
 
 
-class Write(Struct, frozen=True):
+class WatchEvent(Struct, frozen=True):
     """An undelivered watch event. `old` is None for a creation, and `new` is None for a deletion."""
 
-    old: Thing | None
-    new: Thing | None
+    old: ApiObject | None
+    new: ApiObject | None
 
 
 class Termination(Struct, frozen=True, order=True):
     """The time at which a terminating pod is removed, if it still exists."""
 
-    at: float
+    end_time: float
     key: str
     uid: str
 
@@ -62,9 +62,9 @@ class ApiServer:
     Attributes:
         pods: The pods by `namespace/name`, including finished ones.
         objects: All objects other than pods and nodes.
-        changes: The undelivered writes.
+        watch_events: The undelivered writes.
         terminations: A heap of terminating pods, by end time and name.
-        evicted: Preemptions per controller since the last external change, for detecting loops.
+        preemptions_by_controller: Preemptions per controller since the last external change, for detecting loops.
     """
 
     def __init__(
@@ -73,11 +73,11 @@ class ApiServer:
         clock: Clock,
         controllers: Controllers | None = None,
         *,
-        known: Sequence[PodRecord] | None = None,
+        initial_pods: Sequence[PodRecord] | None = None,
         exit_after: float | None = None,
-        shortest_end: float = 0.0,
+        min_termination_seconds: float = 0.0,
         clears_nomination: bool = True,
-        refused_bindings: Iterable[str] = (),
+        failing_bindings: Iterable[str] = (),
     ) -> None:
         """Start with the objects in the scheduler's cache.
 
@@ -85,31 +85,32 @@ class ApiServer:
             cluster: The cache at the start of the run.
             clock: The simulated clock.
             controllers: Creates replacement pods. If None, pods are not replaced.
-            known: The pods to take over, or None for all.
+            initial_pods: The pods to take over, or None for all.
             exit_after: Seconds after which a deleted pod exits, if that is within its grace period.
-            shortest_end: The minimum seconds that a bound pod takes to terminate.
+            min_termination_seconds: The minimum seconds that a bound pod takes to terminate.
             clears_nomination: Whether binding clears `status.nominatedNodeName`.
-            refused_bindings: The keys of pods whose first binding fails.
+            failing_bindings: The keys of pods whose first binding fails.
         """
         self.pods = {
-            record.full_name: record.pod for record in (cluster.pods.records if known is None else known)
+            record.full_name: record.pod
+            for record in (cluster.pods.records if initial_pods is None else initial_pods)
         }
         self._cluster = cluster
         self.objects: ObjectStore = cluster.objects
-        self.changes: deque[Write] = deque()
+        self.watch_events: deque[WatchEvent] = deque()
         self.terminations: list[Termination] = []
-        self.evicted: Counter[str] = Counter()
+        self.preemptions_by_controller: Counter[str] = Counter()
         self._clock = clock
         self._controllers = controllers or NoControllers()
         self._exit_after = exit_after
-        self._shortest_end = shortest_end
+        self._min_termination_seconds = min_termination_seconds
         self._clears_nomination = clears_nomination
-        self._refused = set(refused_bindings)
-        self._created = Counter(self.pods.keys())
-        self._grace: dict[str, float] = {}
+        self._failing_bindings = set(failing_bindings)
+        self._creation_counts = Counter(self.pods.keys())
+        self._grace_by_pod: dict[str, float] = {}
         for key, pod in self.pods.items():
-            deleted = pod.metadata.deletion_timestamp
-            end = clock.seconds_until(deleted) if deleted else None
+            deletion_timestamp = pod.metadata.deletion_timestamp
+            end = clock.seconds_until(deletion_timestamp) if deletion_timestamp else None
             if end is not None and end > 0:
                 heappush(self.terminations, Termination(end, key, pod.uid))
 
@@ -126,54 +127,54 @@ class ApiServer:
     def create_pod(self, pod: AdmittedPod) -> AdmittedPod:
         """Create a pod. If its name was used before, give it a new UID."""
         key = pod.full_name
-        self._created[key] += 1
-        if self._created[key] > 1:
-            pod = with_metadata(pod, uid=f"{key}#{self._created[key]}")
+        self._creation_counts[key] += 1
+        if self._creation_counts[key] > 1:
+            pod = with_metadata(pod, uid=f"{key}#{self._creation_counts[key]}")
         self.put_pod(pod)
         return pod
 
     def put_pod(self, pod: AdmittedPod) -> None:
         """Create or update a pod. The scheduler sees a finished pod as deleted."""
         key = pod.full_name
-        old = _unless_done(self.pods.get(key))
+        old = _none_if_terminal(self.pods.get(key))
         self.pods[key] = pod
-        self._changed(old, _unless_done(pod))
+        self._emit_watch_event(old, _none_if_terminal(pod))
 
-    def _changed(self, old: Thing | None, new: Thing | None) -> None:
+    def _emit_watch_event(self, old: ApiObject | None, new: ApiObject | None) -> None:
         if old is not None or new is not None:
-            self.changes.append(Write(old, new))
+            self.watch_events.append(WatchEvent(old, new))
 
     def put_node(self, node: Node) -> None:
         """Create or update a node."""
-        self.changes.append(Write(self.nodes.get(node.name), node))
+        self.watch_events.append(WatchEvent(self.nodes.get(node.name), node))
         self.nodes[node.name] = node
 
     def remove_node(self, name: str) -> None:
         """Delete a node if it exists, but not its pods."""
         if (node := self.nodes.pop(name, None)) is not None:
-            self.changes.append(Write(node, None))
+            self.watch_events.append(WatchEvent(node, None))
 
     def put_object(self, item: TopLevel, old: TopLevel | None) -> None:
         """Create or update an object other than a pod or a node."""
         self.objects = self.objects.with_object(item)
-        self.changes.append(Write(old, item))
+        self.watch_events.append(WatchEvent(old, item))
 
     def remove_object(self, item: TopLevel) -> None:
         """Delete an object other than a pod or a node."""
         self.objects = self.objects.without(item)
-        self.changes.append(Write(item, None))
+        self.watch_events.append(WatchEvent(item, None))
 
     def bind(self, key: str, node: str) -> bool:
         """Bind a pod, which is running and ready immediately. Return False if the binding fails."""
         pod = self.pods.get(key)
         if pod is None or pod.node_name or pod.is_terminating:
             return False
-        if key in self._refused:
-            self._refused.remove(key)
+        if key in self._failing_bindings:
+            self._failing_bindings.remove(key)
             return False
         nominated = "" if self._clears_nomination else pod.status.nominated_node_name
         status = replace(
-            pod.status, phase="Running", start_time=self._clock.date(), nominated_node_name=nominated
+            pod.status, phase="Running", start_time=self._clock.timestamp(), nominated_node_name=nominated
         )
         row = self._cluster.nodes.row_of.get(node)
         metadata = pod.metadata if row is None else self._cluster.bound_metadata(pod.metadata, row)
@@ -191,11 +192,13 @@ class ApiServer:
     def mark_resize_evaluated(self, key: str) -> None:
         """Add the condition that says that a pod's deferred resize fits."""
         pod = self.pods[key]
-        done = Condition(
+        condition = Condition(
             RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, observed_generation=pod.metadata.generation
         )
         self.put_pod(
-            replace(pod, status=replace(pod.status, conditions=_with_condition(pod.status.conditions, done)))
+            replace(
+                pod, status=replace(pod.status, conditions=_with_condition(pod.status.conditions, condition))
+            )
         )
 
     def evict(self, key: str) -> None:
@@ -203,9 +206,9 @@ class ApiServer:
         pod = self.pods.get(key)
         if pod is None:
             return
-        self.evicted[_controller_of(pod)] += 1
-        why = Condition(type="DisruptionTarget", status="True", reason="PreemptionByScheduler")
-        conditions = _with_condition(pod.status.conditions, why)
+        self.preemptions_by_controller[_controller_name(pod)] += 1
+        disruption_target = Condition(type="DisruptionTarget", status="True", reason="PreemptionByScheduler")
+        conditions = _with_condition(pod.status.conditions, disruption_target)
         if conditions != pod.status.conditions:
             self.put_pod(replace(pod, status=replace(pod.status, conditions=conditions)))
         self.delete_pod(key)
@@ -222,29 +225,29 @@ class ApiServer:
         pod = self.pods.get(key)
         if pod is None:
             return
-        seconds = _grace_of(pod) if grace is None else grace
-        first = not pod.is_terminating
-        if not pod.node_name or is_done(pod) or max(seconds, self._shortest_end) <= 0:
+        seconds = _grace_period(pod) if grace is None else grace
+        is_first_delete = not pod.is_terminating
+        if not pod.node_name or is_terminal(pod) or max(seconds, self._min_termination_seconds) <= 0:
             self._remove_pod(pod)
-        elif not first and key in self._grace and seconds >= self._grace[key]:
+        elif not is_first_delete and key in self._grace_by_pod and seconds >= self._grace_by_pod[key]:
             return
         else:
-            exits = float(seconds) if self._exit_after is None else min(seconds, self._exit_after)
-            stay = max(exits, self._shortest_end)
-            self.put_pod(with_metadata(pod, deletion_timestamp=self._clock.date(after=seconds)))
-            self._grace[key] = seconds
-            heappush(self.terminations, Termination(self._clock.seconds + stay, key, pod.uid))
-        if first:
-            self._replace(pod, gone=False)
+            exit_seconds = float(seconds) if self._exit_after is None else min(seconds, self._exit_after)
+            termination_seconds = max(exit_seconds, self._min_termination_seconds)
+            self.put_pod(with_metadata(pod, deletion_timestamp=self._clock.timestamp(after=seconds)))
+            self._grace_by_pod[key] = seconds
+            heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, key, pod.uid))
+        if is_first_delete:
+            self._create_replacements(pod, is_removed=False)
 
-    def end_at_last(self, key: str) -> None:
+    def schedule_termination(self, key: str) -> None:
         """Remove a terminating pod after its grace period, unless it already has an end time."""
         pod = self.pods[key]
-        if all(known.key != key for known in self.terminations):
-            stay = max(_grace_of(pod), self._shortest_end)
-            heappush(self.terminations, Termination(self._clock.seconds + stay, key, pod.uid))
+        if all(termination.key != key for termination in self.terminations):
+            termination_seconds = max(_grace_period(pod), self._min_termination_seconds)
+            heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, key, pod.uid))
 
-    def end_next(self) -> str:
+    def finish_next_termination(self) -> str:
         """Remove the next pod to finish terminating. Return its key, or "" if it is already gone."""
         termination = heappop(self.terminations)
         pod = self.pods.get(termination.key)
@@ -253,48 +256,48 @@ class ApiServer:
         self._remove_pod(pod)
         return termination.key
 
-    def complete(self, key: str) -> None:
+    def mark_succeeded(self, key: str) -> None:
         """Mark a pod as Succeeded, whether or not it is bound."""
         pod = self.pods.get(key)
-        if pod is not None and not is_done(pod):
+        if pod is not None and not is_terminal(pod):
             self.put_pod(replace(pod, status=replace(pod.status, phase="Succeeded")))
 
     def force_delete(self, key: str) -> None:
         """Remove a pod at once, without notifying the controllers."""
         pod = self.pods.pop(key)
-        self._grace.pop(key, None)
-        self._changed(_unless_done(pod), None)
+        self._grace_by_pod.pop(key, None)
+        self._emit_watch_event(_none_if_terminal(pod), None)
 
     def _remove_pod(self, pod: AdmittedPod) -> None:
         self.force_delete(pod.full_name)
-        self._replace(pod, gone=True)
+        self._create_replacements(pod, is_removed=True)
 
-    def _replace(self, pod: AdmittedPod, *, gone: bool) -> None:
-        for fresh in self._controllers.replacements(pod, gone=gone):
-            if isinstance(fresh, AdmittedPod):
-                self.create_pod(fresh)
+    def _create_replacements(self, pod: AdmittedPod, *, is_removed: bool) -> None:
+        for replacement in self._controllers.replacements(pod, gone=is_removed):
+            if isinstance(replacement, AdmittedPod):
+                self.create_pod(replacement)
             else:
-                self.put_object(fresh, None)
+                self.put_object(replacement, None)
 
 
-def _controller_of(pod: AdmittedPod) -> str:
+def _controller_name(pod: AdmittedPod) -> str:
     """Name a pod's controller, or the pod itself if it has none."""
     owner = pod.metadata.controller
     return pod.full_name if owner is None else f"{pod.namespace}/{owner.kind}/{owner.name}"
 
 
-def _grace_of(pod: AdmittedPod) -> int:
-    own = pod.spec.termination_grace_period_seconds
-    return DEFAULT_GRACE if own is None else own
+def _grace_period(pod: AdmittedPod) -> int:
+    seconds = pod.spec.termination_grace_period_seconds
+    return DEFAULT_GRACE_SECONDS if seconds is None else seconds
 
 
-def is_done(pod: AdmittedPod) -> bool:
+def is_terminal(pod: AdmittedPod) -> bool:
     """Return whether a pod has succeeded or failed. The scheduler does not watch such pods."""
-    return pod.status.phase in _TERMINAL
+    return pod.status.phase in _TERMINAL_PHASES
 
 
-def _unless_done(pod: AdmittedPod | None) -> AdmittedPod | None:
-    return None if pod is None or is_done(pod) else pod
+def _none_if_terminal(pod: AdmittedPod | None) -> AdmittedPod | None:
+    return None if pod is None or is_terminal(pod) else pod
 
 
 def with_metadata(pod: AdmittedPod, **fields: Any) -> AdmittedPod:
@@ -302,10 +305,10 @@ def with_metadata(pod: AdmittedPod, **fields: Any) -> AdmittedPod:
     return replace(pod, metadata=replace(pod.metadata, **fields))
 
 
-def _with_condition(conditions: Sequence[Condition], wanted: Condition) -> tuple[Condition, ...]:
+def _with_condition(conditions: Sequence[Condition], new_condition: Condition) -> tuple[Condition, ...]:
     """Replace the first condition of the same type, or append the condition."""
     types = [condition.type for condition in conditions]
-    if wanted.type not in types:
-        return (*conditions, wanted)
-    at = types.index(wanted.type)
-    return (*conditions[:at], wanted, *conditions[at + 1 :])
+    if new_condition.type not in types:
+        return (*conditions, new_condition)
+    index = types.index(new_condition.type)
+    return (*conditions[:index], new_condition, *conditions[index + 1 :])

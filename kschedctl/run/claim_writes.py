@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.objects.resource import DeviceClass, ResourceClaim
+from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.run.api_server import ApiServer
 
 ClaimsByKey = Mapping[tuple[str, str], ResourceClaim]
@@ -22,17 +22,17 @@ def changed_claims(pod: PodRecord, cluster: ClusterState, api: ApiServer) -> lis
         return []
     from kschedctl.dra.cluster_devices import ClusterDevices  # needed only with DRA
 
-    ours = {(claim.namespace, claim.name): claim for claim in ClusterDevices.of(cluster).claims()}
-    theirs = api.objects.all(ResourceClaim)
-    return list(_differences(theirs, ours))
+    cached = {(claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()}
+    stored = api.objects.all(ResourceClaim)
+    return list(_differences(stored, cached))
 
 
-def _differences(known: ClaimsByKey, after: ClaimsByKey) -> Iterator[ClaimChange]:
-    for key, claim in after.items():
-        if claim is not known.get(key):
-            yield known.get(key), claim
-    for key, claim in known.items():
-        if key not in after:
+def _differences(stored: ClaimsByKey, cached: ClaimsByKey) -> Iterator[ClaimChange]:
+    for key, claim in cached.items():
+        if claim is not stored.get(key):
+            yield stored.get(key), claim
+    for key, claim in stored.items():
+        if key not in cached:
             yield claim, None
 
 
@@ -45,10 +45,10 @@ def write_claims(changes: list[ClaimChange], api: ApiServer) -> None:
             api.remove_object(old)
 
 
-def write_unreserved(changes: list[ClaimChange], api: ApiServer) -> None:
+def unreserve_claims(changes: list[ClaimChange], api: ApiServer) -> None:
     """Remove a pod's reservations after a failed binding. The devices stay allocated."""
     for old, new in changes:
         if old is None or new is None:
             continue
-        kept = replace(new, status=replace(new.status, reserved_for=old.status.reserved_for))
-        api.put_object(kept, new)
+        unreserved = replace(new, status=replace(new.status, reserved_for=old.status.reserved_for))
+        api.put_object(unreserved, new)

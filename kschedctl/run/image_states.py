@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 import numpy as np
 
 from kschedctl.cluster.images import ImageSpread
-from kschedctl.cluster.nodes import NodeTable
+from kschedctl.cluster.node_table import NodeTable
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.node import Node
 
@@ -21,76 +21,82 @@ class ImageStates:
 
     def __init__(self) -> None:
         self._sizes: dict[str, int | None] = {}
-        self._counts: dict[str, dict[str, int]] = {}
-        self._touched: set[str] = set()
-        self._taken = False
-        self._news = False
+        self._stale_node_counts: dict[str, dict[str, int]] = {}
+        self._dirty_nodes: set[str] = set()
+        self._has_snapshot = False
+        self._has_changes = False
 
     def touch(self, node: str) -> None:
         """Mark a node for refresh in the next snapshot."""
-        self._touched.add(node)
+        self._dirty_nodes.add(node)
 
-    def change(self, table: NodeTable, name: str, new: Node | None) -> None:
+    def record_node_change(self, table: NodeTable, name: str, new: Node | None) -> None:
         """Record a node change. `table` holds the nodes before it, and `new` is None for a deletion."""
         row = table.row_of.get(name)
-        old = () if row is None else _images_of(table.objects[row])
-        after = () if new is None else _images_of(new)
-        for image in dict.fromkeys((*old, *after)):
-            spread = table.own_images.get(image)
-            holders = [] if spread is None else [table.names[r] for r in spread.rows.tolist()]
-            others = [holder for holder in holders if holder != name]
-            if spread is None or not others:
+        old_images = () if row is None else _image_names(table.objects[row])
+        new_images = () if new is None else _image_names(new)
+        for image in dict.fromkeys((*old_images, *new_images)):
+            spread = table.reported_images.get(image)
+            nodes_with_image = [] if spread is None else [table.names[r] for r in spread.rows.tolist()]
+            other_nodes = [node_name for node_name in nodes_with_image if node_name != name]
+            if spread is None or not other_nodes:
                 self._sizes[image] = None
                 continue
             if row is not None:
-                self._sizes[image] = self._size_of(image, spread)
-            if self._taken and (image in old) != (image in after):
-                counts = self._counts.setdefault(image, {})
-                for holder in others:
-                    counts.setdefault(holder, len(holders))
-        self._touched.add(name)
-        self._news = True
+                self._sizes[image] = self._first_reported_size(image, spread)
+            if self._has_snapshot and (image in old_images) != (image in new_images):
+                counts = self._stale_node_counts.setdefault(image, {})
+                for node_name in other_nodes:
+                    counts.setdefault(node_name, len(nodes_with_image))
+        self._dirty_nodes.add(name)
+        self._has_changes = True
 
     def take_snapshot(self, cluster: ClusterState) -> None:
         """Give the cluster the image states that the scheduler sees at the start of a cycle."""
-        self._taken = True
-        if self._touched and self._counts:
-            for image in list(self._counts):
-                self._drop(image)
-        self._touched.clear()
-        if self._news:
-            self._news = False
-            cluster.see_images(self._seen(cluster.nodes))
+        self._has_snapshot = True
+        if self._dirty_nodes and self._stale_node_counts:
+            for image in list(self._stale_node_counts):
+                self._drop_refreshed_counts(image)
+        self._dirty_nodes.clear()
+        if self._has_changes:
+            self._has_changes = False
+            cluster.see_images(self._stale_images(cluster.nodes))
 
-    def _drop(self, image: str) -> None:
+    def _drop_refreshed_counts(self, image: str) -> None:
         """Drop the stale counts of refreshed nodes."""
-        counts = self._counts[image]
-        for node in self._touched & counts.keys():
+        counts = self._stale_node_counts[image]
+        for node in self._dirty_nodes & counts.keys():
             del counts[node]
-            self._news = True
+            self._has_changes = True
         if not counts:
-            del self._counts[image]
+            del self._stale_node_counts[image]
 
-    def _seen(self, table: NodeTable) -> Mapping[str, ImageSpread]:
+    def _stale_images(self, table: NodeTable) -> Mapping[str, ImageSpread]:
         """Return the images whose snapshot state differs from what the nodes report."""
-        seen = {}
-        for image in self._sizes.keys() | self._counts.keys():
-            spread = table.own_images.get(image)
+        stale = {}
+        for image in self._sizes.keys() | self._stale_node_counts.keys():
+            spread = table.reported_images.get(image)
             if spread is None:
                 continue
-            size, old, counts = self._size_of(image, spread), self._counts.get(image), None
-            if old:
-                known = (old.get(table.names[row], len(spread.rows)) for row in spread.rows.tolist())
-                counts = np.fromiter(known, np.int64)
-            if old or size != spread.size:
-                seen[image] = ImageSpread(spread.rows, spread.sizes, size, counts)
-        return seen
+            size, stale_counts, counts = (
+                self._first_reported_size(image, spread),
+                self._stale_node_counts.get(image),
+                None,
+            )
+            if stale_counts:
+                node_counts = (
+                    stale_counts.get(table.names[row], len(spread.rows)) for row in spread.rows.tolist()
+                )
+                counts = np.fromiter(node_counts, np.int64)
+            if stale_counts or size != spread.size:
+                stale[image] = ImageSpread(spread.rows, spread.sizes, size, counts)
+        return stale
 
-    def _size_of(self, image: str, spread: ImageSpread) -> int:
+    def _first_reported_size(self, image: str, spread: ImageSpread) -> int:
         """Return the first size reported since the image was last absent from all nodes."""
-        known = self._sizes.get(image, spread.size)
-        return int(spread.sizes[0]) if known is None else known
+        size = self._sizes.get(image, spread.size)
+        return int(spread.sizes[0]) if size is None else size
 
 
-def _images_of(node: Node) -> Iterable[str]:
+def _image_names(node: Node) -> Iterable[str]:
     return tuple(dict.fromkeys(name for image in node.status.images for name in image.names))

@@ -6,10 +6,10 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 
 
-class Pool(StrEnum):
+class Subqueue(StrEnum):
     """The part of the queue that holds a pod."""
 
     ACTIVE = "Active"
@@ -26,35 +26,35 @@ class QueuedPod(Struct, eq=False):
     Attributes:
         record: The queue's version of the pod.
         timestamp: When it was added or last failed.
-        rejectors: The plugins that rejected or gated it. Empty after an error.
-        gate: The plugin that gates it, or "".
-        rejections: The total number of attempts that plugins rejected.
-        errors: The number of consecutive attempts that ended in an error.
+        unschedulable_plugins: The plugins that rejected or gated it. Empty after an error.
+        gating_plugin: The plugin that gates it, or "".
+        unschedulable_count: The total number of attempts that plugins rejected.
+        consecutive_errors_count: The number of consecutive attempts that ended in an error.
         attempts: The number of scheduling attempts.
-        pool: The part of the queue that holds it, or None while it is in flight.
+        subqueue: The part of the queue that holds it, or None while it is in flight.
         key: Its `namespace/name`.
-        entered: When it first entered the active queue, or 0.
-        stirred: The queue's event count when its group last failed, or -1.
+        initial_attempt_timestamp: When it first entered the active queue, or 0.
+        event_count_at_failure: The queue's event count when its group last failed, or -1.
     """
 
     record: PodRecord
     timestamp: int
-    rejectors: frozenset[str] = frozenset()
-    gate: str = ""
-    rejections: int = 0
-    errors: int = 0
+    unschedulable_plugins: frozenset[str] = frozenset()
+    gating_plugin: str = ""
+    unschedulable_count: int = 0
+    consecutive_errors_count: int = 0
     attempts: int = 0
-    pool: Pool | None = None
-    _turn: int = 0
+    subqueue: Subqueue | None = None
+    _move_count: int = 0
     """Incremented on each move, which makes older heap entries stale."""
     key: str = ""
-    entered: int = 0
-    stirred: int = -1
+    initial_attempt_timestamp: int = 0
+    event_count_at_failure: int = -1
 
     def __post_init__(self) -> None:
         self.key = self.record.full_name
 
     @property
-    def failures(self) -> int:
+    def failure_count(self) -> int:
         """The failure count that determines its backoff."""
-        return self.errors or self.rejections
+        return self.consecutive_errors_count or self.unschedulable_count

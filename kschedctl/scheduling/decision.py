@@ -12,23 +12,23 @@ from msgspec import Struct
 from msgspec.structs import force_setattr, replace
 
 from kschedctl.errors import StaleDecisionError
-from kschedctl.extenders.chain import EXTENDER, Passed
+from kschedctl.extenders.chain import EXTENDER_PLUGIN_NAME, ExtenderFilterResult
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.filter_phase import FilterPhase
 from kschedctl.framework.runtime import Framework, PreFilterPhase
 from kschedctl.framework.scoring import ScorePhase
 from kschedctl.framework.status import Background, Code, Detail, Status
-from kschedctl.objects.fault import Fault
+from kschedctl.objects.upstream_bug import UpstreamBug
 from kschedctl.preemption.result import PreemptionResult
 from kschedctl.scheduling.evaluation import Evaluation
-from kschedctl.scheduling.group_answer import GroupAnswer
+from kschedctl.scheduling.group_summary import GroupSummary
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pods import PodRecord
+    from kschedctl.cluster.pod_table import PodRecord
     from kschedctl.cluster.state import ClusterState
 
 
-LEFT_OUT: Final = "filtered out, no reason given"
+REASON_DROPPED_BY_EXTENDER: Final = "filtered out, no reason given"
 """The reason reported for a node that an extender omits from its response."""
 
 
@@ -66,7 +66,7 @@ class Decision(Struct, frozen=True):
         evaluation: The plugin results, possibly shared with equivalent pods. None if no plugin ran.
         examined: bool (N,), nodes that have their own verdict. Sampling or PreFilter may exclude some.
         feasible: int64 (F,), the rows that passed, in search order. Unknown nodes returned by an extender get
-            rows after those of the cluster; see `names`.
+            rows after those of the cluster; see `node_names`.
         scores: The score table for `feasible`.
         tied: int64 (T,), the rows with the highest total, unordered. A node that an extender returned twice
             appears twice. None if no node was selected or `evaluation.leaders` holds the ties.
@@ -75,7 +75,7 @@ class Decision(Struct, frozen=True):
         event: The message of the FailedScheduling event.
         preemption: The DefaultPreemption result, if it ran.
         group: The result for the pod's group, if it has one.
-        by_extenders: Extender filter results, which override those of plugins. None if no extender was
+        extender_result: Extender filter results, which override those of plugins. None if no extender was
             called.
         keeps_nomination: Whether the pod keeps its nominated node after this failure.
         fault: The known kube-scheduler bug that caused the error outcome, if any.
@@ -97,20 +97,20 @@ class Decision(Struct, frozen=True):
     event: str = ""
     preemption: PreemptionResult | None = None
     keeps_nomination: bool = False
-    group: GroupAnswer | None = None
-    by_extenders: Passed | None = None
-    fault: Fault | None = None
+    group: GroupSummary | None = None
+    extender_result: ExtenderFilterResult | None = None
+    fault: UpstreamBug | None = None
     revision: int = -1
 
     def __post_init__(self) -> None:
         if self.revision < 0:
             force_setattr(self, "revision", self.cluster.journal.revision)
 
-    def with_(self, **changes: Any) -> Decision:
+    def updated(self, **changes: Any) -> Decision:
         """Return a copy with `changes` applied, stamped with the cluster's current revision."""
         return replace(self, **{"revision": -1, **changes})
 
-    def check_readable(self) -> None:
+    def raise_if_stale(self) -> None:
         """Raise StaleDecisionError if the cluster has changed, since messages would describe the wrong state."""
         if self.revision != self.cluster.journal.revision:
             raise StaleDecisionError(
@@ -120,7 +120,7 @@ class Decision(Struct, frozen=True):
             )
 
     @property
-    def phase(self) -> PreFilterPhase | None:
+    def pre_filter_phase(self) -> PreFilterPhase | None:
         """The PreFilter result."""
         return None if self.evaluation is None else self.evaluation.phase
 
@@ -132,9 +132,11 @@ class Decision(Struct, frozen=True):
         return self.evaluation.phase.status
 
     @property
-    def absent(self) -> Status | None:
+    def absent_nodes_status(self) -> Status | None:
         """The status of the nodes that PreFilter excluded."""
-        return None if self.evaluation is None or self.examined is None else self.evaluation.absent
+        return (
+            None if self.evaluation is None or self.examined is None else self.evaluation.absent_nodes_status
+        )
 
     @property
     def filters(self) -> FilterPhase | None:
@@ -144,123 +146,131 @@ class Decision(Struct, frozen=True):
     @property
     def ties(self) -> tuple[int, ...]:
         """The rows tied for the highest total score, sorted by node name."""
-        names, tied = self.names, self.tied
-        if tied is None and self.selected is not None and self.evaluation and self.evaluation.leaders:
-            self.check_readable()
-            tied = self.evaluation.leaders.tied
+        names, tied = self.node_names, self.tied
+        if tied is None and self.selected is not None and self.evaluation and self.evaluation.best_nodes:
+            self.raise_if_stale()
+            tied = self.evaluation.best_nodes.tied
         return () if tied is None else tuple(sorted(set(tied.tolist()), key=lambda row: names[row]))
 
     @property
-    def names(self) -> list[str]:
+    def node_names(self) -> list[str]:
         """Node names by row, followed by any unknown nodes that extenders returned."""
         names = self.cluster.nodes.names
-        return names if not self.made_up else [*names, *self.made_up]
+        return names if not self.unknown_nodes else [*names, *self.unknown_nodes]
 
     @property
-    def made_up(self) -> Mapping[str, str]:
+    def unknown_nodes(self) -> Mapping[str, str]:
         """The feasible nodes that are not in the cluster, each mapped to the extender that returned it."""
-        return {} if self.by_extenders is None else self.by_extenders.made_up
+        return {} if self.extender_result is None else self.extender_result.unknown_nodes
 
     @property
-    def takes_made_up(self) -> bool:
+    def selected_unknown_node(self) -> bool:
         """Whether the selected node came from an extender and is not in the cluster."""
-        return self.selected is not None and self.selected_node in self.made_up
+        return self.selected is not None and self.selected_node in self.unknown_nodes
 
     @property
     def selected_node(self) -> str | None:
         """The name of the selected node."""
-        return None if self.selected is None else self.names[self.selected]
+        return None if self.selected is None else self.node_names[self.selected]
 
     @property
-    def makes_room(self) -> bool:
+    def nominated_by_preemption(self) -> bool:
         """Whether preemption nominated a node for the pod."""
         return self.preemption is not None and self.preemption.nominated is not None
 
     @property
-    def rejectors(self) -> frozenset[str]:
+    def unschedulable_plugins(self) -> frozenset[str]:
         """The plugins that rejected the pod on any node. Their queueing hints decide when it is requeued."""
-        found: set[str] = set()
-        if self.phase is not None:
-            found |= self.phase.narrowed_by
+        plugins: set[str] = set()
+        if self.pre_filter_phase is not None:
+            plugins |= self.pre_filter_phase.narrowed_by
         if self.pre_filter is not None and self.pre_filter.plugin:
             # A plugin that ends PreFilter with an unresolvable status is the only rejector.
-            ends = self.pre_filter.code is Code.UNRESOLVABLE
-            found = {self.pre_filter.plugin} if ends else found | {self.pre_filter.plugin}
+            is_unresolvable = self.pre_filter.code is Code.UNRESOLVABLE
+            plugins = {self.pre_filter.plugin} if is_unresolvable else plugins | {self.pre_filter.plugin}
         if self.filters is not None and self.examined is not None:
-            found |= self.filters.rejecting(self.examined)
-        if self.by_extenders is not None and self.by_extenders.changed:
-            found.add(EXTENDER)
-        return frozenset(found)
+            plugins |= self.filters.rejecting_plugins(self.examined)
+        if self.extender_result is not None and self.extender_result.node_count_changed:
+            plugins.add(EXTENDER_PLUGIN_NAME)
+        return frozenset(plugins)
 
     @property
     def is_resize(self) -> bool:
         """Whether this is about a running pod's deferred resize."""
         return self.framework is not None and self.framework.is_resize(self.pod)
 
-    def status_of(self, row: int) -> Status | None:
+    def row_status(self, row: int) -> Status | None:
         """Return the status that kube-scheduler reports for a node, or None if no plugin rejected it."""
-        self.check_readable()
-        if self.by_extenders is not None:
-            status = self.by_extenders.statuses.get(self.cluster.nodes.names[row])
+        self.raise_if_stale()
+        if self.extender_result is not None:
+            status = self.extender_result.statuses.get(self.cluster.nodes.names[row])
             if status is not None:
                 return Status(status.code, status.reasons)  # kube-scheduler reports no plugin name
         if self.filters is not None and self.examined is not None and self.examined[row]:
-            return self.filters.status_of(row)
-        return self.pre_filter or self.absent
+            return self.filters.row_status(row)
+        return self.pre_filter or self.absent_nodes_status
 
-    def refusal_by_extender(self, row: int) -> Status | None:
+    def extender_rejection(self, row: int) -> Status | None:
         """Return why an extender rejected a node, with its URL as the plugin name, or None if none did."""
-        if self.by_extenders is None:
+        if self.extender_result is None:
             return None
         name = self.cluster.nodes.names[row]
-        url = self.by_extenders.left_out.get(name)
-        silent = None if url is None else Status(Code.UNRESOLVABLE, (LEFT_OUT,), url)
-        return self.by_extenders.statuses.get(name, silent)
+        url = self.extender_result.silently_dropped.get(name)
+        dropped_status = (
+            None if url is None else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), url)
+        )
+        return self.extender_result.statuses.get(name, dropped_status)
 
-    def failures_of(self, row: int) -> tuple[Status, ...]:
+    def row_failures(self, row: int) -> tuple[Status, ...]:
         """Return every plugin that rejects a node, in profile order."""
-        self.check_readable()
-        if status := self.refusal_by_extender(row):
+        self.raise_if_stale()
+        if status := self.extender_rejection(row):
             return (status,)
         if self.filters is not None and self.examined is not None and self.examined[row]:
-            return self.filters.failures_of(row)
-        rest = self.pre_filter or self.absent
-        return (rest,) if rest else ()
+            return self.filters.row_failures(row)
+        default_status = self.pre_filter or self.absent_nodes_status
+        return (default_status,) if default_status else ()
 
-    def details_of(self, row: int) -> tuple[Detail, ...]:
+    def row_details(self, row: int) -> tuple[Detail, ...]:
         """Return the objects and numbers behind every rejection of a node."""
-        self.check_readable()
+        self.raise_if_stale()
         if (
             self.filters is None
             or self.framework is None
-            or self.phase is None
-            or self.refusal_by_extender(row)
+            or self.pre_filter_phase is None
+            or self.extender_rejection(row)
         ):
             return ()
-        return self.filters.details_of(row, self.phase.states)
+        return self.filters.row_details(row, self.pre_filter_phase.states)
 
     def advice(self) -> str | None:
         """Return the rejecting plugin's suggested fix for a PreFilter rejection, if it has one."""
-        self.check_readable()
+        self.raise_if_stale()
         if self.pre_filter is None or self.framework is None:
             return None
-        refusing = (
-            p for p in self.framework.at(ExtensionPoint.PRE_FILTER) if p.name == self.pre_filter.plugin
+        rejecting_plugins = (
+            p
+            for p in self.framework.plugins_at(ExtensionPoint.PRE_FILTER)
+            if p.name == self.pre_filter.plugin
         )
-        return next((plugin.advice(self.pod, self.cluster) for plugin in refusing), None)
+        return next((plugin.advice(self.pod, self.cluster) for plugin in rejecting_plugins), None)
 
-    def background(self) -> tuple[Background, ...]:
+    def plugin_tables(self) -> tuple[Background, ...]:
         """Return the data behind the plugins' results, for reports. Empty if filters did not run."""
-        self.check_readable()
-        if self.filters is None or self.framework is None or self.phase is None:
+        self.raise_if_stale()
+        if self.filters is None or self.framework is None or self.pre_filter_phase is None:
             return ()
         scored = None if self.scores is None else self.scores.feasible
         if scored is not None:
             scored = scored[scored < self.cluster.nodes.count]
         points = (ExtensionPoint.FILTER, ExtensionPoint.SCORE)
-        plugins = dict.fromkeys(plugin for point in points for plugin in self.framework.at(point))
-        found: list[Background] = []
+        plugins = dict.fromkeys(plugin for point in points for plugin in self.framework.plugins_at(point))
+        tables: list[Background] = []
         for plugin in plugins:
-            state = None if plugin.name in self.phase.skipped else self.phase.states.get(plugin.name)
-            found += plugin.background(self.pod, self.cluster, state, scored)
-        return tuple(found)
+            state = (
+                None
+                if plugin.name in self.pre_filter_phase.skipped
+                else self.pre_filter_phase.states.get(plugin.name)
+            )
+            tables += plugin.background(self.pod, self.cluster, state, scored)
+        return tuple(tables)

@@ -4,39 +4,39 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-Scored = tuple[int, int]
+ScoredNode = tuple[int, int]
 """`(total score, node)`, with a node number chosen by the caller."""
 
 
 class NodeHeap:
     """A max-heap of nodes by total score. The sequence of swaps determines the order of ties."""
 
-    def __init__(self, nodes: Iterable[Scored]) -> None:
+    def __init__(self, nodes: Iterable[ScoredNode]) -> None:
         """Heapify nodes given in search order."""
         self._nodes = list(nodes)
-        for at in range(len(self._nodes) // 2 - 1, -1, -1):
-            self._sink(at, len(self._nodes))
+        for index in range(len(self._nodes) // 2 - 1, -1, -1):
+            self._sift_down(index, len(self._nodes))
 
     def __len__(self) -> int:
         return len(self._nodes)
 
     @property
-    def nodes(self) -> list[Scored]:
+    def nodes(self) -> list[ScoredNode]:
         """The nodes in heap array order."""
         return list(self._nodes)
 
-    def pop(self) -> Scored:
+    def pop(self) -> ScoredNode:
         """Remove and return the highest-scoring node."""
         last = len(self._nodes) - 1
         self._nodes[0], self._nodes[last] = self._nodes[last], self._nodes[0]
-        self._sink(0, last)
+        self._sift_down(0, last)
         return self._nodes.pop()
 
-    def _sink(self, at: int, count: int) -> None:
-        while (child := 2 * at + 1) < count:
+    def _sift_down(self, index: int, count: int) -> None:
+        while (child := 2 * index + 1) < count:
             if child + 1 < count and self._nodes[child + 1][0] > self._nodes[child][0]:
                 child += 1
-            if self._nodes[child][0] <= self._nodes[at][0]:
+            if self._nodes[child][0] <= self._nodes[index][0]:
                 return
-            self._nodes[at], self._nodes[child] = self._nodes[child], self._nodes[at]
-            at = child
+            self._nodes[index], self._nodes[child] = self._nodes[child], self._nodes[index]
+            index = child

@@ -12,8 +12,8 @@ from kschedctl.framework.runtime import PreFilterPhase
 Ints = npt.NDArray[np.int64]
 Mask = npt.NDArray[np.bool_]
 
-_SMALL_CLUSTER = 100
-_LEAST_PERCENTAGE = 5
+_MIN_FEASIBLE_NODES_TO_FIND = 100
+_MIN_FEASIBLE_NODES_PERCENTAGE = 5
 
 
 class NodeSearch(Struct, frozen=True):
@@ -42,16 +42,16 @@ class NodeSearch(Struct, frozen=True):
         )
 
 
-def sampling_target(nodes: int, percentage: int) -> int:
+def num_feasible_nodes_to_find(node_count: int, percentage: int) -> int:
     """Return how many feasible nodes end the search; a percentage of 0 adapts to the number of nodes."""
-    if nodes < _SMALL_CLUSTER:
-        return nodes
+    if node_count < _MIN_FEASIBLE_NODES_TO_FIND:
+        return node_count
     if percentage == 0:
-        percentage = max(50 - nodes // 125, _LEAST_PERCENTAGE)
-    return max(nodes * percentage // 100, _SMALL_CLUSTER)
+        percentage = max(50 - node_count // 125, _MIN_FEASIBLE_NODES_PERCENTAGE)
+    return max(node_count * percentage // 100, _MIN_FEASIBLE_NODES_TO_FIND)
 
 
-def confined_rows(phase: PreFilterPhase, cluster: ClusterState) -> Ints:
+def rows_allowed_by_pre_filter(phase: PreFilterPhase, cluster: ClusterState) -> Ints:
     """Return the rows that PreFilter allows, in snapshot order, int64 (n,)."""
     if phase.nodes is None:
         return cluster.present.order
@@ -60,9 +60,9 @@ def confined_rows(phase: PreFilterPhase, cluster: ClusterState) -> Ints:
     return order[np.isin(order, rows)]
 
 
-def search(
+def find_nodes_that_pass_filters(
     order: Ints,
-    passed: Mask,
+    feasible_mask: Mask,
     start: int,
     target: int | None,
     *,
@@ -73,22 +73,24 @@ def search(
 
     Args:
         order: int64 (n,), the rows to search, in snapshot order.
-        passed: bool (N,), the rows that pass all filters.
+        feasible_mask: bool (N,), the rows that pass all filters.
         start: The index in `order` at which to start.
         target: Stop on finding one more feasible node than this. None visits all nodes.
         stops_at_target: Stop on finding exactly `target` feasible nodes instead.
         ranks: int64 (N,). If given, visit lower ranks first, and stop after the first rank with a feasible node.
     """
-    turn = start % len(order) if len(order) else 0
-    walked = np.roll(order, -turn) if turn else order
-    if ranks is not None and passed[walked].any():
-        walked = walked[ranks[walked] <= ranks[walked[passed[walked]]].min()]
-        walked = walked[np.argsort(ranks[walked], kind="stable")]
-    hits = passed[walked]
+    offset = start % len(order) if len(order) else 0
+    visited = np.roll(order, -offset) if offset else order
+    if ranks is not None and feasible_mask[visited].any():
+        visited = visited[ranks[visited] <= ranks[visited[feasible_mask[visited]]].min()]
+        visited = visited[np.argsort(ranks[visited], kind="stable")]
+    is_feasible = feasible_mask[visited]
     if target is not None:
-        counts = np.cumsum(hits)
-        beyond = np.flatnonzero(counts >= target) + 1 if stops_at_target else np.flatnonzero(counts > target)
-        if len(beyond):
+        counts = np.cumsum(is_feasible)
+        stop_positions = (
+            np.flatnonzero(counts >= target) + 1 if stops_at_target else np.flatnonzero(counts > target)
+        )
+        if len(stop_positions):
             # Upstream drops a surplus node without a status and does not count it as examined.
-            walked, hits = walked[: beyond[0]], hits[: beyond[0]]
-    return NodeSearch(walked, walked[hits])
+            visited, is_feasible = visited[: stop_positions[0]], is_feasible[: stop_positions[0]]
+    return NodeSearch(visited, visited[is_feasible])

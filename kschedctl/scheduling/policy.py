@@ -9,22 +9,22 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.extenders.chain import Extenders
 from kschedctl.framework.configuration import DefaultPreemptionArgs, SchedulerConfiguration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.runtime import Framework
 from kschedctl.preemption.evaluator import CandidateLimits, preempt
 from kschedctl.preemption.result import PreemptionResult
-from kschedctl.scheduling.chance import Draw, chance
-from kschedctl.scheduling.node_search import sampling_target
+from kschedctl.scheduling.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduling.seeded_random import RandomPurpose, seeded_rng
 from kschedctl.scheduling.tie_break import break_tie
 
 Ints = npt.NDArray[np.int64]
 
 
-Preempt = Callable[..., PreemptionResult]
+PreemptFn = Callable[..., PreemptionResult]
 
 
 class SchedulingPolicy(Struct, frozen=True):
@@ -40,32 +40,37 @@ class SchedulingPolicy(Struct, frozen=True):
     configuration: SchedulerConfiguration
     options: SchedulingOptions
     extenders: Extenders
-    preempt: Preempt = preempt
+    preempt: PreemptFn = preempt
 
     @property
-    def takes_nominated_unseen(self) -> bool:
+    def stops_at_nominated_node(self) -> bool:
         """Whether to skip other nodes if the nominated node fits, as upstream does. Reports need all nodes."""
         return self.options.sampling is Sampling.UPSTREAM
 
-    def target(self, framework: Framework, nodes: int) -> int | None:
+    def target(self, framework: Framework, node_count: int) -> int | None:
         """Return the number of feasible nodes at which the search stops, or None to search all nodes."""
         if self.options.sampling is Sampling.OFF:
             return None
-        if not framework.at(ExtensionPoint.SCORE) and not self.extenders.choose:
+        # With nothing to rank or filter nodes further, upstream stops at the first feasible one.
+        if not framework.plugins_at(ExtensionPoint.SCORE) and not self.extenders.choose:
             return 1
-        own = framework.profile.percentage_of_nodes_to_score
-        common = self.configuration.percentage_of_nodes_to_score
-        return sampling_target(nodes, common if own is None else own)
+        profile_percentage = framework.profile.percentage_of_nodes_to_score
+        global_percentage = self.configuration.percentage_of_nodes_to_score
+        return num_feasible_nodes_to_find(
+            node_count, global_percentage if profile_percentage is None else profile_percentage
+        )
 
-    def takes_leader(self, framework: Framework, pod: PodRecord) -> bool:
-        """Return whether `Leaders` applies: all nodes are searched and only search position breaks ties."""
-        by_chance = self.configuration.version.facts.ties_are_random or self.extenders.interested(pod.pod)
+    def can_use_best_nodes_cache(self, framework: Framework, pod: PodRecord) -> bool:
+        """Return whether `BestNodes` applies: all nodes are searched and only search position breaks ties."""
+        ties_are_random = (
+            self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
+        )
         return (
             self.options.sampling is Sampling.OFF
             and self.options.tie_break is TieBreak.UPSTREAM
-            and not by_chance
+            and not ties_are_random
             and not self.options.score_single
-            and not self.extenders.are_called
+            and not self.extenders.is_enabled
         )
 
     def choose(self, pod: PodRecord, tied: Ints, feasible: Ints, names: list[str]) -> int:
@@ -78,20 +83,22 @@ class SchedulingPolicy(Struct, frozen=True):
             names: Node names by row.
         """
         rule = self.options.tie_break
-        by_chance = self.configuration.version.facts.ties_are_random or self.extenders.interested(pod.pod)
+        ties_are_random = (
+            self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
+        )
 
-        def draw() -> random.Random:
-            return chance(self.options.seed, Draw.NODE, pod)
+        def make_rng() -> random.Random:
+            return seeded_rng(self.options.seed, RandomPurpose.NODE, pod)
 
-        return int(feasible[break_tie(tied, feasible, names, rule, bool(by_chance), draw)])
+        return int(feasible[break_tie(tied, feasible, names, rule, bool(ties_are_random), make_rng)])
 
     def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:
         """Return kube-scheduler's limits on preemption candidates, or None to try every node."""
         if self.options.sampling is Sampling.OFF:
             return None
-        args = framework.profile.args_of(DefaultPreemptionArgs)
+        args = framework.profile.args_by_type(DefaultPreemptionArgs)
         return CandidateLimits(
             args.min_candidate_nodes_percentage,
             args.min_candidate_nodes_absolute,
-            chance(self.options.seed, Draw.OFFSET, pod),
+            seeded_rng(self.options.seed, RandomPurpose.OFFSET, pod),
         )

@@ -7,32 +7,32 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.runtime import Framework, PreFilterPhase, states_or_missing
+from kschedctl.framework.runtime import Framework, PreFilterPhase, state_or_missing
 from kschedctl.framework.status import Code
 from kschedctl.plugins.default_preemption import DefaultPreemption
 from kschedctl.preemption.result import PreemptionResult
 
-PREEMPTION: Final = DefaultPreemption.spec.name
+PREEMPTION_PLUGIN: Final = DefaultPreemption.spec.name
 PREEMPTION_PREFIX: Final = "preemption: "
 
 
-class PostFilterRule(Struct, frozen=True):
+class PostFilterMode(Struct, frozen=True):
     """Controls how PostFilter runs.
 
     Attributes:
-        runs: Whether to run it. If not, the pod keeps its nomination.
-        no_preemption: If set, DefaultPreemption returns this message instead of searching for victims.
+        enabled: Whether to run it. If not, the pod keeps its nomination.
+        skip_preemption_message: If set, DefaultPreemption returns this message instead of searching for victims.
     """
 
-    runs: bool = True
-    no_preemption: str = ""
+    enabled: bool = True
+    skip_preemption_message: str = ""
 
 
-ASK_ALL: Final = PostFilterRule()
-ASK_NOBODY: Final = PostFilterRule(runs=False)
+RUN_POST_FILTER: Final = PostFilterMode()
+SKIP_POST_FILTER: Final = PostFilterMode(enabled=False)
 
 
 class PostFilterResult(Struct, frozen=True):
@@ -49,7 +49,7 @@ class PostFilterResult(Struct, frozen=True):
     keeps_nomination: bool = False
 
 
-def run_post_filter(
+def run_post_filter_plugins(
     framework: Framework,
     phase: PreFilterPhase,
     pod: PodRecord,
@@ -63,29 +63,34 @@ def run_post_filter(
     reasons: list[str] = []
     result: PreemptionResult | None = None
     for name in names:
-        if name == PREEMPTION:
+        if name == PREEMPTION_PLUGIN:
             result = preempt()
             if result.nominated is not None:
-                return PostFilterResult(_made_room(framework, pod, result, cluster), result)
+                return PostFilterResult(_preemption_success_message(framework, pod, result, cluster), result)
             reasons.append(f"{PREEMPTION_PREFIX}{result.message}")
             if result.error:
                 return PostFilterResult(reasons[-1], result, keeps_nomination=True)
             continue
-        status = framework.plugin(name).post_filter(pod, states_or_missing(phase, name), cluster)
+        status = framework.plugin(name).post_filter(pod, state_or_missing(phase, name), cluster)
         if status is None:
             continue
+        # Upstream tries the next plugin only after plain Unschedulable.
         if status.code is not Code.UNSCHEDULABLE:
-            stopped = PreemptionResult(eligible=True) if PREEMPTION in names else None
-            return PostFilterResult(status.message, result or stopped, keeps_nomination=True)
+            empty_result = PreemptionResult(eligible=True) if PREEMPTION_PLUGIN in names else None
+            return PostFilterResult(status.message, result or empty_result, keeps_nomination=True)
         reasons += status.reasons
-    tried = result is not None and result.eligible and not result.keeps_nomination
-    return PostFilterResult(", ".join(reasons), result, keeps_nomination=bool(names) and not tried)
+    ran_preemption = result is not None and result.eligible and not result.keeps_nomination
+    return PostFilterResult(", ".join(reasons), result, keeps_nomination=bool(names) and not ran_preemption)
 
 
-def _made_room(framework: Framework, pod: PodRecord, result: PreemptionResult, cluster: ClusterState) -> str:
+def _preemption_success_message(
+    framework: Framework, pod: PodRecord, result: PreemptionResult, cluster: ClusterState
+) -> str:
     """Return the event text for a successful preemption. Of several tied nodes, it names the first."""
     if not framework.version.facts.preemption_is_told or result.nominated is None:
         return ""
     node, victims = cluster.nodes.names[result.nominated], result.candidates[result.nominated].victims
-    what = "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
-    return f"{PREEMPTION_PREFIX}found {what} on node {node}, preempting {len(victims)} victims"
+    subject = (
+        "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
+    )
+    return f"{PREEMPTION_PREFIX}found {subject} on node {node}, preempting {len(victims)} victims"

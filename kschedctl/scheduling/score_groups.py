@@ -6,14 +6,14 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.runtime import Framework, PreFilterPhase
-from kschedctl.scheduling.node_results import NodeResults
+from kschedctl.scheduling.static_node_results import StaticNodeResults
 
 
 class ScoreGroups(Struct):
@@ -21,47 +21,50 @@ class ScoreGroups(Struct):
 
     Attributes:
         pod: A pod that they apply to.
-        fixed: Results that depend only on each Node object.
-        node_counters: Plugins whose scores also depend on the set of present nodes.
+        static: Results that depend only on each Node object.
+        node_count_plugins: Plugins whose scores also depend on the set of present nodes.
         by_node_count: Their results.
         by_row: Plugins that read a node's own pods, with their weights and states.
         by_pods: Plugins that read pods across the cluster, with their weights.
     """
 
     pod: PodRecord
-    fixed: NodeResults = field(default_factory=NodeResults)
-    node_counters: list[AnyPlugin] = field(default_factory=list)
-    by_node_count: NodeResults = field(default_factory=NodeResults)
+    static: StaticNodeResults = field(default_factory=StaticNodeResults)
+    node_count_plugins: list[AnyPlugin] = field(default_factory=list)
+    by_node_count: StaticNodeResults = field(default_factory=StaticNodeResults)
     by_row: list[tuple[AnyPlugin, int, Any]] = field(default_factory=list)
     by_pods: list[tuple[AnyPlugin, int]] = field(default_factory=list)
 
 
-def group_scores(
+def group_score_plugins(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState
 ) -> ScoreGroups | None:
     """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
     scores, rows = ScoreGroups(pod), Rows(cluster)
-    prepared, scorers = framework.at(ExtensionPoint.PRE_SCORE), framework.at(ExtensionPoint.SCORE)
-    if any(p.pre_score(pod, cluster, rows.index).status is not None for p in prepared if p not in scorers):
+    pre_scorers, scorers = (
+        framework.plugins_at(ExtensionPoint.PRE_SCORE),
+        framework.plugins_at(ExtensionPoint.SCORE),
+    )
+    if any(p.pre_score(pod, cluster, rows.index).status is not None for p in pre_scorers if p not in scorers):
         return None
     for plugin in scorers:
         weight, reads = framework.profile.weight(plugin.name), plugin.spec.reads
-        if plugin not in prepared and (reads is Reads.PODS or plugin.score_state_missing is not None):
+        if plugin not in pre_scorers and (reads is Reads.PODS or plugin.score_state_missing is not None):
             return None
         if reads is Reads.PODS:
             scores.by_pods.append((plugin, weight))
         if reads is Reads.PODS or plugin.spec.reads_only_taints:
             continue
         result = plugin.pre_score(pod, cluster, rows.index)
-        if plugin in prepared and result.skip and result.status is None:
+        if plugin in pre_scorers and result.skip and result.status is None:
             continue
         if result.status is not None or result.reads_devices:
             return None
-        scores.node_counters += [plugin] * result.counts_nodes
+        scores.node_count_plugins += [plugin] * result.counts_nodes
         if reads in (Reads.USAGE, Reads.ROW):
             scores.by_row.append((plugin, weight, result.state))
         elif reads is Reads.NODES or plugin.name in phase.skipped:
-            (scores.by_node_count if result.counts_nodes else scores.fixed).add_score(
+            (scores.by_node_count if result.counts_nodes else scores.static).add_score(
                 plugin, weight, result.state, rows
             )
         else:

@@ -10,69 +10,71 @@ import numpy as np
 import numpy.typing as npt
 
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
-from kschedctl.cluster.nodes import NodeTable
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.node_table import NodeTable
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.runtime import Framework
-from kschedctl.scheduling.leaders import KnownLeaders
-from kschedctl.scheduling.node_results import NodeResults
-from kschedctl.scheduling.row_answers import RowAnswers
+from kschedctl.scheduling.best_nodes import BestNodesCache
+from kschedctl.scheduling.row_results import RowResults
+from kschedctl.scheduling.static_node_results import StaticNodeResults
 
 Ints = npt.NDArray[np.int64]
 
-_MAX_BYTES = 64 * MIB
+_MAX_CACHE_BYTES = 64 * MIB
 
 
 class SharedResults:
     """Results that are equal for pods of different templates."""
 
     def __init__(self) -> None:
-        self._rows: BoundedCache[Hashable, RowAnswers] = BoundedCache(_MAX_BYTES)
-        self._leaders: BoundedCache[Hashable, KnownLeaders] = BoundedCache(_MAX_BYTES)
-        self._live_leaders: WeakValueDictionary[Hashable, KnownLeaders] = WeakValueDictionary()
-        """Also those that `_leaders` has dropped but a template still uses. Sharing them costs no memory."""
-        self._taints: BoundedCache[Hashable, tuple[NodeTable, NodeResults]] = BoundedCache(_MAX_BYTES)
+        self._row_results: BoundedCache[Hashable, RowResults] = BoundedCache(_MAX_CACHE_BYTES)
+        self._best_nodes: BoundedCache[Hashable, BestNodesCache] = BoundedCache(_MAX_CACHE_BYTES)
+        self._live_best_nodes: WeakValueDictionary[Hashable, BestNodesCache] = WeakValueDictionary()
+        """Also those that `_best_nodes` has dropped but a template still uses. Sharing them costs no memory."""
+        self._taint_results: BoundedCache[Hashable, tuple[NodeTable, StaticNodeResults]] = BoundedCache(
+            _MAX_CACHE_BYTES
+        )
 
-    def taints(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> NodeResults:
+    def taint_results(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> StaticNodeResults:
         """Return the results of the taint plugins for a pod's tolerations."""
-        known = self._taints.get(key := (framework, pod.pod.spec.tolerations))
-        if known is None or known[0] is not cluster.nodes:
-            known = cluster.nodes, NodeResults.of_taints(framework, pod, cluster)
-            self._taints.put(key, known, known[1].nbytes)
-        return known[1]
+        cached = self._taint_results.get(key := (framework, pod.pod.spec.tolerations))
+        if cached is None or cached[0] is not cluster.nodes:
+            cached = cluster.nodes, StaticNodeResults.from_taint_plugins(framework, pod, cluster)
+            self._taint_results.put(key, cached, cached[1].nbytes)
+        return cached[1]
 
-    def rows(
+    def row_results(
         self,
         cluster: ClusterState,
         filters: Sequence[tuple[AnyPlugin, Any]],
         scorers: Sequence[tuple[AnyPlugin, int, Any]],
-    ) -> RowAnswers:
+    ) -> RowResults:
         """Return the row results for these plugin states, shared between classes if the states are hashable."""
         key = (tuple(filters), tuple(scorers))
         try:
-            known = self._rows.get(key)
+            cached = self._row_results.get(key)
         except TypeError:  # unhashable state
-            return RowAnswers.of(cluster, filters, scorers)
-        if known is not None and known.fits(cluster):
-            known.advance(cluster)
-            return known
-        made = RowAnswers.of(cluster, filters, scorers)
-        self._rows.put(key, made, made.nbytes)
-        return made
+            return RowResults.build(cluster, filters, scorers)
+        if cached is not None and cached.is_reusable_for(cluster):
+            cached.catch_up(cluster)
+            return cached
+        results = RowResults.build(cluster, filters, scorers)
+        self._row_results.put(key, results, results.nbytes)
+        return results
 
-    def leaders(
-        self, rows: RowAnswers, total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
-    ) -> KnownLeaders:
+    def best_nodes_cache(
+        self, row_results: RowResults, total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
+    ) -> BestNodesCache:
         """Return the leaders for these scores."""
-        fixed = np.zeros_like(rows.total) + total
+        static_scores = np.zeros_like(row_results.total) + total
         key = (
-            rows,
-            fixed.tobytes(),
+            row_results,
+            static_scores.tobytes(),
             *((plugin, weight, raw.tobytes()) for plugin, weight, raw in raw_scores),
         )
-        known = self._leaders.get(key) or self._live_leaders.get(key)
-        if known is None:
-            known = self._live_leaders[key] = KnownLeaders(rows, fixed, raw_scores)
-            self._leaders.put(key, known, known.nbytes)
-        return known
+        cached = self._best_nodes.get(key) or self._live_best_nodes.get(key)
+        if cached is None:
+            cached = self._live_best_nodes[key] = BestNodesCache(row_results, static_scores, raw_scores)
+            self._best_nodes.put(key, cached, cached.nbytes)
+        return cached

@@ -14,7 +14,7 @@ from kschedctl.scheduling.options import TieBreak
 Ints = npt.NDArray[np.int64]
 
 
-def heap_choice(tied: Ints, count: int) -> int:
+def heap_winner(tied: Ints, count: int) -> int:
     """Return the position of the winner since 1.35: the first maximum in pre-order of the list read as a binary tree.
 
     Args:
@@ -46,8 +46,8 @@ def break_tie(
     feasible: Ints,
     names: Sequence[str],
     rule: TieBreak,
-    by_chance: bool,
-    source: Callable[[], random.Random],
+    ties_are_random: bool,
+    make_rng: Callable[[], random.Random],
 ) -> int:
     """Return the selected node's index in `feasible`.
 
@@ -56,10 +56,10 @@ def break_tie(
         feasible: int64 (F,), the rows of all feasible nodes.
         names: Node names by row.
         rule: The tie-breaking rule.
-        by_chance: Whether kube-scheduler picks at random instead of by heap order.
-        source: Creates the random generator. Called only if there is a tie.
+        ties_are_random: Whether kube-scheduler picks at random instead of by heap order.
+        make_rng: Creates the random generator. Called only if there is a tie.
     """
-    if rule is TieBreak.UPSTREAM and not by_chance:
-        return heap_choice(tied, len(feasible))
+    if rule is TieBreak.UPSTREAM and not ties_are_random:
+        return heap_winner(tied, len(feasible))
     by_name = sorted(tied.tolist(), key=lambda position: names[int(feasible[position])])
-    return int(source().choice(by_name) if rule is TieBreak.RANDOM and by_name[1:] else by_name[0])
+    return int(make_rng().choice(by_name) if rule is TieBreak.RANDOM and by_name[1:] else by_name[0])

@@ -7,47 +7,49 @@ from collections.abc import Container, Iterable, Mapping
 from msgspec import Struct
 
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
-from kschedctl.objects.int_or_percent import scaled
+from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Key, Store
-from kschedctl.simulation.world import World
-from kschedctl.workloads import replicas_of
+from kschedctl.workloads import replica_count
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replicated import HASH_LABEL
+from kschedctl.workloads.replica_sets import HASH_LABEL
 
 
-class Budget(Struct, eq=False):
+class PdbState(Struct, eq=False):
     """A PDB and its current status."""
 
     source: PodDisruptionBudget
     selector: Selector
-    expected: int = 0
-    desired: int = 0
+    expected_pods: int = 0
+    desired_healthy: int = 0
     healthy: int = 0
-    allowed: int = 0
+    disruptions_allowed: int = 0
 
     @property
     def name(self) -> str:
         """`namespace/name`."""
         return self.source.full_name
 
-    def covers(self, pod: Pod) -> bool:
+    def selects(self, pod: Pod) -> bool:
         """Return whether it selects a pod. Unlike in preemption, an empty selector matches the whole namespace."""
         return pod.namespace == self.source.namespace and self.selector.matches(pod.metadata.labels)
 
-    def allows(self, pod: Pod) -> bool:
+    def allows_eviction(self, pod: Pod) -> bool:
         """Return whether the Eviction API would evict a running pod that only this PDB selects."""
-        always = self.source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
-        return self.allowed > 0 or (not is_healthy(pod) and (always or self.healthy >= self.desired > 0))
+        always_allow = self.source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
+        return self.disruptions_allowed > 0 or (
+            not is_healthy(pod) and (always_allow or self.healthy >= self.desired_healthy > 0)
+        )
 
     def status(self) -> PodDisruptionBudgetStatus:
         """Return the status as the disruption controller writes it."""
         return PodDisruptionBudgetStatus(
-            expected_pods=self.expected,
-            desired_healthy=self.desired,
+            expected_pods=self.expected_pods,
+            desired_healthy=self.desired_healthy,
             current_healthy=self.healthy,
-            disruptions_allowed=self.allowed,
+            disruptions_allowed=self.disruptions_allowed,
         )
 
     @property
@@ -56,115 +58,149 @@ class Budget(Struct, eq=False):
         spec = self.source.spec
         return spec.max_unavailable is not None or isinstance(spec.min_available, str)
 
-    def state(self) -> str:
+    def blocking_reason(self) -> str:
         """Explain why it allows no disruption."""
         spec = self.source.spec
         if spec.max_unavailable is None and spec.min_available is None:
             return "it sets neither minAvailable nor maxUnavailable"
         rule = f"minAvailable {spec.min_available}"
         rule = rule if spec.max_unavailable is None else f"maxUnavailable {spec.max_unavailable}"
-        if not self.expected:
+        if not self.expected_pods:
             return f"it cannot count its pods (expectedPods: 0), so it cannot apply {rule}"
-        if self.healthy > self.desired:
+        if self.healthy > self.desired_healthy:
             return "its status reports disruptionsAllowed: 0"
-        state = f"{self.healthy} of {self.expected} pods healthy, {self.desired} needed by {rule}"
-        return f"{state}, which never allows an eviction" if self.desired >= self.expected else state
+        state = (
+            f"{self.healthy} of {self.expected_pods} pods healthy, {self.desired_healthy} needed by {rule}"
+        )
+        return (
+            f"{state}, which never allows an eviction"
+            if self.desired_healthy >= self.expected_pods
+            else state
+        )
 
 
 class DisruptionBudgets:
     """The PDBs of a world. Each status is computed when it is first needed, and again after `refresh`."""
 
-    def __init__(self, world: World) -> None:
-        self._world = world
-        self._budgets: dict[str, Budget] = {}
-        self._selecting: dict[object, list[Budget]] = {}
-        self._current: set[Budget] = set()
-        self._inputs: dict[Budget, object] = {}
+    def __init__(self, api_state: ApiState) -> None:
+        self._api_state = api_state
+        self._states: dict[str, PdbState] = {}
+        self._pdbs_by_labels: dict[object, list[PdbState]] = {}
+        self._up_to_date: set[PdbState] = set()
+        self._inputs: dict[PdbState, object] = {}
 
     @property
-    def all(self) -> list[Budget]:
+    def all(self) -> list[PdbState]:
         """Every PDB."""
-        return [self._updated(self._budget(pdb)) for pdb in self._world.all(PodDisruptionBudget)]
+        return [self._sync_status(self._state_for(pdb)) for pdb in self._api_state.all(PodDisruptionBudget)]
 
-    def named(self, names: Container[str]) -> list[Budget]:
+    def by_names(self, names: Container[str]) -> list[PdbState]:
         """Return the PDBs with the given `namespace/name`s."""
-        pdbs = self._world.all(PodDisruptionBudget)
-        return [self._updated(self._budget(pdb)) for pdb in pdbs if pdb.full_name in names]
+        pdbs = self._api_state.all(PodDisruptionBudget)
+        return [self._sync_status(self._state_for(pdb)) for pdb in pdbs if pdb.full_name in names]
 
-    def _budget(self, pdb: PodDisruptionBudget) -> Budget:
-        if (name := pdb.full_name) not in self._budgets:
-            self._budgets[name] = Budget(pdb, _selector(pdb))
-        return self._budgets[name]
+    def _state_for(self, pdb: PodDisruptionBudget) -> PdbState:
+        if (name := pdb.full_name) not in self._states:
+            self._states[name] = PdbState(pdb, _pdb_selector(pdb))
+        return self._states[name]
 
     def refresh(self) -> None:
         """Let the disruption controller count the pods again."""
-        self._current.clear()
+        self._up_to_date.clear()
 
-    def unchanged(self, budgets: Iterable[Budget]) -> set[Budget]:
+    def unchanged(self, pdb_states: Iterable[PdbState]) -> set[PdbState]:
         """Return the PDBs whose pods and workloads are as they were when their status was last computed."""
-        return {budget for budget in budgets if self._inputs.get(budget) == self._inputs_of(budget)}
+        return {
+            pdb_state
+            for pdb_state in pdb_states
+            if self._inputs.get(pdb_state) == self._status_inputs(pdb_state)
+        }
 
-    def _inputs_of(self, budget: Budget) -> object:
-        world = self._world
-        pods = world.candidates(budget.source.namespace, budget.selector)
-        return world.ownership.revision, list(pods.values()), pods.keys() & world.requested.keys()
+    def _status_inputs(self, pdb_state: PdbState) -> object:
+        api_state = self._api_state
+        pods = api_state.candidate_pods(pdb_state.source.namespace, pdb_state.selector)
+        return (
+            api_state.ownership.revision,
+            list(pods.values()),
+            pods.keys() & api_state.uncreated_pods.keys(),
+        )
 
-    def of(self, pod: Pod) -> list[Budget]:
+    def of(self, pod: Pod) -> list[PdbState]:
         """Return the PDBs that the Eviction API checks for a pod: none if the pod is not running."""
         if pod.is_terminating or pod.status.phase in ("Pending", "Succeeded", "Failed"):
             return []
         labels = pod.metadata.labels.items()
-        if (key := (pod.namespace, *labels)) not in self._selecting:
-            index = self._world.index(PodDisruptionBudget, _required_label)
-            near = (self._budget(pdb) for label in (None, *labels) for pdb in index[key[0], label].values())
-            self._selecting[key] = sorted((b for b in near if b.covers(pod)), key=lambda budget: budget.name)
-        return [self._updated(budget) for budget in self._selecting[key]]
+        if (key := (pod.namespace, *labels)) not in self._pdbs_by_labels:
+            index = self._api_state.index(PodDisruptionBudget, _required_label)
+            candidates = (
+                self._state_for(pdb) for label in (None, *labels) for pdb in index[key[0], label].values()
+            )
+            self._pdbs_by_labels[key] = sorted(
+                (b for b in candidates if b.selects(pod)), key=lambda pdb_state: pdb_state.name
+            )
+        return [self._sync_status(pdb_state) for pdb_state in self._pdbs_by_labels[key]]
 
-    def refusing(self, pod: Pod) -> list[Budget]:
+    def refusing(self, pod: Pod) -> list[PdbState]:
         """Return the PDBs that block a pod's eviction. The Eviction API always rejects a pod that has several."""
-        budgets = self.of(pod)
-        return [] if len(budgets) == 1 and budgets[0].allows(pod) else budgets
+        pdb_states = self.of(pod)
+        return [] if len(pdb_states) == 1 and pdb_states[0].allows_eviction(pod) else pdb_states
 
-    def request_eviction(self, pod: Pod) -> list[Budget]:
+    def request_eviction(self, pod: Pod) -> list[PdbState]:
         """Use up one allowed disruption for a pod, or return the PDBs that block its eviction."""
-        budgets = self.of(pod)
-        if len(budgets) != 1 or not budgets[0].allows(pod):
-            return budgets
+        pdb_states = self.of(pod)
+        if len(pdb_states) != 1 or not pdb_states[0].allows_eviction(pod):
+            return pdb_states
         if is_healthy(pod):
-            budgets[0].healthy, budgets[0].allowed = budgets[0].healthy - 1, budgets[0].allowed - 1
+            pdb_states[0].healthy, pdb_states[0].disruptions_allowed = (
+                pdb_states[0].healthy - 1,
+                pdb_states[0].disruptions_allowed - 1,
+            )
         return []
 
-    def _updated(self, budget: Budget) -> Budget:
+    def _sync_status(self, pdb_state: PdbState) -> PdbState:
         """Believe a reported status, and adjust it only by what the simulation has changed since."""
-        if budget in self._current:
-            return budget
-        self._current.add(budget)
-        self._inputs[budget] = self._inputs_of(budget)
-        world, pdb, status = self._world, budget.source, budget.source.status
-        counts = _Census.of(world, pdb.namespace, budget.selector, world.requested).counts(world, pdb)
+        if pdb_state in self._up_to_date:
+            return pdb_state
+        self._up_to_date.add(pdb_state)
+        self._inputs[pdb_state] = self._status_inputs(pdb_state)
+        api_state, pdb, status = self._api_state, pdb_state.source, pdb_state.source.status
+        counts = _PodCounts.for_selector(
+            api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods
+        ).status_counts(api_state, pdb)
         loaded = (
-            world.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace) if status.is_reported else None
+            api_state.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace)
+            if status.is_reported
+            else None
         )
         correction = 0
         if loaded is not None:
-            if (key := (PodDisruptionBudget, budget.name)) not in world.loaded.memo:
-                census = _Census.of(world.loaded, pdb.namespace, _selector(loaded), {})
-                world.loaded.memo[key] = census.total > 0, census.counts(world.loaded, loaded)
-            had_pods, before = world.loaded.memo[key]
+            if (key := (PodDisruptionBudget, pdb_state.name)) not in api_state.loaded.shared_cache:
+                pod_counts = _PodCounts.for_selector(
+                    api_state.loaded, pdb.namespace, _pdb_selector(loaded), {}
+                )
+                api_state.loaded.shared_cache[key] = (
+                    pod_counts.total > 0,
+                    pod_counts.status_counts(api_state.loaded, loaded),
+                )
+            had_pods, before = api_state.loaded.shared_cache[key]
             reported = (status.expected_pods, status.desired_healthy, status.current_healthy)
             if any(reported) or status.disruptions_allowed:
                 reported = reported if any(reported) else before
-                counts = tuple(r + now - then for r, now, then in zip(reported, counts, before, strict=True))
+                counts = tuple(
+                    r + now - original for r, now, original in zip(reported, counts, before, strict=True)
+                )
                 spare = reported[2] - reported[1]
                 correction = status.disruptions_allowed - (
                     spare if status.disruptions_allowed else max(spare, 0)
                 )
             elif had_pods and loaded.spec == pdb.spec:
                 counts = (0, 0, 0)  # upstream failSafe: the controller cannot sync this PDB
-        budget.expected, budget.desired, budget.healthy = counts
-        synced = budget.expected > 0 or (loaded is not None and status.disruptions_allowed > 0)
-        budget.allowed = max(budget.healthy - budget.desired + correction, 0) if synced else 0
-        return budget
+        pdb_state.expected_pods, pdb_state.desired_healthy, pdb_state.healthy = counts
+        synced = pdb_state.expected_pods > 0 or (loaded is not None and status.disruptions_allowed > 0)
+        pdb_state.disruptions_allowed = (
+            max(pdb_state.healthy - pdb_state.desired_healthy + correction, 0) if synced else 0
+        )
+        return pdb_state
 
 
 def is_healthy(pod: Pod) -> bool:
@@ -177,14 +213,14 @@ def _required_label(pdb: PodDisruptionBudget) -> tuple[str, tuple[str, str] | No
     return pdb.namespace, max(labels.items(), default=None)
 
 
-def _selector(pdb: PodDisruptionBudget) -> Selector:
+def _pdb_selector(pdb: PodDisruptionBudget) -> Selector:
     try:
         return parse_label_selector(pdb.spec.selector)
     except SelectorError:
         return NOTHING
 
 
-class _Census:
+class _PodCounts:
     """Counts of the pods that a selector matches. An update inspects only the pods that have changed."""
 
     def __init__(self) -> None:
@@ -192,39 +228,46 @@ class _Census:
         self._by_id: dict[int, Pod] = {}
         self._by_owner: dict[object, tuple[Pod, int]] = {}
 
-    def __reduce__(self) -> tuple[type[_Census], tuple[()]]:
-        return _Census, ()  # `id()` keys are process-specific
+    def __reduce__(self) -> tuple[type[_PodCounts], tuple[()]]:
+        return _PodCounts, ()  # `id()` keys are process-specific
 
     @classmethod
-    def of(cls, store: Store, namespace: str, selector: Selector, uncreated: Mapping[Key, object]) -> _Census:
-        census: _Census = store.memo.get((namespace, selector)) or cls()
-        store.memo[namespace, selector] = census
-        pods = store.candidates(namespace, selector)
-        old, new = census._by_id, dict(zip(map(id, pods.values()), pods.values(), strict=True))
+    def for_selector(
+        cls, store: Store, namespace: str, selector: Selector, uncreated: Mapping[Key, object]
+    ) -> _PodCounts:
+        pod_counts: _PodCounts = store.shared_cache.get((namespace, selector)) or cls()
+        store.shared_cache[namespace, selector] = pod_counts
+        pods = store.candidate_pods(namespace, selector)
+        old, new = pod_counts._by_id, dict(zip(map(id, pods.values()), pods.values(), strict=True))
         for key in pods.keys() & uncreated.keys():
             del new[id(pods[key])]
         for changed in old.keys() ^ new.keys():
             pod, sign = (new[changed], 1) if changed in new else (old[changed], -1)
             if not pod.is_terminal and selector.matches(pod.metadata.labels):
-                census.total += sign
-                census._healthy += sign * is_healthy(pod)
+                pod_counts.total += sign
+                pod_counts._healthy += sign * is_healthy(pod)
                 owner = pod.metadata.owner_references, pod.metadata.labels.get(HASH_LABEL)
-                census._by_owner[owner] = pod, census._by_owner.get(owner, (pod, 0))[1] + sign
-        census._by_id = new
-        return census
+                pod_counts._by_owner[owner] = pod, pod_counts._by_owner.get(owner, (pod, 0))[1] + sign
+        pod_counts._by_id = new
+        return pod_counts
 
-    def counts(self, store: Store, pdb: PodDisruptionBudget) -> tuple[int, int, int]:
+    def status_counts(self, store: Store, pdb: PodDisruptionBudget) -> tuple[int, int, int]:
         """Return expectedPods, desiredHealthy and currentHealthy, as upstream trySync computes them."""
         spec = pdb.spec
         if spec.max_unavailable is not None:
-            expected = self._scale(store)
-            return expected, max(expected - scaled(spec.max_unavailable, expected, up=True), 0), self._healthy
+            expected = self._get_expected_scale(store)
+            return (
+                expected,
+                max(expected - scaled_value(spec.max_unavailable, expected, round_up=True), 0),
+                self._healthy,
+            )
         if spec.min_available is None:
+            # Upstream expects no pods if neither limit is set, so such a PDB allows no disruption.
             return 0, 0, self._healthy
-        expected = self.total if isinstance(spec.min_available, int) else self._scale(store)
-        return expected, scaled(spec.min_available, expected, up=True), self._healthy
+        expected = self.total if isinstance(spec.min_available, int) else self._get_expected_scale(store)
+        return expected, scaled_value(spec.min_available, expected, round_up=True), self._healthy
 
-    def _scale(self, store: Store) -> int:
+    def _get_expected_scale(self, store: Store) -> int:
         """Sum the replicas of the pods' workloads, or return 0 if one has no scale subresource.
 
         A workload that is not in the input counts by its pods. A pod without a controller does not count.
@@ -233,10 +276,10 @@ class _Census:
         for pod, count in self._by_owner.values():
             if not count or pod.metadata.controller is None:
                 continue
-            key = store.ownership.scaled_by(pod)
+            key = store.ownership.scale_owner(pod)
             if key.kind in ("Job", "DaemonSet"):
                 return 0
             workload = store.ownership.workload(key)
-            replicas = None if workload is None else replicas_of(workload)
+            replicas = None if workload is None else replica_count(workload)
             workloads[key] = workloads.get(key, 0) + count if replicas is None else replicas
         return sum(workloads.values())

@@ -8,61 +8,73 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.group_members import GangKey, GroupMembers, gang_of
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GangKey, GroupMembers, workload_gang_key
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.gangs.decision import GroupOutcome
-from kschedctl.objects.groups import Workload
-from kschedctl.plugins.gang_scheduling import PATIENCE, TOO_FEW_PLACED, GangScheduling
+from kschedctl.objects.pod_groups import Workload
+from kschedctl.plugins.gang_scheduling import PERMIT_TIMEOUT_SECONDS, REASON_TOO_FEW_AT_PERMIT, GangScheduling
+from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import place
-from kschedctl.scheduling.group_answer import GroupAnswer, MemberAnswer
+from kschedctl.scheduling.group_summary import GroupSummary, MemberSummary
 from kschedctl.simulation.session import Session
 
-_TIMED_OUT = (
-    f"rejected due to timeout after waiting {PATIENCE // 60:.0f}m0s at plugin {GangScheduling.spec.name}"
+_PERMIT_TIMEOUT_MESSAGE = (
+    f"rejected due to timeout after waiting {PERMIT_TIMEOUT_SECONDS // 60:.0f}m0s "
+    f"at plugin {GangScheduling.spec.name}"
 )
 
 
 @contextmanager
-def judging_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
+def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
     """Yield the decision for an unbound, ungated gang member, with the members before it already placed.
 
     The caller undoes those placements.
     """
-    cluster, key = session.cluster, gang_of(pod)
+    cluster, key = session.cluster, workload_gang_key(pod)
     assert key is not None
-    minimum = _minimum(session, key)
-    if minimum is None:
+    min_count = _min_count(session, key)
+    if min_count is None:
         yield session.scheduler.decide(pod, cluster)
         return
-    running, pending = len(GroupMembers.of(cluster).scheduled(key)), gang_members(session, pod)
+    running, pending = (
+        len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(key)),
+        pending_gang_members(session, pod),
+    )
     with cluster.fork():
-        answers = [_schedule_member(session, record) for record in pending]
-    complete = running + sum(answer.node is not None for answer in answers) >= minimum
-    message = "" if complete else TOO_FEW_PLACED
-    group = GroupAnswer(
+        member_results = [_schedule_member(session, record) for record in pending]
+    has_quorum = (
+        running + sum(member_result.node is not None for member_result in member_results) >= min_count
+    )
+    message = "" if has_quorum else REASON_TOO_FEW_AT_PERMIT
+    group = GroupSummary(
         kind="Workload",
         name="/".join(part for part in key if part),
         exists=True,
-        minimum=minimum,
+        minimum=min_count,
         topology_key=None,
-        known=running + len(answers),
-        running=running,
-        outcome=(GroupOutcome.SCHEDULED if complete else GroupOutcome.UNSCHEDULABLE).value,
+        member_count=running + len(member_results),
+        running_count=running,
+        outcome=(GroupOutcome.SCHEDULED if has_quorum else GroupOutcome.UNSCHEDULABLE).value,
         message=message,
-        members=tuple(a if a.node is None else replace(a, bound=complete, text=message) for a in answers),
+        members=tuple(
+            a if a.node is None else replace(a, bound=has_quorum, text=message) for a in member_results
+        ),
     )
     for earlier in takewhile(lambda record: record.id != pod.id, pending):
         _schedule_member(session, earlier)
-    own = session.scheduler.decide(pod, cluster)
-    if own.outcome is Outcome.SCHEDULED and not complete:
-        own = own.with_(
-            outcome=Outcome.UNSCHEDULABLE, event=_TIMED_OUT, selected=None, tied=None, scores=None
+    decision = session.scheduler.decide(pod, cluster)
+    if decision.outcome is Outcome.SCHEDULED and not has_quorum:
+        decision = decision.updated(
+            outcome=Outcome.UNSCHEDULABLE,
+            event=_PERMIT_TIMEOUT_MESSAGE,
+            selected=None,
+            tied=None,
+            scores=None,
         )
-    yield own.with_(group=group)
+    yield decision.updated(group=group)
 
 
-def _minimum(session: Session, key: GangKey) -> int | None:
+def _min_count(session: Session, key: GangKey) -> int | None:
     """Return minCount, or None if the group has no gang policy."""
     workload = session.cluster.objects.find(Workload, key[1], key[0])
     groups = () if workload is None else workload.spec.pod_groups
@@ -70,20 +82,20 @@ def _minimum(session: Session, key: GangKey) -> int | None:
     return None if policy is None or policy.gang is None else policy.gang.min_count
 
 
-def gang_members(session: Session, pod: PodRecord) -> list[PodRecord]:
+def pending_gang_members(session: Session, pod: PodRecord) -> list[PodRecord]:
     """Return the pending members of a pod's gang, if it has one, in scheduling order."""
-    if (key := gang_of(pod)) is None:
+    if (key := workload_gang_key(pod)) is None:
         return []
-    members = GroupMembers.of(session.cluster)
-    pending = set(members.known(key)).difference(members.scheduled(key))
+    members = GroupMembers.for_cluster(session.cluster)
+    pending = set(members.known_pod_ids(key)).difference(members.scheduled_pod_ids(key))
     return sorted((session.cluster.pods.records[i] for i in pending), key=lambda r: (-r.priority, r.id))
 
 
-def _schedule_member(session: Session, pod: PodRecord) -> MemberAnswer:
+def _schedule_member(session: Session, pod: PodRecord) -> MemberSummary:
     """Try to schedule a member, and reserve its node if it fits."""
     decision = session.scheduler.decide(pod, session.cluster)
     node = None
-    if decision.outcome is Outcome.SCHEDULED and place(decision) is None:
+    if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
         node = decision.selected_node
     text = "" if node is not None else decision.event or decision.message
-    return MemberAnswer(pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=text)
+    return MemberSummary(pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=text)

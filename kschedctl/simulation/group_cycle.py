@@ -7,94 +7,101 @@ from contextlib import contextmanager
 
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.group_members import GroupKey, GroupMembers, gang_of, group_of
-from kschedctl.cluster.group_tree import AnyGroup, ancestry, leaves_below
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.pod_group_members import GroupKey, GroupMembers, pod_group_key, workload_gang_key
+from kschedctl.cluster.pod_group_tree import AnyGroup, group_and_ancestors, leaf_groups
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.gangs.decision import GroupDecision, GroupOutcome, MemberDecision
-from kschedctl.gangs.group import Group
-from kschedctl.gangs.run import QueueRun
-from kschedctl.objects.groups import CompositePodGroup, PodGroup
+from kschedctl.gangs.group import QueuedGroup
+from kschedctl.gangs.queue_run import QueueRun
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
 from kschedctl.plugins.gang_scheduling import GangScheduling
+from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import place
-from kschedctl.scheduling.group_answer import GroupAnswer, GroupPlacementAnswer, MemberAnswer
-from kschedctl.simulation.gang_cycle import gang_members, judging_gang_member
+from kschedctl.scheduling.group_summary import GroupPlacementSummary, GroupSummary, MemberSummary
+from kschedctl.simulation.gang_cycle import evaluate_gang_member, pending_gang_members
 from kschedctl.simulation.new_pods import NewPods
-from kschedctl.simulation.pod_groups import OTHERS_GATED
+from kschedctl.simulation.pod_groups import GROUP_GATED_MESSAGE
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import BlockedDecision
+from kschedctl.simulation.tracked_pod import BlockedDecision
 
 
 @contextmanager
-def judging_new_member(session: Session, pod: Pod, asked: Sequence[Pod]) -> Iterator[Decision | Invalid]:
-    """Like `judging_member`, for a new pod. Yield `Invalid` if the API server would reject it.
+def evaluate_new_member(
+    session: Session, pod: Pod, new_pods: Sequence[Pod]
+) -> Iterator[Decision | AdmissionRejection]:
+    """Like `evaluate_member`, for a new pod. Yield `AdmissionRejection` if the API server would reject it.
 
-    `asked` lists the pods that are created with it, in order, and may include the pod itself.
+    `new_pods` lists the pods that are created with it, in order, and may include the pod itself.
     """
     with session.cluster.fork():
-        pods = asked if pod in asked else (*asked, pod)
-        entered = NewPods(session).enter(pods)
-        if not isinstance(own := entered[pods.index(pod)], PodRecord):
-            yield own.with_() if isinstance(own, BlockedDecision) else own
+        pods = new_pods if pod in new_pods else (*new_pods, pod)
+        records = NewPods(session).enter(pods)
+        if not isinstance(own := records[pods.index(pod)], PodRecord):
+            yield own.updated() if isinstance(own, BlockedDecision) else own
             return
-        for record in entered:
+        for record in records:
             if isinstance(record, PodRecord):
-                GroupMembers.of(session.cluster).arrive(record)
+                GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
         blocked = [
             d
-            for d in entered
+            for d in records
             if isinstance(d, BlockedDecision) and d.pod.pod.spec.pod_group == own.pod.spec.pod_group
         ]
-        with judging_member(session, own) as decision:
+        with evaluate_member(session, own) as decision:
             # A group that lacks members is kept out of the queue by whatever blocks them.
-            yield blocked[0].with_(pod=own) if blocked and decision.outcome is Outcome.GATED else decision
+            yield blocked[0].updated(pod=own) if blocked and decision.outcome is Outcome.GATED else decision
 
 
 @contextmanager
-def judging_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
+def evaluate_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
     """Yield the decision for an unbound member. Inside the block, the members before it are placed."""
     cluster = session.cluster
     with cluster.fork():
-        GroupMembers.of(cluster).arrive(pod)
-        if gang_of(pod) is not None and group_of(pod) is None and not _is_kept_out(session, pod):
-            with judging_gang_member(session, pod) as found:
-                yield found
+        GroupMembers.for_cluster(cluster).add_queued_pod(pod)
+        if (
+            workload_gang_key(pod) is not None
+            and pod_group_key(pod) is None
+            and not _is_not_queued(session, pod)
+        ):
+            with evaluate_gang_member(session, pod) as gang_decision:
+                yield gang_decision
             return
         decision = _decide_for_group(session, pod)
         if decision is None:
-            yield _without_cycle(session, pod)
+            yield _gated_decision(session, pod)
             return
-        answer = group_answer(decision)  # before the earlier members are placed
+        group_result = summarize_group(decision)  # before the earlier members are placed
         for member in decision.members():
             if member.pod.id == pod.id:
-                yield _in_group(member, decision).with_(group=answer)
+                yield _member_decision(member, decision).updated(group=group_result)
                 return
-            if member.attempt is not None and member.attempt.placed is not None:
-                place(member.attempt.decision)
+            if member.attempt is not None and member.attempt.placed_row is not None:
+                place_pod(member.attempt.decision)
 
 
-def _is_kept_out(session: Session, pod: PodRecord) -> bool:
+def _is_not_queued(session: Session, pod: PodRecord) -> bool:
     """Return whether a member stays out of the scheduling queue."""
     framework = session.scheduler.framework(pod.pod.spec.scheduler_name)
     return framework is None or pod.pod.is_terminating or bool(framework.pre_enqueue(pod, session.cluster))
 
 
-def waiting_members(session: Session, pod: PodRecord) -> list[PodRecord]:
+def pending_members(session: Session, pod: PodRecord) -> list[PodRecord]:
     """Return the pending pods of a pod's gang or top-level group, including the pod."""
-    if (key := group_of(pod)) is None:
-        return gang_members(session, pod)
-    cluster, members = session.cluster, GroupMembers.of(session.cluster)
-    root = ancestry(cluster, key)[-1:]
+    if (key := pod_group_key(pod)) is None:
+        return pending_gang_members(session, pod)
+    cluster, members = session.cluster, GroupMembers.for_cluster(session.cluster)
+    root = group_and_ancestors(cluster, key)[-1:]
     with cluster.fork():
-        members.arrive(pod)
+        members.add_queued_pod(pod)
         return [
             record
             for record in cluster.pods.records
-            if (own := group_of(record)) is not None and (own == key or ancestry(cluster, own)[-1:] == root)
-            if record.id in members.known(own)
+            if (group_key := pod_group_key(record)) is not None
+            and (group_key == key or group_and_ancestors(cluster, group_key)[-1:] == root)
+            if record.id in members.known_pod_ids(group_key)
             and cluster.pods.node[record.id] < 0
             and not record.pod.node_name
         ]
@@ -102,58 +109,67 @@ def waiting_members(session: Session, pod: PodRecord) -> list[PodRecord]:
 
 def _decide_for_group(session: Session, pod: PodRecord) -> GroupDecision | None:
     """Decide for a pod's group, ignoring other pending pods. Return None if the group is not attempted."""
-    if group_of(pod) is None:
+    if pod_group_key(pod) is None:
         return None
     run = QueueRun(session.scheduler, session.cluster)
-    for record in waiting_members(session, pod):
+    for record in pending_members(session, pod):
         if session.scheduler.framework(record.pod.spec.scheduler_name) is not None:
-            run.enter(record)
+            run.add(record)
     entity = run.pop()
-    if not isinstance(entity, Group) or all(member.id != pod.id for member in entity.pods()):
+    if not isinstance(entity, QueuedGroup) or all(member.id != pod.id for member in entity.pods()):
         return None
     decision = run.decide(entity)
     return decision if isinstance(decision, GroupDecision) else None
 
 
-def _in_group(member: MemberDecision, group: GroupDecision) -> Decision:
+def _member_decision(member: MemberDecision, group: GroupDecision) -> Decision:
     """Return a member's decision, adjusted for the outcome of its group."""
     if member.attempt is None:
         outcome = Outcome.ERROR if member.error else Outcome.UNSCHEDULABLE
-        message = member.text if member.error else ""
+        message = member.message if member.error else ""
         return Decision(
-            member.pod, group.cluster, outcome, message, group.framework, event="" if message else member.text
+            member.pod,
+            group.cluster,
+            outcome,
+            message,
+            group.framework,
+            event="" if message else member.message,
         )
-    own = member.attempt.decision
-    if member.selected is not None or (member.own and not member.error):
-        return own
+    decision = member.attempt.decision
+    if member.selected_row is not None or (member.is_own_failure and not member.error):
+        return decision
     if member.error:
-        return own.with_(outcome=Outcome.ERROR, message=member.text, selected=None)
-    return own.with_(outcome=Outcome.UNSCHEDULABLE, event=member.text, selected=None, tied=None, scores=None)
+        return decision.updated(outcome=Outcome.ERROR, message=member.message, selected=None)
+    return decision.updated(
+        outcome=Outcome.UNSCHEDULABLE, event=member.message, selected=None, tied=None, scores=None
+    )
 
 
-def group_answer(decision: GroupDecision) -> GroupAnswer:
+def summarize_group(decision: GroupDecision) -> GroupSummary:
     """Summarize a group's scheduling attempt."""
     root, names, records = decision.root, decision.cluster.nodes.names, decision.cluster.pods.records
-    members = GroupMembers.of(decision.cluster)
+    members = GroupMembers.for_cluster(decision.cluster)
     leaves = list(root.leaves())
     waiting = any(verdict.outcome is GroupOutcome.WAITING for verdict in decision.verdicts)
-    return GroupAnswer(
+    return GroupSummary(
         kind="CompositePodGroup" if root.is_composite else "PodGroup",
         name=root.full_name,
-        exists=root.spec_of is not None,
-        minimum=root.minimum if _enforces_minimum(decision) else None,
+        exists=root.api_object is not None,
+        minimum=root.min_count if _enforces_min_count(decision) else None,
         topology_key=root.topology_key,
-        known=sum(len(members.known(leaf.key)) for leaf in leaves),
-        running=sum(len(members.scheduled(leaf.key)) for leaf in leaves),
-        outcome=decision.verdict.outcome.value,
-        message=decision.verdict.message,
-        placement=decision.verdict.placement,
+        member_count=sum(len(members.known_pod_ids(leaf.key)) for leaf in leaves),
+        running_count=sum(len(members.scheduled_pod_ids(leaf.key)) for leaf in leaves),
+        outcome=decision.root_verdict.outcome.value,
+        message=decision.root_verdict.message,
+        placement=decision.root_verdict.placement,
         placements=tuple(
-            GroupPlacementAnswer(found.placement.name, found.feasible, found.message, found.total)
-            for found in decision.verdict.placements
+            GroupPlacementSummary(
+                placement.placement.name, placement.feasible, placement.message, placement.total
+            )
+            for placement in decision.root_verdict.placements
         ),
         members=tuple(
-            _member_answer(member, verdict.group, names, waiting=waiting)
+            _summarize_member(member, verdict.group, names, waiting=waiting)
             for verdict in decision.verdicts
             for member in verdict.members
         ),
@@ -161,60 +177,60 @@ def group_answer(decision: GroupDecision) -> GroupAnswer:
     )
 
 
-def _enforces_minimum(decision: GroupDecision) -> bool:
+def _enforces_min_count(decision: GroupDecision) -> bool:
     """Return whether minCount is enforced. A profile can disable the GangScheduling plugin."""
-    return decision.framework is None or decision.framework.has(GangScheduling.spec.name)
+    return decision.framework is None or decision.framework.has_plugin(GangScheduling.spec.name)
 
 
-def _member_answer(
-    member: MemberDecision, group: Group, names: Sequence[str], *, waiting: bool
-) -> MemberAnswer:
+def _summarize_member(
+    member: MemberDecision, group: QueuedGroup, names: Sequence[str], *, waiting: bool
+) -> MemberSummary:
     attempt = member.attempt
-    row = member.selected
+    row = member.selected_row
     if row is None and attempt is not None:
-        row = attempt.placed
+        row = attempt.placed_row
     node = None if row is None else names[row]
-    return MemberAnswer(
+    return MemberSummary(
         pod=member.pod.full_name,
         group=group.full_name,
         node=member.nomination or node if waiting else node,
-        bound=member.selected is not None,
+        bound=member.selected_row is not None,
         tried=attempt is not None,
-        text="" if member.selected is not None else member.text,
+        text="" if member.selected_row is not None else member.message,
     )
 
 
-def _without_cycle(session: Session, pod: PodRecord) -> Decision:
+def _gated_decision(session: Session, pod: PodRecord) -> Decision:
     """Return the decision for a member whose group is not attempted because it or another member is gated."""
-    alone = session.scheduler.decide(pod, session.cluster)
-    key = group_of(pod)
-    if key is None or alone.outcome in (Outcome.NO_PROFILE, Outcome.TERMINATING):
-        return alone
-    if alone.outcome is not Outcome.GATED:
-        alone = Decision(pod, session.cluster, Outcome.GATED, OTHERS_GATED, alone.framework)
-    return replace(alone, group=_gated_answer(session.cluster, key, alone.message))
+    decision = session.scheduler.decide(pod, session.cluster)
+    key = pod_group_key(pod)
+    if key is None or decision.outcome in (Outcome.NO_PROFILE, Outcome.TERMINATING):
+        return decision
+    if decision.outcome is not Outcome.GATED:
+        decision = Decision(pod, session.cluster, Outcome.GATED, GROUP_GATED_MESSAGE, decision.framework)
+    return replace(decision, group=_summarize_gated_group(session.cluster, key, decision.message))
 
 
-def _gated_answer(cluster: ClusterState, key: GroupKey, text: str) -> GroupAnswer:
+def _summarize_gated_group(cluster: ClusterState, key: GroupKey, text: str) -> GroupSummary:
     """Summarize a gated group: its topmost existing ancestor, or the group itself if it is missing."""
-    members = GroupMembers.of(cluster)
-    above = ancestry(cluster, key)
-    root = above[-1] if above else None
-    leaves = list(leaves_below(cluster, root)) if root is not None else []
+    members = GroupMembers.for_cluster(cluster)
+    ancestors = group_and_ancestors(cluster, key)
+    root = ancestors[-1] if ancestors else None
+    leaves = list(leaf_groups(cluster, root)) if root is not None else []
     keys = [(leaf.namespace, leaf.name) for leaf in leaves] or [key]
     composite = isinstance(root, CompositePodGroup)
-    return GroupAnswer(
+    return GroupSummary(
         kind="CompositePodGroup" if composite else "PodGroup",
         name="/".join(key) if root is None else root.full_name,
         exists=root is not None,
-        minimum=None if root is None else _minimum(root),
+        minimum=None if root is None else _min_count(root),
         topology_key=None if root is None else root.spec.topology_key,
-        known=sum(len(members.known(one)) for one in keys),
-        running=sum(len(members.scheduled(one)) for one in keys),
+        member_count=sum(len(members.known_pod_ids(leaf_key)) for leaf_key in keys),
+        running_count=sum(len(members.scheduled_pod_ids(leaf_key)) for leaf_key in keys),
         outcome=GroupOutcome.GATED.value,
         message=text,
     )
 
 
-def _minimum(group: AnyGroup) -> int | None:
+def _min_count(group: AnyGroup) -> int | None:
     return group.spec.min_count if isinstance(group, PodGroup) else group.spec.min_group_count

@@ -6,20 +6,20 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.cluster.group_members import GroupMembers
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.pod_creation import PodCreation, uses_quota
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.task import Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import TrackedPod
 
 if TYPE_CHECKING:
-    from kschedctl.run.run import Run
+    from kschedctl.run.event_loop import SchedulerRun
 
 _Change = tuple[TopLevel | None, TopLevel | None]
 
@@ -28,45 +28,51 @@ class Informer:
     """Applies the watch events of a world to a session, in batches.
 
     Attributes:
-        creation: Creates the requested pods.
+        pod_creation: Creates the requested pods.
         run: The scheduling queue to notify, once it exists.
         bind: Records a binding. A scheduler loop may wrap it.
         reconcilers: Let each controller see the writes that a scheduler loop makes.
-        resizing: The running pods whose deferred resizes take part in the simulation.
+        resizing_pods: The running pods whose deferred resizes take part in the simulation.
         terminated: Pods that the scheduler loop has removed from the cache, and whose deletion is not yet delivered.
     """
 
-    def __init__(self, world: World, session: Session) -> None:
-        self.world, self.session = world, session
-        self.creation = PodCreation(world, session, self._start)
-        self.run: Run | None = None
+    def __init__(self, api_state: ApiState, session: Session) -> None:
+        self.api_state, self.session = api_state, session
+        self.pod_creation = PodCreation(api_state, session, self._start_on_node)
+        self.run: SchedulerRun | None = None
         self.terminated: set[Key] = set()
-        self.resizing: Sequence[Pod] = ()
-        self.bind: Callable[[Task, PodRecord, str], None] = world.bind
-        self.reconcilers: Sequence[Callable[[World], None]] = ()
+        self.resizing_pods: Sequence[Pod] = ()
+        self.bind: Callable[[TrackedPod, PodRecord, str], None] = api_state.bind
+        self.reconcilers: Sequence[Callable[[ApiState], None]] = ()
 
     def sync(self) -> None:
         """Deliver all writes, and create the pods that can be created."""
-        world, watch = self.world, self.world.watch
+        api_state, watch = self.api_state, self.api_state.watch
         while watch.objects or watch.pods or watch.created or watch.bound:
             if any(kind is not Node for kind, _ in watch.objects):
-                world.commit_claims()
-            changes = [(old, world.find(kind, key[1], key[0])) for (kind, key), old in watch.objects.items()]
+                api_state.commit_claims()
+            changes = [
+                (old, api_state.find(kind, key[1], key[0])) for (kind, key), old in watch.objects.items()
+            ]
             changes = [(old, new) for old, new in changes if old is not new]
             pods, created, bound = watch.pods, watch.created, watch.bound
             watch.objects, watch.pods, watch.created, watch.bound = {}, [], [], []
-            retried = [replica for task in bound for replica in self.creation.next_replica(task.pod)]
+            retried = [
+                replica
+                for tracked_pod in bound
+                for replica in self.pod_creation.next_replica(tracked_pod.pod)
+            ]
             self._put_nodes([default_node(new) for _, new in changes if isinstance(new, Node)])
             for old, new, pending in pods:
                 self._write_pod(old, new, pending)
-                retried += self.creation.on_write(old, new, pending)
+                retried += self.pod_creation.on_write(old, new, pending)
             self._remove_nodes({old.name for old, new in changes if isinstance(old, Node) and new is None})
             self._write_objects([(old, new) for old, new in changes if not isinstance(old or new, Node)])
             if self.run is not None and changes:
-                self.run.observe(changes)
-            self.creation.create(created, retried)
+                self.run.requeue_for_changes(changes)
+            self.pod_creation.create(created, retried)
 
-    def record_of(self, pod: Pod) -> PodRecord | None:
+    def find_record(self, pod: Pod) -> PodRecord | None:
         """Return a bound pod from the scheduler's cache, or None if it or its node is not in the cache."""
         cluster, name = self.session.cluster, pod.metadata.name
         row, records = cluster.nodes.row_of.get(pod.spec.node_name), cluster.pods.records
@@ -75,9 +81,9 @@ class Informer:
                 return records[index]
         return None
 
-    def open_resizes(self) -> Iterator[PodRecord]:
-        """Yield the pods among `resizing` that are still running and whose resize has not been found to fit."""
-        for record in map(self.record_of, self.resizing):
+    def deferred_resizes(self) -> Iterator[PodRecord]:
+        """Yield the pods among `resizing_pods` that are still running and whose resize has not been found to fit."""
+        for record in map(self.find_record, self.resizing_pods):
             if record is not None and record.pod.awaits_resize_evaluation and not record.pod.is_terminating:
                 yield record
 
@@ -86,10 +92,10 @@ class Informer:
             self.terminated.remove(pod_key(old))
             return
         cluster = self.session.cluster
-        record = pending or (None if old is None else self.record_of(old))
+        record = pending or (None if old is None else self.find_record(old))
         if record is not None and (self.run is None or not self.run.remove(record)):
             if record.pod.spec.pod_group:
-                GroupMembers.of(cluster).leave(record)
+                GroupMembers.for_cluster(cluster).remove_pod(record)
             if pending is not None:
                 cluster.drop_nomination(record.id)
             if cluster.pods.node[record.id] >= 0:
@@ -99,14 +105,16 @@ class Informer:
         record = cluster.add_pending(self.session.admission.admit_existing(new))
         if cluster.row_of(new.spec.node_name) is not None:
             self._assume(record)
-        elif (task := self.world.task_of.get(pod_key(new))) is not None and not new.spec.node_name:
-            task.record = record
-            GroupMembers.of(cluster).arrive(record)
-            self.creation.schedulable.append(task)
+        elif (
+            tracked_pod := self.api_state.tracked_by_key.get(pod_key(new))
+        ) is not None and not new.spec.node_name:
+            tracked_pod.record = record
+            GroupMembers.for_cluster(cluster).add_queued_pod(record)
+            self.pod_creation.schedulable.append(tracked_pod)
 
-    def _start(self, task: Task, record: PodRecord) -> None:
+    def _start_on_node(self, tracked_pod: TrackedPod, record: PodRecord) -> None:
         self._assume(record)
-        self.bind(task, record, record.pod.node_name)
+        self.bind(tracked_pod, record, record.pod.node_name)
 
     def _assume(self, record: PodRecord) -> None:
         if self.run is not None:
@@ -123,7 +131,7 @@ class Informer:
 
     def _remove_nodes(self, names: set[str]) -> None:
         cluster = self.session.cluster
-        if names and self.world.journal is not None:
+        if names and self.api_state.journal is not None:
             # Masking the rows keeps the per-node caches valid for the next fork.
             cluster.lose_nodes(sorted(cluster.nodes.row_of[name] for name in names))
         elif names:
@@ -132,15 +140,19 @@ class Informer:
     def _write_objects(self, changes: Sequence[_Change]) -> None:
         if changes:
             admit = self.session.admission.admit_object
-            put = [admit(new) for _, new in changes if new is not None]
+            upserted = [admit(new) for _, new in changes if new is not None]
             deleted = [old for old, new in changes if old is not None and new is None]
-            quotas, world = self.session.quotas, self.world
+            quotas, api_state = self.session.quotas, self.api_state
             untracked = {
-                q.namespace for q in put if isinstance(q, ResourceQuota) and not quotas.of(q.namespace)
+                q.namespace
+                for q in upserted
+                if isinstance(q, ResourceQuota) and not quotas.quotas_in(q.namespace)
             }
-            self.session.set_objects(self.session.cluster.objects.updated(put, deleted))
+            self.session.set_objects(self.session.cluster.objects.updated(upserted, deleted))
             for namespace in untracked:
                 pods = (
-                    p for p in world.pods_in(namespace) if uses_quota(p) and pod_key(p) not in world.requested
+                    p
+                    for p in api_state.pods_in(namespace)
+                    if uses_quota(p) and pod_key(p) not in api_state.uncreated_pods
                 )
                 quotas.recount(namespace, map(self.session.admission.admit_existing, pods))

@@ -9,12 +9,12 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import CauseCode
 from kschedctl.framework.configuration import SchedulerConfiguration, load_configuration
 from kschedctl.framework.plugin import AnyPlugin, PluginContext
+from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource
@@ -25,12 +25,12 @@ from kschedctl.plugins.node_resources_fit import NodeResourcesFit
 
 _FILTERS: Final[tuple[type[AnyPlugin], ...]] = (NodeResourcesFit, NodeAffinity, NodePorts)
 """The scheduler filters that the kubelet also runs, in the kubelet's order and with default arguments."""
-_SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
-_GIVES_UP: Final = frozenset({"Job", "Node"})
+_INSUFFICIENT_CODES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
+_NON_RETRYING_OWNERS: Final = frozenset({"Job", "Node"})
 """Owners that do not recreate a failed pod indefinitely. A Job stops at its backoffLimit."""
 
 
-class KubeletRefusal(Struct, frozen=True):
+class KubeletRejection(Struct, frozen=True):
     """Why the kubelet rejects a pod, which then fails.
 
     Attributes:
@@ -45,10 +45,10 @@ class KubeletRefusal(Struct, frozen=True):
         return f"{self.reason}: {self.text}"
 
 
-def is_retried(pod: Pod) -> bool:
+def is_retried_after_rejection(pod: Pod) -> bool:
     """Return whether the pod's controller recreates it after every rejection."""
     owner = pod.metadata.controller
-    return owner is not None and owner.kind not in _GIVES_UP
+    return owner is not None and owner.kind not in _NON_RETRYING_OWNERS
 
 
 class Kubelet:
@@ -67,21 +67,24 @@ class Kubelet:
     def _filters(self) -> list[AnyPlugin]:
         version, gates = self._configuration.version, self._configuration.gates
         (defaults,) = load_configuration(None, version, gates, self._configuration.registry).profiles
-        return [made(PluginContext(version.facts, gates, defaults.args(made.spec.name))) for made in _FILTERS]
+        return [
+            plugin_type(PluginContext(version.facts, gates, defaults.args(plugin_type.spec.name)))
+            for plugin_type in _FILTERS
+        ]
 
-    def refusal(self, pod: PodRecord, cluster: ClusterState) -> KubeletRefusal | None:
+    def rejection(self, pod: PodRecord, cluster: ClusterState) -> KubeletRejection | None:
         """Return why the kubelet rejects a pod, or None. The pod must not be counted on its node yet."""
         row = cluster.row_of(pod.pod.node_name)
         if row is None:
-            return KubeletRefusal("NodeNotFound", f"node {pod.pod.node_name} is not in the cluster")
-        return next(self._refusals(pod, cluster, row), None)
+            return KubeletRejection("NodeNotFound", f"node {pod.pod.node_name} is not in the cluster")
+        return next(self._rejections(pod, cluster, row), None)
 
-    def _refusals(self, pod: PodRecord, cluster: ClusterState, row: int) -> Iterator[KubeletRefusal]:
+    def _rejections(self, pod: PodRecord, cluster: ClusterState, row: int) -> Iterator[KubeletRejection]:
         rows, node = Rows(cluster, np.array([row])), cluster.nodes.objects[row]
         for plugin in self._filters:
             result = plugin.pre_filter(pod, cluster)
             if result.status is not None:
-                yield KubeletRefusal(plugin.name, result.status.message)
+                yield KubeletRejection(plugin.name, result.status.message)
                 continue
             verdicts = None if result.skip else plugin.filter(result.state, rows)
             if verdicts is None or verdicts.codes is None:
@@ -89,18 +92,18 @@ class Kubelet:
             details = {d.reason: d for d in reversed(plugin.details(result.state, rows, 0))}
             for reason in verdicts.reasons_of(0):
                 detail = details.get(reason)
-                if detail is None or detail.cause.code not in _SHORTAGES:
-                    yield KubeletRefusal(plugin.name, reason if detail is None else detail.text)
-                elif not _is_ignored(detail.cause.key, node):
-                    yield KubeletRefusal(f"OutOf{detail.cause.key}", detail.text)
+                if detail is None or detail.cause.code not in _INSUFFICIENT_CODES:
+                    yield KubeletRejection(plugin.name, reason if detail is None else detail.text)
+                elif not _is_missing_extended_resource(detail.cause.key, node):
+                    yield KubeletRejection(f"OutOf{detail.cause.key}", detail.text)
         comparison = self._configuration.gates.enabled("TaintTolerationComparisonOperators")
         for taint in node.spec.taints:
             if taint.effect == "NoExecute" and not is_tolerated(
-                pod.pod.spec.tolerations, taint, comparison=comparison
+                pod.pod.spec.tolerations, taint, allow_comparison=comparison
             ):
-                yield KubeletRefusal("TaintToleration", f"taint {taint} is not tolerated")
+                yield KubeletRejection("TaintToleration", f"taint {taint} is not tolerated")
 
 
-def _is_ignored(resource: str, node: Node) -> bool:
+def _is_missing_extended_resource(resource: str, node: Node) -> bool:
     """Return whether a resource is an extended resource that the node lacks. The kubelet ignores those."""
     return is_extended_resource(resource) and resource not in node.status.allocatable

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cached_property
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.run.entries import as_written
+from kschedctl.run.timed_changes import to_api_pod
 from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.simulation.task import BlockedDecision, Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import BlockedDecision, TrackedPod
 
 
 class NewPods:
@@ -28,11 +28,11 @@ class NewPods:
 
     def __init__(self, session: Session) -> None:
         self._session, self._controllers = session, hook_controllers()
-        self._tasks: dict[tuple[str, str], Task] = {}
+        self._tasks: dict[tuple[str, str], TrackedPod] = {}
 
     @cached_property
-    def _world(self) -> World:
-        world = World.of_cache(self._session.cluster)
+    def _world(self) -> ApiState:
+        world = ApiState.of_cache(self._session.cluster)
         world.session = self._session
         return world
 
@@ -47,9 +47,9 @@ class NewPods:
         """Return whether a hook applies to a pod. Shortcuts that treat its copies alike must then fall back."""
         return any(controller.selects(pod.metadata) for controller in self._controllers)
 
-    def enter(self, pods: Sequence[Pod]) -> list[PodRecord | Invalid | BlockedDecision]:
+    def enter(self, pods: Sequence[Pod]) -> list[PodRecord | AdmissionRejection | BlockedDecision]:
         """Admit pods that are created together, and add them to the pod table, unbound."""
-        entered = [self._session.enter(pod) for pod in pods]
+        entered = [self._session.add_candidate(pod) for pod in pods]
         results = iter(self.admit([record for record in entered if isinstance(record, PodRecord)]))
         return [next(results) if isinstance(record, PodRecord) else record for record in entered]
 
@@ -60,7 +60,7 @@ class NewPods:
             return results
         waiting = [index for index, record in enumerate(records) if self.selects(record.pod)]
         for index in waiting:
-            task = self._world.track(as_written(records[index].pod))
+            task = self._world.track(to_api_pod(records[index].pod))
             self._tasks[task.key] = task
         while waiting:
             for index in waiting:
@@ -86,6 +86,6 @@ class NewPods:
             outcome = Outcome.GATED if result.stage is Stage.HOLD else Outcome.NOT_CREATED
             return BlockedDecision(record, cluster, outcome, result.message, reason=result)
         task.unblock()
-        del self._world.requested[task.key]
+        del self._world.uncreated_pods[task.key]
         task.record = record if result is record.pod else cluster.add_pod(result)
         return task.record

@@ -20,19 +20,23 @@ def with_cordon(node: Node, cordoned: bool) -> Node:
 
 def with_taint(node: Node, taint: Taint) -> Node:
     """Add a taint, replacing any with the same key and effect."""
-    rest = tuple(t for t in node.spec.taints if (t.key, t.effect) != (taint.key, taint.effect))
-    return replace(node, spec=replace(node.spec, taints=(*rest, taint)))
+    other_taints = tuple(t for t in node.spec.taints if (t.key, t.effect) != (taint.key, taint.effect))
+    return replace(node, spec=replace(node.spec, taints=(*other_taints, taint)))
 
 
 def without_taint(node: Node, taint: Taint) -> Node:
     """Remove the taint with this key and effect. An empty effect matches any effect."""
-    rest = tuple(t for t in node.spec.taints if t.key != taint.key or taint.effect not in ("", t.effect))
-    return replace(node, spec=replace(node.spec, taints=rest))
+    other_taints = tuple(
+        t for t in node.spec.taints if t.key != taint.key or taint.effect not in ("", t.effect)
+    )
+    return replace(node, spec=replace(node.spec, taints=other_taints))
 
 
 def with_label(node: Node, key: str, value: str | None) -> Node:
     """Set a label, or remove it if the value is None."""
-    labels = {own: held for own, held in node.metadata.labels.items() if own != key}
+    labels = {
+        label_key: label_value for label_key, label_value in node.metadata.labels.items() if label_key != key
+    }
     if value is not None:
         labels[key] = value
     return replace(node, metadata=replace(node.metadata, labels=labels))

@@ -7,13 +7,13 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.errors import EndlessError
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.run.entries import as_written
+from kschedctl.run.timed_changes import to_api_pod
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.simulation.world import World
 
 _MAX_ROUNDS = 10_000
 
@@ -25,20 +25,20 @@ class PodHook(Protocol):
     def selects(cls, metadata: ObjectMeta) -> bool:
         """Return whether `admit_pod` applies."""
 
-    def admit_pod(self, pod: Pod, world: World) -> Pod | BlockReason:
+    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
         """Return the pod to create, or why it is refused or held."""
 
-    def reconcile(self, world: World) -> None:
+    def reconcile(self, api_state: ApiState) -> None:
         """React to changed objects."""
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Return whether the controller changed anything."""
 
 
 class PodHooks:
     """The hooks of one simulation, in the order in which they act."""
 
-    def __init__(self, world: World, hooks: Iterable[PodHook] = ()) -> None:
+    def __init__(self, world: ApiState, hooks: Iterable[PodHook] = ()) -> None:
         self._world, self._hooks = world, list(hooks)
 
     def selects(self, pod: AdmittedPod) -> bool:
@@ -49,7 +49,7 @@ class PodHooks:
         """Return the pod with the hooks' changes, or the first refusal or hold. Its text names the blocker."""
         session = self._world.session
         assert session is not None
-        original = current = as_written(pod)
+        original = current = to_api_pod(pod)
         for hook in self._hooks:
             result = hook.admit_pod(current, self._world) if hook.selects(current.metadata) else current
             if isinstance(result, BlockReason):

@@ -5,15 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.quota import QuotaShortage, counts, demanded, shortage, use_of_all
-from kschedctl.cluster.object_ledger import ObjectLedger
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.quota import (
+    QuotaShortage,
+    first_exceeded_entry,
+    matches_scopes,
+    missing_required_resources,
+    total_usage,
+)
+from kschedctl.cluster.object_admission import NewObjectAdmitter
+from kschedctl.cluster.object_store import ObjectStore
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.store import ObjectStore
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.quantity import ZERO, Quantity, parse
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
 
@@ -33,7 +39,7 @@ class QuotaLedger:
     def __init__(
         self, cluster: ClusterState, loaded: Sequence[PodRecord], objects: ObjectStore | None = None
     ) -> None:
-        self.objects = ObjectLedger(cluster, objects or cluster.objects)
+        self.objects = NewObjectAdmitter(cluster, objects or cluster.objects)
         self._cluster, self._loaded = cluster, loaded
         self._objects: object = None
         self._quotas: dict[str, list[ResourceQuota]] = {}
@@ -41,7 +47,7 @@ class QuotaLedger:
         self._totals: dict[str, tuple[ResourceQuota, list[_Usage]]] = {}
         """For each quota, the usage after each of the first changes in its namespace."""
 
-    def of(self, namespace: str) -> Sequence[ResourceQuota]:
+    def quotas_in(self, namespace: str) -> Sequence[ResourceQuota]:
         """Return the quotas of a namespace."""
         if self._objects is not self._cluster.objects:
             self._objects, self._quotas = self._cluster.objects, {}
@@ -49,11 +55,11 @@ class QuotaLedger:
                 self._quotas.setdefault(quota.namespace, []).append(quota)
         return self._quotas.get(namespace, ())
 
-    def charge(self, pod: AdmittedPod, times: int = 1) -> None:
+    def charge(self, pod: AdmittedPod, count: int = 1) -> None:
         """Count a new pod, or with a negative number stop counting a deleted one."""
-        if self.of(pod.namespace):
-            self._changes.setdefault(pod.namespace, []).append((pod, times))
-            self._cluster.journal.record(lambda: self._undo(pod.namespace), seen=False)
+        if self.quotas_in(pod.namespace):
+            self._changes.setdefault(pod.namespace, []).append((pod, count))
+            self._cluster.journal.record(lambda: self._undo(pod.namespace), visible_to_plugins=False)
 
     def recount(self, namespace: str, pods: Iterable[AdmittedPod]) -> None:
         """Count exactly these pods. Usage is not tracked while a namespace has no quota."""
@@ -61,27 +67,32 @@ class QuotaLedger:
             *((pod, 1) for pod in self._loaded_pods.get(namespace, ())),
             *self._changes.get(namespace, ()),
         ]
-        for pod, times in (*counted, *((pod, -1) for pod in pods)):
-            self.charge(pod, -times)
+        for pod, count in (*counted, *((pod, -1) for pod in pods)):
+            self.charge(pod, -count)
 
     def _undo(self, namespace: str) -> None:
         changes = self._changes[namespace]
         changes.pop()
-        for quota in self.of(namespace):
+        for quota in self.quotas_in(namespace):
             if quota.full_name in self._totals:
                 del self._totals[quota.full_name][1][len(changes) + 1 :]
 
     def used(self, quota: ResourceQuota) -> _Usage:
         """Return the current usage. `status.used` also covers pods that are missing from the input."""
-        known, totals = self._totals.get(quota.full_name, (None, []))
-        if known is not quota:
-            seen = use_of_all(quota, self._loaded_pods.get(quota.namespace, ()))
-            totals = [{name: max(seen[name], parse(quota.status.used.get(name, "0"))) for name in seen}]
+        cached_quota, totals = self._totals.get(quota.full_name, (None, []))
+        if cached_quota is not quota:
+            loaded_usage = total_usage(quota, self._loaded_pods.get(quota.namespace, ()))
+            totals = [
+                {
+                    name: max(loaded_usage[name], parse_quantity(quota.status.used.get(name, "0")))
+                    for name in loaded_usage
+                }
+            ]
             self._totals[quota.full_name] = quota, totals
-        for pod, times in self._changes.get(quota.namespace, [])[len(totals) - 1 :]:
-            use = use_of_all(quota, [pod] * abs(times))
+        for pod, count in self._changes.get(quota.namespace, [])[len(totals) - 1 :]:
+            usage = total_usage(quota, [pod] * abs(count))
             totals.append(
-                {n: used + use[n] if times > 0 else used - use[n] for n, used in totals[-1].items()}
+                {n: used + usage[n] if count > 0 else used - usage[n] for n, used in totals[-1].items()}
             )
         return totals[-1]
 
@@ -92,40 +103,42 @@ class QuotaLedger:
 
     def block_reason(self, pod: AdmittedPod) -> BlockReason | None:
         """Return the quota that rejects a pod, or None if it is accepted."""
-        for quota in self.of(pod.namespace):
-            if not counts(quota, pod):
+        for quota in self.quotas_in(pod.namespace):
+            if not matches_scopes(quota, pod):
                 continue
-            for resource, container in demanded(quota, pod.spec):
+            for resource, container in missing_required_resources(quota, pod.spec):
                 text = f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
                 return _over_quota(quota.namespace, quota.name, text)
-            if (short := shortage(quota, self.used(quota), use_of_all(quota, [pod]))) is not None:
-                limit, used, requested = short.texts
+            if (
+                short := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))
+            ) is not None:
+                limit, used, requested = short.formatted_amounts
                 amounts = f"{short.name}: {used} of {limit} used, {requested} requested"
                 return _over_quota(
                     quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts})"
                 )
         return None
 
-    def exceeded(self, pods: Sequence[tuple[AdmittedPod, int]]) -> list[ExceededLimit]:
+    def exceeded_limits(self, pods: Sequence[tuple[AdmittedPod, int]]) -> list[ExceededLimit]:
         """Return every limit that creating each pod the given number of times would exceed."""
         limits = []
         for namespace in sorted({pod.namespace for pod, _ in pods}):
-            for quota in self.of(namespace):
-                uses = [
-                    (use_of_all(quota, [pod]), count) for pod, count in pods if pod.namespace == namespace
+            for quota in self.quotas_in(namespace):
+                usages = [
+                    (total_usage(quota, [pod]), count) for pod, count in pods if pod.namespace == namespace
                 ]
                 for name, used in self.used(quota).items():
-                    hard, wanted = (
-                        parse(quota.spec.hard[name]),
-                        sum((_times(u[name], n) for u, n in uses), ZERO),
+                    hard, requested = (
+                        parse_quantity(quota.spec.hard[name]),
+                        sum((_multiply(u[name], n) for u, n in usages), ZERO),
                     )
-                    if wanted != ZERO and used + wanted > hard:
-                        limits.append((quota, QuotaShortage(name, hard, used, wanted)))
+                    if requested != ZERO and used + requested > hard:
+                        limits.append((quota, QuotaShortage(name, hard, used, requested)))
         return limits
 
     def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> BlockReason | None:
         """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
-        if (rejection := self.objects.admit(pod, self.of(pod.namespace), context)) is None:
+        if (rejection := self.objects.admit(pod, self.quotas_in(pod.namespace), context)) is None:
             return None
         if rejection.by_quota:
             return _over_quota(pod.namespace, rejection.name, rejection.text)
@@ -137,11 +150,13 @@ class QuotaLedger:
         if any(map(self.block_reason, pods)):
             return 0
         for namespace in {pod.namespace for pod in pods}:
-            for quota in self.of(namespace):
+            for quota in self.quotas_in(namespace):
                 used = self.used(quota)
-                for name, use in use_of_all(quota, (p for p in pods if p.namespace == namespace)).items():
-                    if use > ZERO:
-                        limit = min(limit, (parse(quota.spec.hard[name]) - used[name]).nano // use.nano)
+                for name, usage in total_usage(quota, (p for p in pods if p.namespace == namespace)).items():
+                    if usage > ZERO:
+                        limit = min(
+                            limit, (parse_quantity(quota.spec.hard[name]) - used[name]).nano // usage.nano
+                        )
         return limit
 
     @cached_property
@@ -156,8 +171,8 @@ def _over_quota(namespace: str, name: str, text: str) -> BlockReason:
     return BlockReason(Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, name), text)
 
 
-def _times(quantity: Quantity, count: int) -> Quantity:
+def _multiply(quantity: Quantity, count: int) -> Quantity:
     """Multiply by doubling, because addition keeps the quantity's decimal or binary units."""
     if count < 2:
         return quantity if count else ZERO
-    return _times(quantity + quantity, count // 2) + _times(quantity, count % 2)
+    return _multiply(quantity + quantity, count // 2) + _multiply(quantity, count % 2)

@@ -9,21 +9,26 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.task import Deletion
-from kschedctl.workloads.controllers import is_static
-from kschedctl.workloads.daemon_set import daemon_spec, is_eligible, pinned, pinned_node
-from kschedctl.workloads.replicated import HASH_LABEL, is_same_template
-from kschedctl.workloads.stateful_set import REVISION_LABEL, expand_stateful_set, ordinal_of, ordinals_of
-from kschedctl.workloads.stateful_set_update import partition_of, replaces_on_delete
-from kschedctl.workloads.succession import is_replaced_once_gone, named_node
-from kschedctl.workloads.template import pod_from
+from kschedctl.simulation.tracked_pod import Deletion
+from kschedctl.workloads.controllers import is_static_pod
+from kschedctl.workloads.daemon_set import daemon_pod_spec, pin_to_node, pinned_node, should_run_on
+from kschedctl.workloads.pod_template import pod_from_template
+from kschedctl.workloads.replacement_pods import is_replaced_after_termination, template_node_name
+from kschedctl.workloads.replica_sets import HASH_LABEL, is_same_template
+from kschedctl.workloads.stateful_set import (
+    REVISION_LABEL,
+    desired_ordinals,
+    expand_stateful_set,
+    pod_ordinal,
+)
+from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
 
 _RUNNING = PodStatus(phase="Running")
 _EDITED_IN_PLACE: Final[Mapping[str, type[StatefulSet | ReplicaSet | ReplicationController]]] = (
@@ -32,69 +37,80 @@ _EDITED_IN_PLACE: Final[Mapping[str, type[StatefulSet | ReplicaSet | Replication
 """Controllers whose pods may keep running after the template has changed."""
 
 
-def replacement_for(store: Store, deletion: Deletion, *, gone: bool) -> Pod | None:
+def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Pod | None:
     """Return the replacement that is due now that a pod has started terminating, or is gone.
 
     A ReplicaSet replaces a pod as soon as it starts terminating. A StatefulSet, a DaemonSet and a Job with
     `podReplacementPolicy: Failed` wait until it is gone.
     """
     pod, owner = deletion.pod, deletion.pod.metadata.controller
-    if owner is None or deletion.replacement is not None or is_static(pod):
+    if owner is None or deletion.replacement is not None or is_static_pod(pod):
         return None
     if owner.kind == "DaemonSet":
-        return _daemon_pod(store, pod, owner.name) if gone else None
-    if not gone if is_replaced_once_gone(pod, store.find) else pod.is_terminating:
+        return _replacement_daemon_pod(store, pod, owner.name) if is_deleted else None
+    if not is_deleted if is_replaced_after_termination(pod, store.find) else pod.is_terminating:
         return None
     name = pod.name
-    if not gone:
-        base = name if deletion.task is None else deletion.task.pod.name
-        first = 1 if name == base else int(name.rpartition("-")[2]) + 1
-        name = next(f"{base}-{n}" for n in count(first) if store.pod((pod.namespace, f"{base}-{n}")) is None)
-    return successor(pod, name, named_node(pod, store.find))
+    if not is_deleted:
+        base = name if deletion.tracked_pod is None else deletion.tracked_pod.pod.name
+        first_suffix = 1 if name == base else int(name.rpartition("-")[2]) + 1
+        name = next(
+            f"{base}-{n}" for n in count(first_suffix) if store.pod((pod.namespace, f"{base}-{n}")) is None
+        )
+    return replacement_pod(pod, name, template_node_name(pod, store.find))
 
 
-def from_current_template(store: Store, loaded: Store, copy: Pod) -> Pod | None:
+def rebuild_from_template(store: Store, loaded: Store, replacement: Pod) -> Pod | None:
     """Rebuild a replacement from its controller's template if the old pod predates that template.
 
     Otherwise return None: a copy of the old pod is more accurate, because it includes what webhooks added.
     """
-    reference, labels = copy.metadata.controller, copy.metadata.labels
+    reference, labels = replacement.metadata.controller, replacement.metadata.labels
     if reference is None or HASH_LABEL in labels or (kind := _EDITED_IN_PLACE.get(reference.kind)) is None:
         return None
-    owner, before = (source.find(kind, reference.name, copy.namespace) for source in (store, loaded))
+    owner, loaded_owner = (
+        source.find(kind, reference.name, replacement.namespace) for source in (store, loaded)
+    )
     if owner is None:
         return None
     template = owner.spec.template
     edited = (
-        before is not None and before is not owner and not is_same_template(before.spec.template, template)
+        loaded_owner is not None
+        and loaded_owner is not owner
+        and not is_same_template(loaded_owner.spec.template, template)
     )
     if not isinstance(owner, StatefulSet):
-        return pod_from(template, owner, copy.name) if edited or _requests_more(template.spec, copy) else None
-    if ordinal_of(copy.name) not in ordinals_of(owner)[partition_of(owner) :]:
+        return (
+            pod_from_template(template, owner, replacement.name)
+            if edited or _requests_more(template.spec, replacement)
+            else None
+        )
+    if pod_ordinal(replacement.name) not in desired_ordinals(owner)[update_partition(owner) :]:
         return None
-    latest = before.status.update_revision if isinstance(before, StatefulSet) else ""
-    if latest and REVISION_LABEL in labels:
-        outdated = labels[REVISION_LABEL] != latest
+    update_revision = loaded_owner.status.update_revision if isinstance(loaded_owner, StatefulSet) else ""
+    if update_revision and REVISION_LABEL in labels:
+        outdated = labels[REVISION_LABEL] != update_revision
     else:
-        outdated = replaces_on_delete(owner) and _requests_more(template.spec, copy)
-    return expand_stateful_set(owner, [ordinal_of(copy.name)]).pods[0] if edited or outdated else None
+        outdated = uses_on_delete_strategy(owner) and _requests_more(template.spec, replacement)
+    return expand_stateful_set(owner, [pod_ordinal(replacement.name)]).pods[0] if edited or outdated else None
 
 
 def _requests_more(template: PodSpec, pod: Pod) -> bool:
-    own = pod_requests(pod.spec)
+    current_requests = pod_requests(pod.spec)
     return any(
-        name not in own or amount.nano > own[name].nano for name, amount in pod_requests(template).items()
+        name not in current_requests or amount.nano > current_requests[name].nano
+        for name, amount in pod_requests(template).items()
     )
 
 
-def _daemon_pod(store: Store, pod: Pod, owner: str) -> Pod | None:
+def _replacement_daemon_pod(store: Store, pod: Pod, owner: str) -> Pod | None:
     node, daemon_set = store.find(Node, pinned_node(pod)), store.find(DaemonSet, owner, pod.namespace)
-    if node is None or (daemon_set is not None and not is_eligible(daemon_spec(daemon_set), node)):
+    if node is None or (daemon_set is not None and not should_run_on(daemon_pod_spec(daemon_set), node)):
         return None
-    return successor(replace(pod, spec=pinned(pod.spec, node.name)))
+    return replacement_pod(replace(pod, spec=pin_to_node(pod.spec, node.name)))
 
 
-def successor(pod: Pod, name: str | None = None, node: str = "") -> Pod:
+def replacement_pod(pod: Pod, name: str | None = None, node: str = "") -> Pod:
     """Return a new pod with the same template and owner, optionally with another name or a `spec.nodeName`."""
     old = pod.metadata
     metadata = ObjectMeta(

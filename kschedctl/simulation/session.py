@@ -10,34 +10,34 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.gates import AdmissionGates, GroupGates
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.feature_gates import AdmissionGates, GroupGates
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.settings import Autoscaling, LoadedCluster
+from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
 from kschedctl.cluster.build import build_cluster
-from kschedctl.cluster.group_members import GroupMembers
 from kschedctl.cluster.mutation.mutator import PodMutator
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.cluster.pod_classes import PodClasses
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.store import ObjectStore
-from kschedctl.extenders.call import Transport
+from kschedctl.extenders.transport import Transport
 from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.framework.versions import FeatureGates
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
+from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import ResizeRules
-from kschedctl.objects.resource import ResourceClaim
 from kschedctl.objects.well_known import REGION, ZONE
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.decision import Decision
 from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
 
@@ -53,9 +53,9 @@ class Session:
         objects: All cluster objects.
         configuration: The profiles, version and feature gates.
         options: Choices that kube-scheduler leaves open, such as tie-breaking.
-        like: A session with the same scheduler and mostly the same objects, whose pod records are reused.
-        missing_classes_refuse: Whether to reject a new pod whose PriorityClass or RuntimeClass is missing.
-        looked_at: The snapshot time in Unix nanoseconds, if known.
+        base_session: A session with the same scheduler and mostly the same objects, whose pod records are reused.
+        reject_missing_classes: Whether to reject a new pod whose PriorityClass or RuntimeClass is missing.
+        snapshot_time: The snapshot time in Unix nanoseconds, if known.
         transport: Sends requests to extenders. If None, no extender is called.
         mutator: Predicts webhooks and platform admission. If None, new pods get only built-in admission.
         autoscaling: Whether and how node autoscalers act. By default, they do not.
@@ -76,46 +76,50 @@ class Session:
         objects: Sequence[TopLevel],
         configuration: SchedulerConfiguration,
         options: SchedulingOptions | None = None,
-        like: Session | None = None,
+        base_session: Session | None = None,
         *,
-        missing_classes_refuse: bool = True,
-        looked_at: int | None = None,
+        reject_missing_classes: bool = True,
+        snapshot_time: int | None = None,
         transport: Transport | None = None,
         mutator: PodMutator | None = None,
-        autoscaling: Autoscaling | None = None,
+        autoscaling: AutoscalingSettings | None = None,
     ) -> None:
         self.objects, self.mutator = objects, mutator
-        self.autoscaling = autoscaling or Autoscaling(LoadedCluster(objects))
+        self.autoscaling = autoscaling or AutoscalingSettings(LoadedCluster(objects))
         gates = configuration.gates
-        context = admission_context(objects, gates, missing_classes_refuse=missing_classes_refuse)
-        self.admission: Admission
+        context = admission_context(objects, gates, reject_missing_classes=reject_missing_classes)
+        self.admission: AdmissionChain
         self.cluster: ClusterState
-        known: Mapping[int, PodRecord] | None
-        if like is not None and like.admission.context == context:
-            self.admission, classes, known = like.admission, like.cluster.pods.classes, like._records
+        reused_records: Mapping[int, PodRecord] | None
+        if base_session is not None and base_session.admission.context == context:
+            self.admission, classes, reused_records = (
+                base_session.admission,
+                base_session.cluster.pods.classes,
+                base_session._records,
+            )
         else:
-            self.admission, known = Admission(context), None
+            self.admission, reused_records = AdmissionChain(context), None
             classes = PodClasses(resize_rules(gates))
         self.scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
         self.cluster = build_cluster(
             objects,
             self.admission,
             classes,
-            known,
+            reused_records,
             self.scheduler_names,
             gated_are_nominated=configuration.version.facts.gated_pods_are_nominated,
         )
-        self.cluster.looked_at = looked_at
+        self.cluster.looked_at = snapshot_time
         if gates.enabled("PodTopologyLabelsAdmission"):
             self.cluster.copied_labels = _COPIED_LABELS
         if self.cluster.objects.all(ResourceClaim):
-            _hear_of_removals(self.cluster)
-        GroupMembers.of(self.cluster)
-        self.scheduler = _scheduler(configuration, options, transport)
+            _release_claims_on_removal(self.cluster)
+        GroupMembers.for_cluster(self.cluster)
+        self.scheduler = _new_scheduler(configuration, options, transport)
         self._other_scheduler: Scheduler | None = None
         self.in_transaction = False
         self.loaded_pods = self.cluster.pods.records[:]
-        self._loaded = len(self.loaded_pods)
+        self._loaded_count = len(self.loaded_pods)
         self.quotas = QuotaLedger(self.cluster, self.loaded_pods)
         self.kubelet = Kubelet(configuration)
 
@@ -125,26 +129,26 @@ class Session:
 
     def with_objects(self, objects: Sequence[TopLevel], options: SchedulingOptions) -> Session:
         """Return a session for other objects with the same configuration, reusing the records of unchanged pods."""
-        refuse = self.admission.context.missing_classes_refuse
+        reject_missing = self.admission.context.missing_classes_refuse
         return Session(
             objects,
             self.scheduler.configuration,
             options,
-            like=self,
-            missing_classes_refuse=refuse,
-            looked_at=self.cluster.looked_at,
+            base_session=self,
+            reject_missing_classes=reject_missing,
+            snapshot_time=self.cluster.looked_at,
             transport=self.scheduler.transport,
             mutator=self.mutator,
             autoscaling=self.autoscaling,
         )
 
-    def scheduler_asking(self, *, every_failure: bool) -> Scheduler:
+    def scheduler_for(self, *, every_failure: bool) -> Scheduler:
         """Return a scheduler that runs every filter on every node, or one that stops at a node's first failure."""
         if self.scheduler.options.every_failure == every_failure:
             return self.scheduler
         if self._other_scheduler is None:
             options = replace(self.scheduler.options, every_failure=every_failure)
-            self._other_scheduler = _scheduler(
+            self._other_scheduler = _new_scheduler(
                 self.scheduler.configuration, options, self.scheduler.transport
             )
         return self._other_scheduler
@@ -155,7 +159,7 @@ class Session:
         view.scheduler, view._other_scheduler = scheduler, None
         return view
 
-    def with_autoscaling(self, settings: Autoscaling | None) -> Session:
+    def with_autoscaling(self, settings: AutoscalingSettings | None) -> Session:
         """Return a view of the same cache with other autoscaler settings. None turns autoscaling off."""
         view = copy(self)
         view.autoscaling = settings or replace(self.autoscaling, enabled=False)
@@ -168,19 +172,26 @@ class Session:
 
     def set_objects(self, objects: ObjectStore) -> None:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""
-        members = GroupMembers.of(self.cluster)
+        members = GroupMembers.for_cluster(self.cluster)
         if any(objects.all(kind) != self.cluster.objects.all(kind) for kind in _READ_BY_ADMISSION):
-            gates, refuse = self.scheduler.configuration.gates, self.admission.context.missing_classes_refuse
-            self.cluster.journal.record(partial(setattr, self, "admission", self.admission), seen=False)
-            self.admission = Admission(admission_context(list(objects), gates, missing_classes_refuse=refuse))
+            gates, reject_missing = (
+                self.scheduler.configuration.gates,
+                self.admission.context.missing_classes_refuse,
+            )
+            self.cluster.journal.record(
+                partial(setattr, self, "admission", self.admission), visible_to_plugins=False
+            )
+            self.admission = AdmissionChain(
+                admission_context(list(objects), gates, reject_missing_classes=reject_missing)
+            )
         self.cluster.set_objects(objects)
         if objects.all(ResourceClaim):
-            _hear_of_removals(self.cluster)
+            _release_claims_on_removal(self.cluster)
         # A new index would count deleted pods as members again.
         self.cluster.extension(GroupMembers, lambda _: members)
-        self.cluster.on_removal(members.leave)
+        self.cluster.on_removal(members.remove_pod)
 
-    def admit(self, pod: Pod, *, existing: bool = False) -> AdmittedPod | Invalid:
+    def admit(self, pod: Pod, *, existing: bool = False) -> AdmittedPod | AdmissionRejection:
         """Run admission on a new pod. `existing` means that its spec comes from a pod that was admitted before."""
         if self.mutator is not None:
             return self.mutator.admit(
@@ -190,27 +201,29 @@ class Session:
 
     def runs_on_fargate(self, pod: AdmittedPod) -> bool:
         """Return whether a pod gets its own Fargate node instead of going through kube-scheduler."""
-        named = pod.spec.scheduler_name == FARGATE_SCHEDULER and FARGATE_SCHEDULER not in self.scheduler_names
-        return named and self.mutator is not None and self.mutator.has_fargate
+        names_fargate = (
+            pod.spec.scheduler_name == FARGATE_SCHEDULER and FARGATE_SCHEDULER not in self.scheduler_names
+        )
+        return names_fargate and self.mutator is not None and self.mutator.has_fargate
 
-    def enter(self, pod: Pod) -> PodRecord | Invalid:
+    def add_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Admit a hypothetical pod and add it to the pod table, unbound."""
         admitted = self.admit(pod)
-        return admitted if isinstance(admitted, Invalid) else self.cluster.add_pod(admitted)
+        return admitted if isinstance(admitted, AdmissionRejection) else self.cluster.add_pod(admitted)
 
-    def enter_pending(self, pod: Pod) -> PodRecord | Invalid:
-        """Like `enter`, but make the pod's nominated node, if any, visible to other pods."""
+    def add_pending_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
+        """Like `add_candidate`, but make the pod's nominated node, if any, visible to other pods."""
         admitted = self.admit(pod)
-        return admitted if isinstance(admitted, Invalid) else self.cluster.add_pending(admitted)
+        return admitted if isinstance(admitted, AdmissionRejection) else self.cluster.add_pending(admitted)
 
     def find(self, namespace: str, name: str) -> PodRecord | None:
         """Return a running or pending pod of the loaded cluster, or None."""
-        found = self._by_name.get((namespace, name))
-        return None if found is None else self.cluster.pods.records[found]
+        pod_id = self._by_name.get((namespace, name))
+        return None if pod_id is None else self.cluster.pods.records[pod_id]
 
     @cached_property
     def _by_name(self) -> dict[tuple[str, str], int]:
-        records = self.cluster.pods.records[: self._loaded]
+        records = self.cluster.pods.records[: self._loaded_count]
         return {(record.namespace, record.name): record.id for record in records}
 
     @cached_property
@@ -218,14 +231,14 @@ class Session:
         """The records of loaded pods by `id()` of their API objects, for reuse in `with_objects`."""
         return {
             id(source): record
-            for record in self.cluster.pods.records[: self._loaded]
+            for record in self.cluster.pods.records[: self._loaded_count]
             # Skip pods that were bound since loading, because binding can add labels.
             if (source := record.pod.source) is not None and record.pod.metadata is source.metadata
         }
 
     def pending(self) -> list[PodRecord]:
         """Return the loaded pods that are unbound and have no `spec.nodeName`, in order of arrival."""
-        unbound = (self.cluster.pods.node[: self._loaded] < 0).nonzero()[0].tolist()
+        unbound = (self.cluster.pods.node[: self._loaded_count] < 0).nonzero()[0].tolist()
         return [r for index in unbound if not (r := self.cluster.pods.records[index]).pod.node_name]
 
     @cached_property
@@ -244,9 +257,9 @@ class Session:
         return sorted(records, key=lambda record: -record.priority)
 
     @property
-    def entered(self) -> list[PodRecord]:
+    def added_pods(self) -> list[PodRecord]:
         """The pods added since the cluster was loaded."""
-        return self.cluster.pods.records[self._loaded :]
+        return self.cluster.pods.records[self._loaded_count :]
 
     @contextmanager
     def deciding(self, pod: PodRecord) -> Iterator[Decision]:
@@ -254,24 +267,24 @@ class Session:
 
         Read the decision's messages inside the block, because they are built from the current cluster state.
         """
-        start = self.cluster.mark()
+        mark = self.cluster.mark()
         if self.cluster.pods.node[pod.id] >= 0:
             self.cluster.remove(pod.id)
-            pod = placed_anew(pod)
+            pod = as_unbound(pod)
         try:
             yield self.scheduler.decide(pod, self.cluster)
         finally:
-            self.cluster.undo_to(start)
+            self.cluster.undo_to(mark)
 
 
-def _hear_of_removals(cluster: ClusterState) -> None:
+def _release_claims_on_removal(cluster: ClusterState) -> None:
     """Release ResourceClaims whenever a pod is removed. The device code is imported only if claims exist."""
     from kschedctl.dra.cluster_devices import ClusterDevices
 
-    ClusterDevices.of(cluster)
+    ClusterDevices.for_cluster(cluster)
 
 
-def placed_anew(record: PodRecord) -> PodRecord:
+def as_unbound(record: PodRecord) -> PodRecord:
     """Return a pod as it was before it was bound."""
     pod = record.pod
     status = pod.status
@@ -289,34 +302,34 @@ def resize_rules(gates: FeatureGates) -> ResizeRules | None:
         return None
     return replace(
         gates.version.facts.requests,
-        pod_level=gates.enabled("InPlacePodLevelResourcesVerticalScaling"),
-        by_whole_pod=gates.version.facts.in_use_by_whole_pod,
-        devices=gates.enabled("DRANodeAllocatableResources"),
+        resizes_pod_level=gates.enabled("InPlacePodLevelResourcesVerticalScaling"),
+        max_after_summing=gates.version.facts.in_use_by_whole_pod,
+        counts_devices=gates.enabled("DRANodeAllocatableResources"),
     )
 
 
-def _scheduler(
+def _new_scheduler(
     configuration: SchedulerConfiguration, options: SchedulingOptions | None, transport: Transport | None
 ) -> Scheduler:
     """Create the scheduler, with plugin timing if the options request it."""
     if options is None or options.timings is None:
         return Scheduler(configuration, options, transport)
-    from kschedctl.scheduling.measured import MeasuredScheduler
+    from kschedctl.scheduling.timed_scheduler import TimedScheduler
 
-    return MeasuredScheduler(configuration, options, transport, options.timings)
+    return TimedScheduler(configuration, options, transport, options.timings)
 
 
 def admission_context(
-    objects: Sequence[TopLevel], gates: FeatureGates, *, missing_classes_refuse: bool = True
+    objects: Sequence[TopLevel], gates: FeatureGates, *, reject_missing_classes: bool = True
 ) -> AdmissionContext:
     """Collect the cluster objects and feature gates that admission reads."""
     objects = [obj for obj in objects if type(obj) is not Pod]
     return AdmissionContext.of(
-        AdmissionGates.of(gates.enabled, gates.version.facts.admission, _group_gates(gates)),
+        AdmissionGates.from_gates(gates.enabled, gates.version.facts.admission, _group_gates(gates)),
         priority_classes=[o for o in objects if isinstance(o, PriorityClass)],
         runtime_classes=[o for o in objects if isinstance(o, RuntimeClass)],
         limit_ranges=[o for o in objects if isinstance(o, LimitRange)],
-        missing_classes_refuse=missing_classes_refuse,
+        missing_classes_refuse=reject_missing_classes,
     )
 
 

@@ -11,11 +11,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.start_times import NO_START, start_of
+from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.errors import EndlessError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_autoscalers import NodeAutoscalers
 from kschedctl.simulation.controllers.registry import CONTROLLERS, has_hook
@@ -25,10 +26,9 @@ from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
-from kschedctl.simulation.scheduler.loop import Reporting, SchedulerLoop
+from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import PodOrigin, Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 
 _MAX_ROUNDS: Final = 10_000
 """Rounds after which controllers are considered to be in a loop, in addition to two for each pod."""
@@ -39,53 +39,57 @@ class Simulator:
     """A cluster with its controllers and its scheduler.
 
     Attributes:
-        world: The API objects. Write changes here, then call `settle`.
+        api_state: The API objects. Write changes here, then call `settle`.
         session: The scheduler and its cache, up to date after `settle` or `sync`.
         controllers: The controllers.
         make_loop: Creates the scheduler loop. Set it before the first `settle`.
         reporting: What to record for the report. Set it before the first `settle`.
     """
 
-    def __init__(self, world: World, session: Session, controllers: list[Controller] | None = None) -> None:
-        self.world, self.session = world, session
-        if world.session is None:  # a fork keeps the settings of its parent
-            failed, world.autoscaling = world.autoscaling.failed_domains, session.autoscaling
-            world.fail_domains(failed)
-        world.session = session
-        self.controllers = controllers or [make() for make in CONTROLLERS]
-        self.make_loop: Callable[[Informer, Reporting], SchedulerLoop] = InFlightLoop
-        self.reporting = Reporting()
-        self.informer = Informer(world, session)
-        self.informer.creation.hooks = PodHooks(world, (c for c in self.controllers if has_hook(type(c))))
+    def __init__(
+        self, api_state: ApiState, session: Session, controllers: list[Controller] | None = None
+    ) -> None:
+        self.api_state, self.session = api_state, session
+        if api_state.session is None:  # a fork keeps the settings of its parent
+            failed, api_state.autoscaling = api_state.autoscaling.failed_domains, session.autoscaling
+            api_state.fail_domains(failed)
+        api_state.session = session
+        self.controllers = controllers or [controller_type() for controller_type in CONTROLLERS]
+        self.make_loop: Callable[[Informer, ReportingOptions], SchedulerLoop] = InFlightLoop
+        self.reporting = ReportingOptions()
+        self.informer = Informer(api_state, session)
+        self.informer.pod_creation.hooks = PodHooks(
+            api_state, (c for c in self.controllers if has_hook(type(c)))
+        )
         self._node_autoscalers = NodeAutoscalers()
         self._kept = False
 
     @classmethod
     def start(
-        cls, world: World, loaded: Session, options: SchedulingOptions, *, pending: bool = True
+        cls, api_state: ApiState, loaded: Session, options: SchedulingOptions, *, pending: bool = True
     ) -> Simulator:
         """Start a scheduler on the objects of a world. This is faster than delivering many changes later.
 
         Args:
-            world: The objects of `loaded`, with any changes.
+            api_state: The objects of `loaded`, with any changes.
             loaded: The unchanged cluster. It is not modified.
             options: The scheduler options.
             pending: Whether to schedule the pods that are already pending.
         """
-        controllers = [make() for make in CONTROLLERS]
+        controllers = [controller_type() for controller_type in CONTROLLERS]
         for controller in controllers:
-            controller.reconcile(world)
+            controller.reconcile(api_state)
         # The scheduler loop starts the grace periods, so it must first see those pods running.
-        running = {key: pod for key, (pod, _) in world.watch.terminating.items()}
+        running = {key: pod for key, (pod, _) in api_state.watch.terminating.items()}
         session = loaded.with_objects(
-            [*world.objects_except(world.requested | running), *running.values()], options
+            [*api_state.objects_except(api_state.uncreated_pods | running), *running.values()], options
         )
         session.quotas = QuotaLedger(session.cluster, loaded.loaded_pods, loaded.quotas.objects.loaded)
-        simulator = cls(world, session, controllers)
-        session.autoscaling = world.autoscaling
-        for write in world.watch.pods if world.all(ResourceQuota) else ():
-            simulator.informer.creation.on_write(*write)
-        world.watch.objects, world.watch.pods = {}, []
+        simulator = cls(api_state, session, controllers)
+        session.autoscaling = api_state.autoscaling
+        for write in api_state.watch.pods if api_state.all(ResourceQuota) else ():
+            simulator.informer.pod_creation.on_write(*write)
+        api_state.watch.objects, api_state.watch.pods = {}, []
         if pending:
             simulator.enqueue_pending()
         return simulator
@@ -93,46 +97,52 @@ class Simulator:
     @classmethod
     def attach(cls, session: Session) -> Simulator:
         """Wrap a session in its current state, without its pending pods. Change the result only in forks."""
-        return cls(World.of_cache(session.cluster), session)
+        return cls(ApiState.of_cache(session.cluster), session)
 
     def enqueue_pending(self) -> None:
         """Include the pods that are pending in the input, and its deferred resizes."""
-        self.informer.resizing = [running_pod(r.pod, r.pod.node_name) for r in self.session.deferred_resizes]
+        self.informer.resizing_pods = [
+            running_pod(r.pod, r.pod.node_name) for r in self.session.deferred_resizes
+        ]
         for record in self.session.pending():
             if record.pod.source is not None and not record.pod.is_terminating:
-                self.world.enqueue(record.pod.source, record)
+                self.api_state.enqueue(record.pod.source, record)
 
     @cached_property
     def loop(self) -> SchedulerLoop:
         """The scheduler loop."""
-        self.world.tasks = dict.fromkeys(sorted(self.world.tasks, key=_arrival_order))
-        self.world.watch.created.sort(key=_arrival_order)
-        self.informer.creation.schedulable.sort(key=_arrival_order)
+        self.api_state.tracked_pods = dict.fromkeys(sorted(self.api_state.tracked_pods, key=_arrival_order))
+        self.api_state.watch.created.sort(key=_arrival_order)
+        self.informer.pod_creation.schedulable.sort(key=_arrival_order)
         self.informer.reconcilers = [controller.reconcile for controller in self.controllers]
         return self.make_loop(self.informer, self.reporting)
 
     @property
-    def tasks(self) -> list[Task]:
+    def tasks(self) -> list[TrackedPod]:
         """The pods that needed scheduling, in order of arrival."""
-        return list(self.world.tasks)
+        return list(self.api_state.tracked_pods)
 
     @property
-    def stranded(self) -> list[Task]:
+    def newly_unscheduled(self) -> list[TrackedPod]:
         """The pods without a node that were not already pending."""
-        return [task for task in self.world.tasks if task.node is None and not task.was_pending]
+        return [
+            tracked_pod
+            for tracked_pod in self.api_state.tracked_pods
+            if tracked_pod.node is None and not tracked_pod.was_pending
+        ]
 
     def __getstate__(self) -> dict[str, object]:
         """Return the state to pickle. The copy has no scheduling queue, so it is good only for forks."""
-        self._stored_unscheduled()
-        informer = Informer(self.world, self.session)
-        informer.resizing = self.informer.resizing
-        state = {"informer": informer, "reporting": Reporting()}
+        self._sync_unscheduled_pods()
+        informer = Informer(self.api_state, self.session)
+        informer.resizing_pods = self.informer.resizing_pods
+        state = {"informer": informer, "reporting": ReportingOptions()}
         return {name: value for name, value in vars(self).items() if name != "loop"} | state
 
     def sync(self) -> None:
         """Let the controllers and the scheduler's cache see all changes, without scheduling anything."""
         for controller in self.controllers:
-            controller.reconcile(self.world)
+            controller.reconcile(self.api_state)
         self.informer.sync()
 
     def settle(self, *extra: Controller) -> None:
@@ -144,29 +154,35 @@ class Simulator:
         controllers, limit = [*self.controllers, *extra], _MAX_ROUNDS + 2 * len(self.session.cluster.pods)
         for _ in range(limit):
             for controller in controllers:
-                controller.reconcile(self.world)
-            self.world.watch.created.sort(key=_arrival_order)
+                controller.reconcile(self.api_state)
+            self.api_state.watch.created.sort(key=_arrival_order)
             self.loop.run_until_idle()
             # Other controllers treat a pod that is pending now as stuck, so new nodes come first.
-            if self.informer.creation.on_idle() or self._node_autoscalers.on_idle(self.world):
+            if self.informer.pod_creation.on_idle() or self._node_autoscalers.on_idle(self.api_state):
                 continue
-            if not sum(controller.on_idle(self.world) for controller in controllers):
+            if not sum(controller.on_idle(self.api_state) for controller in controllers):
                 return
         raise EndlessError(f"the controllers are still changing the cluster after {limit} rounds")
 
-    def explain(self, tasks: Iterable[Task] | None = None) -> None:
-        """Record in each pending pod's task why it is unschedulable now. Pass `tasks` to explain only those."""
-        stored = set(self._stored_unscheduled())
-        for task in self.world.tasks if tasks is None else tasks:
-            if task in stored and task.record is not None and task.key not in self.world.requested:
-                self.loop.explain(task)
+    def explain(self, tracked_pods: Iterable[TrackedPod] | None = None) -> None:
+        """Record in each pending pod's task why it is unschedulable now. Pass `tracked_pods` to explain only those."""
+        stored = set(self._sync_unscheduled_pods())
+        for tracked_pod in self.api_state.tracked_pods if tracked_pods is None else tracked_pods:
+            if (
+                tracked_pod in stored
+                and tracked_pod.record is not None
+                and tracked_pod.key not in self.api_state.uncreated_pods
+            ):
+                self.loop.explain(tracked_pod)
 
-    def _stored_unscheduled(self) -> list[Task]:
-        tasks = [task for task in self.world.task_of.values() if task.node is None]
+    def _sync_unscheduled_pods(self) -> list[TrackedPod]:
+        tracked_pods = [
+            tracked_pod for tracked_pod in self.api_state.tracked_by_key.values() if tracked_pod.node is None
+        ]
         if (run := self.informer.run) is not None:
-            for task in tasks:  # a nomination gives a pod a new record
-                task.record = run.view.records.get("/".join(task.key), task.record)
-        return tasks
+            for tracked_pod in tracked_pods:  # a nomination gives a pod a new record
+                tracked_pod.record = run.cache.records.get("/".join(tracked_pod.key), tracked_pod.record)
+        return tracked_pods
 
     @contextmanager
     def fork(self) -> Iterator[Simulator]:
@@ -176,13 +192,13 @@ class Simulator:
         Do not use this simulator while the fork is open.
         """
         self.sync()
-        cluster, world = self.session.cluster, self.world.forked()
-        mark, fork = cluster.mark(), Simulator(world, self.session)
-        fork.make_loop, fork.informer.resizing = self.make_loop, self.informer.resizing
-        for task in self._stored_unscheduled():
-            in_permit = task.record is not None and cluster.pods.node[task.record.id] >= 0
-            if not in_permit and (pod := world.pod(task.key)) is not None:
-                world.enqueue(pod, task.record)
+        cluster, api_state = self.session.cluster, self.api_state.forked()
+        mark, fork = cluster.mark(), Simulator(api_state, self.session)
+        fork.make_loop, fork.informer.resizing_pods = self.make_loop, self.informer.resizing_pods
+        for tracked_pod in self._sync_unscheduled_pods():
+            in_permit = tracked_pod.record is not None and cluster.pods.node[tracked_pod.record.id] >= 0
+            if not in_permit and (pod := api_state.pod(tracked_pod.key)) is not None:
+                api_state.enqueue(pod, tracked_pod.record)
         try:
             yield fork
         finally:
@@ -202,20 +218,22 @@ class Simulator:
     def objects(self) -> list[TopLevel]:
         """Return the cluster as a snapshot would show it now: PVCs bound, and PDB and quota statuses up to date."""
         with self.fork() as fork:
-            world = fork.world
-            world.commit_claims()
-            for budget in DisruptionBudgets(world).all:
-                if budget.source.status.is_reported:
-                    world.put(replace(budget.source, status=budget.status()))
-            for quota in world.all(ResourceQuota):
+            api_state = fork.api_state
+            api_state.commit_claims()
+            for pdb_state in DisruptionBudgets(api_state).all:
+                if pdb_state.source.status.is_reported:
+                    api_state.put(replace(pdb_state.source, status=pdb_state.status()))
+            for quota in api_state.all(ResourceQuota):
                 used = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
-                world.put(replace(quota, status=replace(quota.status, used={**quota.status.used, **used})))
-            return world.objects_except(world.requested)
+                api_state.put(
+                    replace(quota, status=replace(quota.status, used={**quota.status.used, **used}))
+                )
+            return api_state.objects_except(api_state.uncreated_pods)
 
 
-def _arrival_order(task: Task) -> tuple[int, int, str]:
+def _arrival_order(tracked_pod: TrackedPod) -> tuple[int, int, str]:
     """Order DaemonSet pods of new nodes first, then replacement and pending pods by age, then new pods."""
-    if task.origin in (PodOrigin.DAEMON, PodOrigin.NEW):
-        return 0 if task.origin is PodOrigin.DAEMON else 2, 0, ""
-    created = start_of(task.pod.metadata.creation_timestamp)
-    return 1, -1 if created == NO_START else created, task.name
+    if tracked_pod.origin in (PodOrigin.DAEMON, PodOrigin.NEW):
+        return 0 if tracked_pod.origin is PodOrigin.DAEMON else 2, 0, ""
+    created = parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
+    return 1, -1 if created == NO_START_TIME else created, tracked_pod.name

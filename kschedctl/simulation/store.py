@@ -10,14 +10,14 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from msgspec import Struct, field
 
-from kschedctl.cluster.journal import Journal
+from kschedctl.cluster.undo_journal import Journal
 from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
-from kschedctl.workloads import WORKLOADS, Ownership, PodGroups, Workload, WorkloadKey, key_of
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, PodsByWorkload, Workload, WorkloadKey, workload_key
 
 T = TypeVar("T", bound=TopLevel)
 Key: TypeAlias = tuple[str, str]
@@ -46,7 +46,7 @@ class _ByLabel(Struct, frozen=True):
         return pod.namespace, pod.metadata.labels.get(self.label)
 
 
-class _Names(Struct, frozen=True):
+class _PodNames(Struct, frozen=True):
     pods: Container[Key]
     namespace: str
 
@@ -57,11 +57,11 @@ class _Names(Struct, frozen=True):
 class _Indexes(Struct):
     """Derived data, in one object so that a store and its forks share it."""
 
-    more_pods: Callable[[], Iterable[Pod]] | None
+    lazy_pods: Callable[[], Iterable[Pod]] | None
     deleted: set[Key] = field(default_factory=set)
-    memo: dict[Hashable, Any] = field(default_factory=dict)
+    shared_cache: dict[Hashable, Any] = field(default_factory=dict)
     ownership: Ownership | None = None
-    by_owner: PodGroups | None = None
+    by_owner: PodsByWorkload | None = None
     by_kind: dict[type, dict[Callable[[Any], Hashable], dict[Hashable, dict[Key, Any]]]] = field(
         default_factory=dict
     )
@@ -72,7 +72,7 @@ class Store:
 
     Args:
         objects: The initial objects.
-        more_pods: Returns further pods. It is called when pods are first listed, so that a simulation that touches
+        lazy_pods: Returns further pods. It is called when pods are first listed, so that a simulation that touches
             three pods does not pay for 300,000.
 
     Attributes:
@@ -80,13 +80,13 @@ class Store:
     """
 
     def __init__(
-        self, objects: Iterable[TopLevel], more_pods: Callable[[], Iterable[Pod]] | None = None
+        self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None
     ) -> None:
         self._kinds: dict[type[TopLevel], dict[Key, TopLevel]] = defaultdict(dict)
         for obj in objects:
             self._kinds[type(obj)][pod_key(obj) if type(obj) is Pod else object_key(obj)] = obj
         self._pods: dict[Key, Pod] = self._kinds[Pod]  # type: ignore[assignment]
-        self._indexes = _Indexes(more_pods)
+        self._indexes = _Indexes(lazy_pods)
         self.journal: Journal | None = None
 
     @property
@@ -101,7 +101,7 @@ class Store:
 
     def snapshot(self) -> Store:
         """Return a copy that later writes do not affect."""
-        copied = Store((), self._indexes.more_pods)
+        copied = Store((), self._indexes.lazy_pods)
         for kind, stored in self._kinds.items():
             copied._kinds[kind].update(stored)
         return copied
@@ -115,7 +115,7 @@ class Store:
         return (self._all_pods() if kind is Pod else self._kinds[kind]).get((namespace, name))  # type: ignore[return-value]
 
     def pod(self, key: Key) -> Pod | None:
-        """Return a pod that the simulation has created or touched, without calling `more_pods`."""
+        """Return a pod that the simulation has created or touched, without calling `lazy_pods`."""
         return self._pods.get(key)
 
     @property
@@ -140,10 +140,10 @@ class Store:
 
     def pods_matching(self, namespace: str, selector: Selector) -> list[Pod]:
         """Return the pods that a label selector matches, in no particular order."""
-        pods = _unfinished(self.candidates(namespace, selector).values())
+        pods = _unfinished(self.candidate_pods(namespace, selector).values())
         return [pod for pod in pods if selector.matches(pod.metadata.labels)]
 
-    def candidates(self, namespace: str, selector: Selector) -> Mapping[Key, Pod]:
+    def candidate_pods(self, namespace: str, selector: Selector) -> Mapping[Key, Pod]:
         """Return a superset of the pods that a label selector matches, valid until the next write."""
         labels = [
             (r.key, r.values[0]) for r in selector.requirements if r.operator == "In" and len(r.values) == 1
@@ -153,47 +153,47 @@ class Store:
         return self.index(Pod, _ByLabel(labels[0][0]))[namespace, labels[0][1]]
 
     @property
-    def memo(self) -> dict[Hashable, Any]:
+    def shared_cache(self) -> dict[Hashable, Any]:
         """A cache that a store shares with its forks. Entries must detect changes themselves."""
-        return self._indexes.memo
+        return self._indexes.shared_cache
 
     def pods_of(self, workload: Workload) -> list[Pod]:
         """Return the pods that a workload owns or would adopt, sorted by name."""
-        return _unfinished(self._by_owner().of(workload))
+        return _unfinished(self._by_owner().pods_for(workload))
 
-    def pods_under(self, key: WorkloadKey) -> list[Pod]:
+    def descendant_pods(self, key: WorkloadKey) -> list[Pod]:
         """Return the pods that have an object in their chain of owners, sorted by name."""
-        return _unfinished(self._by_owner().under(key))
+        return _unfinished(self._by_owner().pods_owned_by(key))
 
     def replica_sets_of(self, workload: Workload) -> list[ReplicaSet]:
         """Return the ReplicaSets whose controller has the name of a workload, sorted by name."""
         owned = self.index(ReplicaSet, _owner_name)[workload.namespace, workload.name]
         return [owned[key] for key in sorted(owned)]
 
-    def names_in(self, namespace: str) -> Container[str]:
+    def pod_names_in(self, namespace: str) -> Container[str]:
         """Return a live view of the pod names in a namespace."""
-        return _Names(self._all_pods(), namespace)
+        return _PodNames(self._all_pods(), namespace)
 
     @property
     def ownership(self) -> Ownership:
         """The workloads and their owners."""
         if self._indexes.ownership is None:
-            self._indexes.ownership = Ownership(obj for kind in WORKLOADS for obj in self.all(kind))
+            self._indexes.ownership = Ownership(obj for kind in WORKLOAD_TYPES for obj in self.all(kind))
         return self._indexes.ownership
 
     def workload_of(self, pod: Pod) -> WorkloadKey:
         """Return the top of a pod's chain of owners, or the pod itself if it has no controller."""
-        return self.ownership.root(pod)
+        return self.ownership.root_owner(pod)
 
-    def remember(self, pod: Pod) -> Pod:
-        """Return the stored version of a running pod, first storing this one if `more_pods` has not been called."""
+    def get_or_add_pod(self, pod: Pod) -> Pod:
+        """Return the stored version of a running pod, first storing this one if `lazy_pods` has not been called."""
         return self._pods.setdefault(pod_key(pod), pod)
 
     def _write(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
         """Store or delete an object, and return its previous version."""
         old = self._set(kind, key, obj)
         if self.journal is not None:
-            self.journal.record(partial(self._set, kind, key, old), seen=False)  # type: ignore[arg-type]
+            self.journal.record(partial(self._set, kind, key, old), visible_to_plugins=False)  # type: ignore[arg-type]
         return old
 
     def _set(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
@@ -201,29 +201,29 @@ class Store:
         old = stored.pop(key, None) if obj is None else stored.get(key)
         if obj is not None:
             stored[key] = obj
-        for value_of, index in self._indexes.by_kind.get(kind, {}).items():
+        for index_func, index in self._indexes.by_kind.get(kind, {}).items():
             if old is not None:
-                del index[value_of(old)][key]
+                del index[index_func(old)][key]
             if obj is not None:
-                index[value_of(obj)][key] = obj
+                index[index_func(obj)][key] = obj
         if kind is Pod:
             self._reindex_pod(key, old, obj)  # type: ignore[arg-type]
-        elif isinstance(workload := obj or old, WORKLOADS):
+        elif isinstance(workload := obj or old, WORKLOAD_TYPES):
             self._reindex_workload(workload, old, obj)
         return old
 
     def _reindex_pod(self, key: Key, old: Pod | None, new: Pod | None) -> None:
         indexes = self._indexes
-        if new is None and indexes.more_pods is not None:
+        if new is None and indexes.lazy_pods is not None:
             indexes.deleted.add(key)
         if indexes.by_owner is not None:
             if old is not None:
-                indexes.by_owner.drop(old)
+                indexes.by_owner.remove(old)
             if new is not None:
                 indexes.by_owner.put(new)
 
     def _reindex_workload(self, workload: Workload, old: TopLevel | None, new: TopLevel | None) -> None:
-        (self.ownership.drop if new is None else self.ownership.put)(workload)
+        (self.ownership.remove if new is None else self.ownership.put)(workload)
         by_owner = self._indexes.by_owner
         # Only a changed link in the middle of a chain of owners moves pods to another workload.
         relinked = old is None or new is None or old.metadata.controller != new.metadata.controller
@@ -231,29 +231,29 @@ class Store:
             relinked
             and isinstance(workload, ReplicaSet | Job)
             and by_owner
-            and by_owner.under(key_of(workload))
+            and by_owner.pods_owned_by(workload_key(workload))
         ):
             self._indexes.by_owner = None
 
     def _all_pods(self) -> dict[Key, Pod]:
-        more_pods, self._indexes.more_pods = self._indexes.more_pods, None
-        for pod in more_pods() if more_pods else ():
+        lazy_pods, self._indexes.lazy_pods = self._indexes.lazy_pods, None
+        for pod in lazy_pods() if lazy_pods else ():
             if (key := pod_key(pod)) not in self._indexes.deleted:
                 self._pods.setdefault(key, pod)
         return self._pods
 
-    def index(self, kind: type[T], value_of: Callable[[T], Hashable]) -> dict[Hashable, dict[Key, T]]:
+    def index(self, kind: type[T], index_func: Callable[[T], Hashable]) -> dict[Hashable, dict[Key, T]]:
         """Return the objects of a kind grouped by a picklable function. Writes keep the result up to date."""
         indexes = self._indexes.by_kind.setdefault(kind, {})
-        if (index := indexes.get(value_of)) is None:
-            index = indexes[value_of] = defaultdict(dict)
+        if (index := indexes.get(index_func)) is None:
+            index = indexes[index_func] = defaultdict(dict)
             for key, obj in (self._all_pods() if kind is Pod else self._kinds[kind]).items():
-                index[value_of(obj)][key] = obj  # type: ignore[arg-type]
+                index[index_func(obj)][key] = obj  # type: ignore[arg-type]
         return index
 
-    def _by_owner(self) -> PodGroups:
+    def _by_owner(self) -> PodsByWorkload:
         if self._indexes.by_owner is None:
-            self._indexes.by_owner = PodGroups(self.ownership, self.all(Pod))
+            self._indexes.by_owner = PodsByWorkload(self.ownership, self.all(Pod))
         return self._indexes.by_owner
 
 

@@ -11,7 +11,7 @@ from importlib import import_module
 from typing import IO, Final, cast
 
 from kschedctl.errors import InputError
-from kschedctl.sources.content import Buffer, Input, most_unpacked
+from kschedctl.sources.content import Buffer, Input, max_unpacked_size
 
 MAX_MEMBERS: Final = 1_000_000
 SCAN_FACTOR: Final = 4
@@ -44,11 +44,11 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
     import tarfile
 
     raw = source.raw()
-    max_kept = most_unpacked(len(raw))
+    max_kept_bytes = max_unpacked_size(len(raw))
     members: dict[str, bytes | None] = {}
-    kept = 0
+    kept_bytes = 0
     with _decompressed(source, raw) as stream:
-        reader = _ForwardReader(source, stream, SCAN_FACTOR * max_kept)
+        reader = _ForwardReader(source, stream, SCAN_FACTOR * max_kept_bytes)
         with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
             for count, member in enumerate(archive, start=1):
                 if count > MAX_MEMBERS:
@@ -58,9 +58,9 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
                 name = posixpath.normpath(member.name).lstrip("/")
                 if member.isdir() or not is_wanted(name):
                     continue
-                kept += member.size
-                if kept > max_kept:
-                    message = f"archive holds more than {max_kept // 2**20} MiB of YAML and JSON"
+                kept_bytes += member.size
+                if kept_bytes > max_kept_bytes:
+                    message = f"archive holds more than {max_kept_bytes // 2**20} MiB of YAML and JSON"
                     raise source.error(message, hint=EXTRACT_HINT)
                 is_plain = member.isreg() and not member.issparse()
                 members[name] = b"".join(reader.chunks(member.size)) if is_plain else None

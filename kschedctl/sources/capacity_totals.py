@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from kschedctl.objects.meta import ResourceList, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import ResizeRules, Resources, add_to, pod_requests_with_status
-from kschedctl.objects.quantity import ZERO, Quantity, parse
+from kschedctl.objects.pod_requests import ResizeRules, Resources, add_resources, pod_requests_with_status
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 
 _encode = msgspec.json.encode
 
@@ -21,29 +21,29 @@ def allocatable_total(objects: Iterable[TopLevel]) -> Resources:
     total: Resources = {}
     for obj in objects:
         if isinstance(obj, Node):
-            add_to(total, _quantities(obj.status.allocatable or obj.status.capacity))
+            add_resources(total, _quantities(obj.status.allocatable or obj.status.capacity))
     return total
 
 
 def requested_total(objects: Iterable[TopLevel]) -> Resources:
     """Sum the requests of bound pods that have not terminated."""
-    known: dict[bytes, Mapping[str, Quantity]] = {}
+    requests_cache: dict[bytes, Mapping[str, Quantity]] = {}
     total: Resources = {"pods": ZERO}
-    one = parse(1)
+    single_pod = parse_quantity(1)
     for obj in objects:
         if isinstance(obj, Pod) and obj.spec.node_name and not obj.is_terminal:
-            add_to(total, _once(known, obj))
-            total["pods"] += one
+            add_resources(total, _cached_requests(requests_cache, obj))
+            total["pods"] += single_pod
     return total
 
 
-def _once(known: dict[bytes, Mapping[str, Quantity]], pod: Pod) -> Mapping[str, Quantity]:
+def _cached_requests(requests_cache: dict[bytes, Mapping[str, Quantity]], pod: Pod) -> Mapping[str, Quantity]:
     """Return a pod's requests, computing them only once for equivalent pods."""
     key = _encode((replace(pod.spec, node_name=""), replace(pod.status, start_time=None)))
-    if key not in known:
-        known[key] = pod_requests_with_status(pod.spec, pod.status, ResizeRules())
-    return known[key]
+    if key not in requests_cache:
+        requests_cache[key] = pod_requests_with_status(pod.spec, pod.status, ResizeRules())
+    return requests_cache[key]
 
 
 def _quantities(resources: ResourceList) -> Resources:
-    return {name: parse(raw) for name, raw in resources.items()}
+    return {name: parse_quantity(raw) for name, raw in resources.items()}

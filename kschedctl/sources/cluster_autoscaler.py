@@ -23,9 +23,9 @@ from kschedctl.objects.cluster_autoscaler import (
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import Int32, KubeObject, TopLevel
 from kschedctl.sources.content import Input
-from kschedctl.sources.document import documents_of
-from kschedctl.sources.lines import path_text
-from kschedctl.sources.shape import Mismatch, ShapeError, decode
+from kschedctl.sources.document import read_documents
+from kschedctl.sources.line_map import path_text
+from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError, decode
 
 _T = TypeVar("_T", bound=TopLevel)
 CONFIG_MAP_MARKER: Final = re.compile(b"cluster-autoscaler|kschedctl")
@@ -33,7 +33,7 @@ CONFIG_MAP_MARKER: Final = re.compile(b"cluster-autoscaler|kschedctl")
 _PROGRAM: Final = "cluster-autoscaler"
 _LAST_UPDATED: Final = "cluster-autoscaler.kubernetes.io/last-updated"
 """Identifies a status ConfigMap that `--status-config-map-name` has renamed."""
-_TEXT_STATUS: Final = "Cluster-autoscaler status at"
+_TEXT_STATUS_PREFIX: Final = "Cluster-autoscaler status at"
 """Starts the status up to 1.29, which is not YAML."""
 
 
@@ -93,10 +93,10 @@ def with_parsed_data(config_map: AutoscalerConfigMap, source: Mapping[str, Any])
         return replace(config_map, kschedctl_priorities=parse_priorities(str(data.get("priorities"))))
     try:
         return replace(config_map, kschedctl_status=_parse_status(str(data.get("status") or "{}")))
-    except ShapeError as error:
+    except SchemaMismatchError as error:
         first = error.mismatches[0]
         message = f"{path_text(first.path)}: {first.message}" if first.path else "expected a YAML mapping"
-        raise ShapeError([Mismatch(("data", "status"), message)]) from None
+        raise SchemaMismatchError([FieldMismatch(("data", "status"), message)]) from None
 
 
 def parse_priorities(text: str) -> tuple[GroupPriority, ...]:
@@ -110,14 +110,18 @@ def parse_priorities(text: str) -> tuple[GroupPriority, ...]:
 
 def _parse_yaml(text: str) -> Any:
     try:
-        documents = documents_of(Input.of_bytes("data", text.encode(errors="replace")))
+        documents = read_documents(Input.from_bytes("data", text.encode(errors="replace")))
     except KschedError:
         return None
     return documents[0].data if documents else None
 
 
 def _parse_status(text: str) -> AutoscalerStatus:
-    data = {"nodeGroups": list(_text_groups(text))} if text.startswith(_TEXT_STATUS) else _parse_yaml(text)
+    data = (
+        {"nodeGroups": list(_parse_text_status(text))}
+        if text.startswith(_TEXT_STATUS_PREFIX)
+        else _parse_yaml(text)
+    )
     return AutoscalerStatus(
         tuple(
             NodeGroupStatus(
@@ -135,7 +139,7 @@ def _parse_status(text: str) -> AutoscalerStatus:
     )
 
 
-def _text_groups(text: str) -> Iterator[dict[str, Any]]:
+def _parse_text_status(text: str) -> Iterator[dict[str, Any]]:
     """Convert the groups of a text status to the YAML layout."""
     for section in re.split(r"(?m)^ *(?=Name:)", text)[1:]:
         words = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", section))
@@ -155,14 +159,18 @@ def with_autoscaler_command(obj: _T, source: Mapping[str, Any] | msgspec.Raw | m
         # OpenShift's image has a generic name.
         if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
             data = source if isinstance(source, Mapping) else msgspec.json.decode(source)
-            written = data["spec"]["template"]["spec"]["containers"][index] or {}
-            lists = [written[key] for key in ("command", "args") if isinstance(written.get(key), list)]
-            words = [str(word) for listed in lists for word in listed]
-            return replace(obj, kschedctl_autoscaler=_command(container, words))
+            container_data = data["spec"]["template"]["spec"]["containers"][index] or {}
+            lists = [
+                container_data[key]
+                for key in ("command", "args")
+                if isinstance(container_data.get(key), list)
+            ]
+            words = [str(word) for word_list in lists for word in word_list]
+            return replace(obj, kschedctl_autoscaler=_parse_command(container, words))
     return obj
 
 
-def _command(container: Container, words: Sequence[str]) -> AutoscalerCommand:
+def _parse_command(container: Container, words: Sequence[str]) -> AutoscalerCommand:
     from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, split_flags
 
     flags, groups = [], []

@@ -9,12 +9,12 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.objects.core import PriorityClass, RuntimeClass
-from kschedctl.objects.kinds import BY_TYPE, KINDS
+from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.sources.access import not_collected
+from kschedctl.sources.missing_kinds import not_collected
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
 
 LIST_TRUNCATED: Final = "list-truncated"
@@ -33,9 +33,9 @@ PARTIAL_INPUT: Final = {
 BUILT_IN_NAMESPACES: Final = ("default", "kube-public", "kube-system")
 """Every cluster has these, so a dump that lacks one was not taken across all namespaces."""
 
-DUMP_ALL: Final = "kubectl cluster-info dump -A"
+DUMP_ALL_COMMAND: Final = "kubectl cluster-info dump -A"
 NOT_IN_CLUSTER_INFO: Final = tuple(
-    not_collected(BY_TYPE[type_])
+    not_collected(KIND_BY_TYPE[type_])
     for type_ in (PriorityClass, RuntimeClass, PersistentVolumeClaim, PersistentVolume, StorageClass)
 )
 """Kinds that pods refer to by name and that the dump omits, so "not found" would be a false verdict."""
@@ -71,9 +71,11 @@ def truncated_dump_note(file: str) -> Note:
     return Note(code=LIST_TRUNCATED, text=f"{file} is truncated; the remaining namespaces are not counted")
 
 
-def left_out_note(directories: Sequence[str], fix: str = "DIR/**") -> Note:
+def skipped_directories_note(directories: Sequence[str], fix: str = "DIR/**") -> Note:
     """Return the note for subdirectories that hold manifests but were not read."""
-    text = f"subdirectories were not read: {names_text(directories, _MAX_NAMES)} (use {fix} to include them)"
+    text = (
+        f"subdirectories were not read: {format_names(directories, _MAX_NAMES)} (use {fix} to include them)"
+    )
     return Note(code=DIRECTORIES_LEFT_OUT, text=text)
 
 
@@ -81,10 +83,10 @@ def namespaces_text(names: Collection[str]) -> str:
     """Return "only namespace a", "only namespaces a and b" or "no namespace"."""
     if not names:
         return "no namespace"
-    return f"only namespace{'s' if len(names) > 1 else ''} {names_text(sorted(names), _MAX_NAMES)}"
+    return f"only namespace{'s' if len(names) > 1 else ''} {format_names(sorted(names), _MAX_NAMES)}"
 
 
-def narrow_note(objects: Iterable[TopLevel]) -> Note | None:
+def namespace_only_note(objects: Iterable[TopLevel]) -> Note | None:
     """Return a note if the pods appear to have been listed without `-A`, because none is in kube-system.
 
     Pods without a resourceVersion are ignored: a handwritten file may well describe a whole cluster.
@@ -131,5 +133,5 @@ def cluster_info_header(pages: Sequence[ListPage], *, has_logs: bool) -> Header 
     if counts["EventList"] > counts["PodList"]:
         notes.append(truncated_dump_note(pages[0].file))
     elif len(pod_counts) <= len(BUILT_IN_NAMESPACES) or all(pod_counts):
-        notes.append(partial_note("the cluster-info dump covers only some namespaces", DUMP_ALL))
+        notes.append(partial_note("the cluster-info dump covers only some namespaces", DUMP_ALL_COMMAND))
     return Header(missing=NOT_IN_CLUSTER_INFO, notes=tuple(notes))

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import BinaryIO
 
-from kschedctl.errors import InputError, Place, UsageError, shown_path
+from kschedctl.errors import InputError, Place, UsageError, printable_path
 
 Buffer = bytes | bytearray | mmap.mmap
 
@@ -23,7 +23,7 @@ STDIN = "-"
 KUSTOMIZE_PREFIX = "kustomize:"
 """Followed by a directory, this names the output of `-k DIR` in reports and errors."""
 
-EVERYTHING_BELOW = "/**"
+RECURSIVE_SUFFIX = "/**"
 """The suffix that makes a directory path recursive."""
 
 MAX_UNPACKED_BYTES = 4 * 2**30
@@ -51,11 +51,11 @@ class Input:
 
     def __init__(self, name: str, stream: BinaryIO | None = None) -> None:
         self.name = name
-        self._from_stream = None if stream is None else self._all_of(stream)
+        self._buffered_content = None if stream is None else self._read_stream(stream)
         self._signature: tuple[int, int] | None = None
 
     @classmethod
-    def of(cls, path: str, stdin: BinaryIO | None) -> Input:
+    def from_path(cls, path: str, stdin: BinaryIO | None) -> Input:
         """Return the input for a path. The path `-` selects the given stream.
 
         Raises:
@@ -70,16 +70,16 @@ class Input:
         return cls("stdin", stdin)
 
     @classmethod
-    def of_bytes(cls, name: str, content: bytes) -> Input:
+    def from_bytes(cls, name: str, content: bytes) -> Input:
         """Return an input whose content is already in memory."""
         source = cls(name)
-        source._from_stream = content
+        source._buffered_content = content
         return source
 
     @property
-    def shown_name(self) -> str:
+    def display_name(self) -> str:
         """The name as valid Unicode, for messages."""
-        return shown_path(self.name)
+        return printable_path(self.name)
 
     def read(self, limit: int = MAX_UNPACKED_BYTES) -> Buffer:
         """Return the content. A plain file is memory-mapped, not copied.
@@ -89,18 +89,18 @@ class Input:
         """
         content = self.raw()
         if content[:2] == _GZIP_MAGIC:
-            content = self._unpacked(content, min(limit, most_unpacked(len(content))))
-        return self._transcoded(content) if content[:2] in _UTF16_MARKS else content
+            content = self._gunzip(content, min(limit, max_unpacked_size(len(content))))
+        return self._utf16_to_utf8(content) if content[:2] in _UTF16_MARKS else content
 
     def read_again(self) -> Buffer | None:
         """Reread the content, or return None if the file has changed."""
-        again = Input(self.name)
-        again._from_stream = self._from_stream
+        reopened = Input(self.name)
+        reopened._buffered_content = self._buffered_content
         try:
-            content = again.read()
+            content = reopened.read()
         except InputError:
             return None
-        return content if again._signature == self._signature else None
+        return content if reopened._signature == self._signature else None
 
     def error(self, message: str, *, hint: str | None = None) -> InputError:
         """Return an error about the whole input."""
@@ -108,14 +108,14 @@ class Input:
 
     def raw(self) -> Buffer:
         """Return the content as stored, without decompressing it."""
-        if self._from_stream is not None:
-            return self._from_stream
+        if self._buffered_content is not None:
+            return self._buffered_content
         try:
             with open(self.name, "rb") as file:
                 status = os.fstat(file.fileno())
                 if not stat.S_ISREG(status.st_mode):  # a pipe can be read only once, so keep its content
-                    self._from_stream = self._all_of(file)
-                    return self._from_stream
+                    self._buffered_content = self._read_stream(file)
+                    return self._buffered_content
                 self._signature = (status.st_size, status.st_mtime_ns)
                 if not status.st_size:
                     return b""
@@ -129,7 +129,7 @@ class Input:
             hint = "URLs are not supported. Pipe the content instead: curl -sL URL | kschedctl ... -f -"
             raise self.error(os_error_text(error), hint=hint if "://" in self.name else None) from None
 
-    def _all_of(self, stream: BinaryIO) -> bytes:
+    def _read_stream(self, stream: BinaryIO) -> bytes:
         content = stream.read(MAX_UNPACKED_BYTES + 1)
         if len(content) > MAX_UNPACKED_BYTES:
             raise self.error(
@@ -138,7 +138,7 @@ class Input:
             )
         return content
 
-    def _unpacked(self, raw: Buffer, limit: int) -> bytearray:
+    def _gunzip(self, raw: Buffer, limit: int) -> bytearray:
         import gzip
 
         content = bytearray()
@@ -157,7 +157,7 @@ class Input:
             raise self.error(f"the gzip data is damaged: {error}") from None
         return content
 
-    def _transcoded(self, content: Buffer) -> bytes:
+    def _utf16_to_utf8(self, content: Buffer) -> bytes:
         """Convert UTF-16, which PowerShell redirection produces, to UTF-8."""
         try:
             return bytes(content).decode("utf-16").encode()
@@ -165,12 +165,12 @@ class Input:
             raise self.error(f"invalid UTF-16 text: {error.reason}") from None
 
 
-def most_unpacked(packed: int) -> int:
+def max_unpacked_size(packed_size: int) -> int:
     """Return the decompressed size limit for a compressed size."""
-    return min(max(SMALL_UNPACKED_BYTES, MAX_GZIP_RATIO * packed), MAX_UNPACKED_BYTES)
+    return min(max(SMALL_UNPACKED_BYTES, MAX_GZIP_RATIO * packed_size), MAX_UNPACKED_BYTES)
 
 
-def forget(content: Buffer, start: int, end: int) -> None:
+def release_pages(content: Buffer, start: int, end: int) -> None:
     """Release the pages of part of a mapped file. They are reloaded on the next access."""
     if not isinstance(content, mmap.mmap) or not hasattr(mmap, "MADV_DONTNEED"):
         return
@@ -190,7 +190,7 @@ def is_binary(content: Buffer) -> bool:
     return b"\0" in content[:_HEAD_BYTES].partition(b"\n==== START logs")[0]
 
 
-def not_utf8(text: Buffer) -> tuple[int, str] | None:
+def find_utf8_error(text: Buffer) -> tuple[int, str] | None:
     """Return the offset of the first invalid UTF-8 byte and a message, or None."""
     try:
         bytes(text).decode()

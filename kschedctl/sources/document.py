@@ -11,17 +11,17 @@ from msgspec import Struct
 
 from kschedctl.errors import InputError, InputErrors, KschedError, Place
 from kschedctl.sources.content import Buffer, Input, is_binary, paused_gc
-from kschedctl.sources.json import Envelope, JsonProblem, JsonText, is_json, read_json, syntax_problem
-from kschedctl.sources.json_lines import json_lines
-from kschedctl.sources.position import LazyJsonLines, LazyListLines, LazyYamlLines, Position
+from kschedctl.sources.json import JsonProblem, JsonText, ListEnvelope, is_json, read_json, syntax_problem
+from kschedctl.sources.json_line_numbers import json_line_map
+from kschedctl.sources.position import DocumentPosition, LazyJsonLines, LazyListLines, LazyYamlLines
 
-EMPTY = "the input is empty or contains only comments"
+EMPTY_INPUT_MESSAGE = "the input is empty or contains only comments"
 """The error message for an input with no documents."""
 
-_TEMPLATE = re.compile(
+_HELM_TEMPLATE = re.compile(
     rb"\{\{-?\s*(?:\.(?:Values|Release|Chart|Capabilities)|(?:if|else|end|with|range|define|include|template|toYaml))\b"
 )
-_UNRENDERED = "This is a Helm template; render it first: helm template CHART > rendered.yaml"
+_UNRENDERED_HINT = "This is a Helm template; render it first: helm template CHART > rendered.yaml"
 _MAX_FLOW_YAML_BYTES = 16 * 2**20
 """Invalid JSON up to this size is retried as flow-style YAML, as kubectl does."""
 _MIN_ITEMWISE_BYTES = 2**15
@@ -33,7 +33,7 @@ class Document(Struct):
 
     data: Any
     """The content as JSON-like data. Parts may be shared, so do not modify it."""
-    position: Position
+    position: DocumentPosition
 
     def place(self, *path: str | int) -> Place:
         """Return the source location of a field, as in `place("profiles", 0, "schedulerName")`."""
@@ -44,12 +44,12 @@ class JsonPart(Struct):
     """One JSON document that has been scanned but not decoded."""
 
     text: JsonText
-    envelope: Envelope | None
-    position: Position
+    envelope: ListEnvelope | None
+    position: DocumentPosition
     lines: LazyJsonLines
 
 
-class Parsed(Struct):
+class ParsedInput(Struct):
     """An input's documents. JSON stays undecoded so that callers can decode it straight to typed objects."""
 
     json: list[JsonPart]
@@ -57,7 +57,7 @@ class Parsed(Struct):
     problems: list[KschedError]
 
 
-def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
+def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> ParsedInput:
     """Read an input and split it into documents, detecting JSON or YAML from the content.
 
     `decode_item` may be applied to the items of large Lists as they are read, which saves memory.
@@ -70,14 +70,14 @@ def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Par
         hint = "Unzip it and pass the directory." if content[:2] == b"PK" else None
         raise source.error("this is a binary file, neither YAML nor JSON", hint=hint)
     parsed = (_parse_json if is_json(content) else _parse_yaml)(source, content, decode_item)
-    if parsed.problems and _TEMPLATE.search(content):
-        parsed.problems[-1].hint = _UNRENDERED
+    if parsed.problems and _HELM_TEMPLATE.search(content):
+        parsed.problems[-1].hint = _UNRENDERED_HINT
     return parsed
 
 
 def _json_documents(
     content: Buffer, decode_item: Callable[[Any], Any] | None
-) -> Iterable[tuple[JsonText, Envelope | None]]:
+) -> Iterable[tuple[JsonText, ListEnvelope | None]]:
     if decode_item is not None and len(content) >= _MIN_ITEMWISE_BYTES:
         from kschedctl.sources.json_lists import read_list
 
@@ -86,8 +86,10 @@ def _json_documents(
     return read_json(content)
 
 
-def _parse_json(source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
-    parts: list[tuple[JsonText, Envelope | None]] = []
+def _parse_json(
+    source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None
+) -> ParsedInput:
+    parts: list[tuple[JsonText, ListEnvelope | None]] = []
     try:
         parts.extend(_json_documents(content, decode_item))
         problems: list[KschedError] = []
@@ -95,16 +97,18 @@ def _parse_json(source: Input, content: Buffer, decode_item: Callable[[Any], Any
         if len(content) <= _MAX_FLOW_YAML_BYTES and _is_yaml(parsed := _parse_yaml(source, content)):
             return parsed
         problems = [InputError(problem.message, place=Place(file=source.name, line=problem.line))]
-    parsed = Parsed([], [], problems)
+    parsed = ParsedInput([], [], problems)
     single = len(parts) == 1 and not problems
     for i, (text, envelope) in enumerate(parts, start=1):
         lines = LazyJsonLines(source, text)
-        position = Position(source.name, None if single else i, lines)
+        position = DocumentPosition(source.name, None if single else i, lines)
         parsed.json.append(JsonPart(text, envelope, position, lines))
     return parsed
 
 
-def _parse_yaml(source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None) -> Parsed:
+def _parse_yaml(
+    source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None
+) -> ParsedInput:
     if decode_item is None or len(content) < _MIN_ITEMWISE_BYTES:
         from kschedctl.sources.yaml import read_yaml
 
@@ -113,11 +117,11 @@ def _parse_yaml(source: Input, content: Buffer, decode_item: Callable[[Any], Any
         from kschedctl.sources.yaml_lists import read_lists
 
         documents = list(read_lists(content, decode_item))
-    parsed = Parsed([], [], [])
+    parsed = ParsedInput([], [], [])
     for i, document in enumerate(documents, start=1):
         layout = document.layout
         lines = LazyYamlLines(document) if layout is None else LazyListLines(source, document, layout)
-        position = Position(source.name, i if len(documents) > 1 else None, lines, document.template)
+        position = DocumentPosition(source.name, i if len(documents) > 1 else None, lines, document.template)
         if document.problems:
             for problem in document.problems:
                 parsed.problems.append(
@@ -128,7 +132,7 @@ def _parse_yaml(source: Input, content: Buffer, decode_item: Callable[[Any], Any
     return parsed
 
 
-def _is_yaml(parsed: Parsed) -> bool:
+def _is_yaml(parsed: ParsedInput) -> bool:
     return not parsed.problems and all(isinstance(document.data, Mapping) for document in parsed.yaml)
 
 
@@ -139,10 +143,10 @@ def load_documents(path: str, stdin: BinaryIO | None = None) -> list[Document]:
         InputError: The file cannot be read, or has one problem.
         InputErrors: It has several problems.
     """
-    return documents_of(Input.of(path, stdin))
+    return read_documents(Input.from_path(path, stdin))
 
 
-def documents_of(source: Input) -> list[Document]:
+def read_documents(source: Input) -> list[Document]:
     """Read every document of an open input as generic data.
 
     Raises:
@@ -151,7 +155,7 @@ def documents_of(source: Input) -> list[Document]:
     """
     with paused_gc():
         parsed = parse(source)
-        decoded = [_generic(part, parsed.problems) for part in parsed.json]
+        decoded = [_decode_generic(part, parsed.problems) for part in parsed.json]
         documents = [document for document in decoded if document is not None] + parsed.yaml
         for part in parsed.json:
             part.lines.release()
@@ -169,7 +173,7 @@ def load_document(path: str, stdin: BinaryIO | None = None) -> Document:
     documents = load_documents(path, stdin)
     if len(documents) == 1:
         return documents[0]
-    message = f"expected one document, found {len(documents)}" if documents else EMPTY
+    message = f"expected one document, found {len(documents)}" if documents else EMPTY_INPUT_MESSAGE
     raise InputError(message, place=Place(file=path))
 
 
@@ -186,16 +190,16 @@ def raise_all(problems: list[KschedError]) -> None:
         raise InputErrors(problems)
 
 
-def _generic(part: JsonPart, problems: list[KschedError]) -> Document | None:
+def _decode_generic(part: JsonPart, problems: list[KschedError]) -> Document | None:
     """Decode a JSON document to generic data. Report duplicate keys as problems, as in YAML."""
     try:
         data = msgspec.json.decode(part.text.view)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        found = syntax_problem(error, part.text.buffer, part.text.start)
-        problems.append(InputError(found.message, place=part.position.at_line(found.line)))
+        problem = syntax_problem(error, part.text.buffer, part.text.start)
+        problems.append(InputError(problem.message, place=part.position.at_line(problem.line)))
         return None
     duplicates: list[tuple[int, str]] = []
-    json_lines(bytes(part.text.view), part.text.first_line, duplicates)
+    json_line_map(bytes(part.text.view), part.text.first_line, duplicates)
     for line, key in duplicates:
         message = f'the key "{key}" is given twice in one mapping'
         problems.append(InputError(message, place=part.position.at_line(line)))

@@ -19,7 +19,7 @@ _BUNDLE_NAMES: Final = {
 }
 
 
-class Layout(Struct, frozen=True):
+class DumpLayout(Struct, frozen=True):
     """One tool's layout. Patterns match POSIX paths relative to the root of the dump.
 
     Attributes:
@@ -48,7 +48,7 @@ class Layout(Struct, frozen=True):
         return _KINDS_BY_RESOURCE.get(_BUNDLE_NAMES.get(resource, resource))
 
 
-MUST_GATHER: Final = Layout(
+MUST_GATHER: Final = DumpLayout(
     "must-gather",
     markers=(r"(?:cluster-scoped-resources/core/nodes(?:/[^/]+)?|namespaces/[^/]+/core/pods)\.yaml",),
     objects=(
@@ -57,20 +57,20 @@ MUST_GATHER: Final = Layout(
     ),
     limitation="must-gather collects only selected namespaces",
 )
-SUPPORT_BUNDLE: Final = Layout(
+SUPPORT_BUNDLE: Final = DumpLayout(
     "support bundle",
     markers=(r"cluster-resources/(?:nodes|pods/[^/]+)\.json",),
     objects=r"cluster-resources/(?P<resource>[^/]+)(?:/[^/]+)?\.json",
     pod_list=r"cluster-resources/pods/([^/]+)\.json",
 )
 _VELERO_ITEM: Final = r"(?:[^/]+-preferredversion/)?(?:cluster|namespaces/[^/]+)/[^/]+\.json"
-VELERO: Final = Layout(
+VELERO: Final = DumpLayout(
     "Velero backup",
     markers=(rf"resources/(?:nodes|pods|namespaces)/{_VELERO_ITEM}",),
     objects=rf"resources/(?P<resource>[^/.]+)(?:\.[^/]+)?/{_VELERO_ITEM}",
     limitation="a Velero backup holds only the namespaces and labels that it selected",
 )
-CLUSTER_INFO: Final = Layout(
+CLUSTER_INFO: Final = DumpLayout(
     "cluster-info dump",
     markers=(r"nodes\.(?:json|yaml)", r"(?:kube-system/pods|[^/]+/replication-controllers)\.(?:json|yaml)"),
     objects=r"[^/]+/(?P<resource>events)\.(?:json|yaml)|.+",  # everything except events
@@ -79,9 +79,9 @@ CLUSTER_INFO: Final = Layout(
 LAYOUTS: Final = (MUST_GATHER, SUPPORT_BUNDLE, VELERO, CLUSTER_INFO)
 
 
-def find_dumps(paths: Collection[str]) -> dict[str, Layout]:
+def find_dumps(paths: Collection[str]) -> dict[str, DumpLayout]:
     """Return the layout of each dump among some files, by its root (empty, or ending in a slash)."""
-    dumps: dict[str, Layout] = {}
+    dumps: dict[str, DumpLayout] = {}
     for layout in LAYOUTS:
         roots = [_roots(marker, paths) for marker in layout.markers]
         for root in sorted(set.intersection(*roots)):

@@ -9,9 +9,9 @@ from msgspec import Struct, field
 
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.sources import access, completeness, support_bundle
+from kschedctl.sources import completeness, missing_kinds, support_bundle
 from kschedctl.sources.content import Input
-from kschedctl.sources.dump_layouts import CLUSTER_INFO, MUST_GATHER, SUPPORT_BUNDLE, VELERO, Layout
+from kschedctl.sources.dump_layouts import CLUSTER_INFO, MUST_GATHER, SUPPORT_BUNDLE, VELERO, DumpLayout
 from kschedctl.sources.snapshot import Header, MissingKind, Note
 
 _OBJECT = re.compile(rb'(?!\s*\[).*?apiVersion"?\s*:', re.DOTALL)
@@ -27,11 +27,11 @@ class Dump(Struct):
         open_file: Returns the input for one of these paths.
     """
 
-    layout: Layout
+    layout: DumpLayout
     root: str
     paths: list[str]
     open_file: Callable[[str], Input]
-    _failed: list[str] = field(default_factory=list)
+    _error_files: list[str] = field(default_factory=list)
 
     @property
     def run_directory(self) -> str:
@@ -41,7 +41,7 @@ class Dump(Struct):
 
     def inputs(self) -> Iterator[tuple[str, Input]]:
         """Yield the path and content of each file that holds objects."""
-        known = set(self.paths)
+        known_paths = set(self.paths)
         for path in self.paths:
             if not self.layout.holds_objects(path):
                 # The top level mixes the tool's own metadata with files that users add.
@@ -49,7 +49,7 @@ class Dump(Struct):
                     yield path, source
             elif self.layout is SUPPORT_BUNDLE:
                 yield from self._bundle_inputs(path)
-            elif self.layout is not VELERO or not _is_versioned_copy(path, known):
+            elif self.layout is not VELERO or not _is_versioned_copy(path, known_paths):
                 yield path, self.open_file(path)
 
     def _bundle_inputs(self, path: str) -> Iterator[tuple[str, Input]]:
@@ -58,7 +58,7 @@ class Dump(Struct):
         if not path.endswith(support_bundle.ERRORS_SUFFIX) or path.count("/") > 1:
             yield path, support_bundle.with_kind(source, kind)
         elif support_bundle.reports_errors(source):
-            self._failed.append(path)
+            self._error_files.append(path)
 
     def namespace_listed_in(self, path: str) -> str | None:
         """Return the namespace if this file is its pod list."""
@@ -73,13 +73,13 @@ class Dump(Struct):
         """
         notes = list(self._namespace_notes(namespaces))
         missing: list[MissingKind] = []
-        for path in self._failed:
+        for path in self._error_files:
             kind = self.layout.kind_of(path)
             assert kind is not None
             if kind.type in (Node, Pod):
                 notes.append(completeness.collection_error_note(path))
             else:
-                missing.append(access.unavailable(kind, f"see {path}"))
+                missing.append(missing_kinds.unavailable(kind, f"see {path}"))
         if self.layout is CLUSTER_INFO:
             missing += completeness.NOT_IN_CLUSTER_INFO
         version = ""
@@ -94,12 +94,12 @@ class Dump(Struct):
             return
         listed = set(filter(None, map(self.namespace_listed_in, self.paths)))
         if not listed >= {*namespaces, *completeness.BUILT_IN_NAMESPACES}:
-            fix = completeness.DUMP_ALL if layout is CLUSTER_INFO else ""
+            fix = completeness.DUMP_ALL_COMMAND if layout is CLUSTER_INFO else ""
             scope = completeness.namespaces_text(listed)
             yield completeness.partial_note(f"the {layout.name} has pods for {scope}", fix)
 
 
-def _is_versioned_copy(path: str, known: set[str]) -> bool:
+def _is_versioned_copy(path: str, known_paths: set[str]) -> bool:
     """Return whether Velero also stored this object outside the version directory."""
     unversioned = re.sub(r"/[^/]+-preferredversion/", "/", path, count=1)
-    return unversioned != path and unversioned in known
+    return unversioned != path and unversioned in known_paths

@@ -7,16 +7,16 @@ from bisect import bisect_left
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.intake import Intake
+from kschedctl.sources.object_collector import ObjectCollector
 
 
-class Duplicates:
+class DuplicateChecker:
     """Counts identical copies of an object once, and reports copies that conflict."""
 
-    def __init__(self, intake: Intake) -> None:
-        self._intake = intake
+    def __init__(self, collector: ObjectCollector) -> None:
+        self._collector = collector
         self._indices: dict[tuple[type, str, str], int] = {}  # by kind, namespace and name
         self._dropped: dict[int, int] = {}  # redundant copy -> the copy that stays
 
@@ -29,13 +29,13 @@ class Duplicates:
                 times, so within it the higher resourceVersion wins.
         """
         problems: list[KschedError] = []
-        objects, provenance = self._intake.objects, self._intake.provenance
+        objects, provenance = self._collector.objects, self._collector.provenance
         for i in range(start, len(objects)):
             obj = objects[i]
             name = obj.metadata.name
             if not name:
                 continue
-            kind = BY_TYPE[type(obj)]
+            kind = KIND_BY_TYPE[type(obj)]
             key = (type(obj), obj.namespace if kind.namespaced else "", name)
             earlier = self._indices.setdefault(key, i)
             if earlier == i:
@@ -59,16 +59,18 @@ class Duplicates:
         """Remove the redundant copies and renumber everything that refers to objects by index."""
         if not self._dropped:
             return
-        intake, dropped, ordered = self._intake, self._dropped, sorted(self._dropped)
-        intake.objects = [obj for i, obj in enumerate(intake.objects) if i not in dropped]
-        intake.provenance.paths = [path for i, path in enumerate(intake.provenance.paths) if i not in dropped]
-        for origin in intake.provenance.origins:
-            origin.first -= bisect_left(ordered, origin.first)
+        collector, dropped, ordered = self._collector, self._dropped, sorted(self._dropped)
+        collector.objects = [obj for i, obj in enumerate(collector.objects) if i not in dropped]
+        collector.provenance.paths = [
+            path for i, path in enumerate(collector.provenance.paths) if i not in dropped
+        ]
+        for origin in collector.provenance.origins:
+            origin.first_index -= bisect_left(ordered, origin.first_index)
         # Copies that differ only in an unknown field decode identically. Move its warning to the kept copy.
-        owners = [dropped.get(field.index, field.index) for field in intake.unknown]
-        intake.unknown = [
+        owners = [dropped.get(field.index, field.index) for field in collector.unknown]
+        collector.unknown = [
             replace(field, index=owner - bisect_left(ordered, owner))
-            for field, owner in zip(intake.unknown, owners, strict=True)
+            for field, owner in zip(collector.unknown, owners, strict=True)
         ]
 
 

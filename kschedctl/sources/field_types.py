@@ -15,7 +15,7 @@ from msgspec.structs import fields
 _fields = cache(fields)  # it evaluates all annotations on each call
 
 
-class Nesting(Enum):
+class ContainerKind(Enum):
     """The container type of a field."""
 
     LIST = auto()
@@ -36,7 +36,7 @@ class FieldType(Struct, frozen=True):
     name: str
     encode_name: str
     optional: bool
-    container: Nesting | None
+    container: ContainerKind | None
     member: Any
 
     @property
@@ -48,13 +48,13 @@ class FieldType(Struct, frozen=True):
 def field_types(type_: type[Struct]) -> Iterator[FieldType]:
     """Yield the fields of a struct, in order."""
     for field in _fields(type_):
-        optional, inside = _without_null(field.type)
+        optional, member_type = _without_null(field.type)
         container = None
-        if (origin := get_origin(inside)) in (tuple, list):
-            container, inside = Nesting.LIST, _without_null(get_args(inside)[0])[1]
+        if (origin := get_origin(member_type)) in (tuple, list):
+            container, member_type = ContainerKind.LIST, _without_null(get_args(member_type)[0])[1]
         elif origin is dict:
-            container, inside = Nesting.MAP, _without_null(get_args(inside)[1])[1]
-        yield FieldType(field.name, field.encode_name, optional, container, inside)
+            container, member_type = ContainerKind.MAP, _without_null(get_args(member_type)[1])[1]
+        yield FieldType(field.name, field.encode_name, optional, container, member_type)
 
 
 def _without_null(type_: Any) -> tuple[bool, Any]:

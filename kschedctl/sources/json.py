@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import msgspec
 from msgspec import Struct
 
-from kschedctl.sources.content import Buffer, not_utf8, text_start
+from kschedctl.sources.content import Buffer, find_utf8_error, text_start
 
 _TRAILING = re.compile(r"trailing characters \(byte (\d+)\)")
 _POSITION = re.compile(r"^(?:JSON is malformed: )?(.*?)(?: \(byte (\d+)\))?$")
@@ -21,14 +21,14 @@ _ITEMS = re.compile(rb'"items"\s*:\s*\[')
 _GAP = re.compile(rb"[\s,]*")
 
 
-class Head(msgspec.Struct, frozen=True, rename="camel", gc=False):
+class TypeMeta(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """An object's apiVersion and kind."""
 
     api_version: str = ""
     kind: str = ""
 
 
-class Envelope(msgspec.Struct, frozen=True, rename="camel", gc=False):
+class ListEnvelope(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A List with its items still in JSON, unless `read_list` has decoded them. Other objects have none."""
 
     api_version: str = ""
@@ -60,7 +60,7 @@ class JsonText(Struct, frozen=True):
         The raw items are in order and are separated only by a comma and whitespace.
         """
         try:
-            items = msgspec.json.decode(self.view, type=Envelope).items or []
+            items = msgspec.json.decode(self.view, type=ListEnvelope).items or []
         except msgspec.ValidationError:  # a repeated key overrides a malformed one only in generic data
             return []
         opening = _ITEMS.search(self.buffer, self.start, self.end)
@@ -88,7 +88,7 @@ def is_json(content: Buffer) -> bool:
     return _START.match(content) is not None
 
 
-def read_json(content: Buffer) -> Iterator[tuple[JsonText, Envelope | None]]:
+def read_json(content: Buffer) -> Iterator[tuple[JsonText, ListEnvelope | None]]:
     """Yield each of the concatenated JSON documents in a buffer, with its envelope if it has one.
 
     Raises:
@@ -104,11 +104,11 @@ def read_json(content: Buffer) -> Iterator[tuple[JsonText, Envelope | None]]:
         start = _skip_space(content, start + end)
 
 
-def _first_document(view: memoryview) -> tuple[int, Envelope | None]:
+def _first_document(view: memoryview) -> tuple[int, ListEnvelope | None]:
     """Decode the first document and return its end offset and envelope. A lone document takes a single scan."""
     end = len(view)
     try:
-        return end, msgspec.json.decode(view, type=Envelope)
+        return end, msgspec.json.decode(view, type=ListEnvelope)
     except msgspec.ValidationError:
         pass
     except msgspec.DecodeError as error:
@@ -122,7 +122,7 @@ def _first_document(view: memoryview) -> tuple[int, Envelope | None]:
             raise
         end = int(trailing[1]) - 1  # the first trailing character has been consumed
     try:
-        return end, msgspec.json.decode(view[:end], type=Envelope)
+        return end, msgspec.json.decode(view[:end], type=ListEnvelope)
     except msgspec.ValidationError:
         return end, None
 
@@ -131,7 +131,7 @@ def syntax_problem(error: Exception, content: Buffer, start: int = 0) -> JsonPro
     """Convert a decoder error in `content[start:]` to a readable problem with a line number."""
     # msgspec 0.23 reports invalid UTF-8 with its own error, which has no position.
     if isinstance(error, UnicodeDecodeError) or "Invalid UTF-8" in str(error):
-        offset, message = not_utf8(content) or (start, f"not UTF-8 text: {error}")
+        offset, message = find_utf8_error(content) or (start, f"not UTF-8 text: {error}")
         return JsonProblem(1 + count_lines(content, 0, offset), message)
     if isinstance(error, RecursionError):
         return JsonProblem(1 + count_lines(content, 0, start), "nested too deeply")

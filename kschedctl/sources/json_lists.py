@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.sources.content import Buffer, forget
-from kschedctl.sources.json import Envelope
+from kschedctl.sources.content import Buffer, release_pages
+from kschedctl.sources.json import ListEnvelope
 
 _HEAD: Final = re.compile(
     rb'\{\r?\n +"apiVersion": "v1",(\r?\n +)"items": \[(\r?\n +)(?=(\{\r?\n +"apiVersion))'
@@ -21,12 +21,12 @@ _HEAD: Final = re.compile(
 _BYTES_PER_RELEASE: Final = 2**23
 
 
-class _Tail(msgspec.Struct, forbid_unknown_fields=True):
+class _ListTail(msgspec.Struct, forbid_unknown_fields=True):
     kind: str
     metadata: msgspec.Raw = msgspec.Raw(b"null")
 
 
-def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Envelope | None:
+def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> ListEnvelope | None:
     """Return the List with its items passed through `decode_item`, or None if the input has another layout.
 
     `decode_item` must return its argument if it cannot decode all of it.
@@ -35,7 +35,7 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Env
     if head is None or (end := content.rfind(closing := head[1] + b"],", head.end())) < 0:
         return None
     try:
-        tail = msgspec.json.decode(b"{" + content[end + len(closing) :], type=_Tail)
+        tail = msgspec.json.decode(b"{" + content[end + len(closing) :], type=_ListTail)
         if tail.kind != "List":
             return None
         items = [
@@ -44,7 +44,7 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Env
         ]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
-    return Envelope("v1", tail.kind, items, tail.metadata)
+    return ListEnvelope("v1", tail.kind, items, tail.metadata)
 
 
 def _items(content: Buffer, head: re.Match[bytes], end: int) -> Iterator[msgspec.Raw]:
@@ -56,6 +56,6 @@ def _items(content: Buffer, head: re.Match[bytes], end: int) -> Iterator[msgspec
         yield msgspec.Raw(view[start : position + to_end])
         start = position + to_next
         if start - released > _BYTES_PER_RELEASE:
-            forget(content, released, start)
+            release_pages(content, released, start)
             released = start
     yield msgspec.Raw(view[start:end])

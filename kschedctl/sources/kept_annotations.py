@@ -6,18 +6,18 @@ from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
-from kschedctl.objects.autoscaling import KEDA_PAUSED, KEDA_PAUSED_REPLICAS
 from kschedctl.objects.cluster_autoscaler import (
     DAEMON_SET_POD,
     SAFE_LOCAL_VOLUMES,
     SAFE_TO_EVICT,
     SCALE_DOWN_DISABLED,
 )
-from kschedctl.objects.injectors import INJECTION_ANNOTATIONS
-from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP
+from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.platforms import AUTOPILOT_ANNOTATION
+from kschedctl.objects.sidecar_injectors import INJECTION_ANNOTATIONS
+from kschedctl.objects.workload_autoscalers import KEDA_PAUSED, KEDA_PAUSED_REPLICAS
 
-ALL: Final = "*"
+ALL_ANNOTATIONS: Final = "*"
 NODE_SELECTOR_ANNOTATIONS: Final = (
     "scheduler.alpha.kubernetes.io/node-selector",
     "openshift.io/node-selector",
@@ -27,7 +27,7 @@ KEPT_ANNOTATIONS = frozenset(
         "argocd.argoproj.io/tracking-id",
         "batch.kubernetes.io/job-completion-index",
         *(DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED),
-        *(NODE_GROUP, *MACHINE_ANNOTATIONS),
+        *(NODE_GROUP_ANNOTATION, *MACHINE_ANNOTATIONS),
         "controller.kubernetes.io/pod-deletion-cost",
         "deprecated.daemonset.template.generation",
         "karpenter.sh/do-not-disrupt",
@@ -56,7 +56,7 @@ KEPT_ANNOTATIONS = frozenset(
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
-def matches(key: str, patterns: Iterable[str]) -> bool:
+def is_kept_annotation(key: str, patterns: Iterable[str]) -> bool:
     """Return whether a snapshot taken with these `--keep-annotation` patterns keeps a key."""
     if key == _LAST_APPLIED:  # a copy of the whole manifest, including env, so wildcards skip it
         return key in patterns
@@ -65,7 +65,15 @@ def matches(key: str, patterns: Iterable[str]) -> bool:
 
 def common_patterns(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
     """Return the patterns that survive filtering by both lists."""
-    return tuple(sorted({key for key in (*first, *second) if matches(key, first) and matches(key, second)}))
+    return tuple(
+        sorted(
+            {
+                key
+                for key in (*first, *second)
+                if is_kept_annotation(key, first) and is_kept_annotation(key, second)
+            }
+        )
+    )
 
 
 class AnnotationFilter:
@@ -79,11 +87,11 @@ class AnnotationFilter:
         """Return the annotations to keep, sorted by key."""
         keys = annotations.keys() & KEPT_ANNOTATIONS
         if self._patterns:
-            keys = {key for key in annotations if matches(key, self._patterns)}
+            keys = {key for key in annotations if is_kept_annotation(key, self._patterns)}
         self._has_dropped |= len(keys) < len(annotations)
         return {key: annotations[key] for key in sorted(keys)}
 
     @property
-    def intact(self) -> tuple[str, ...]:
+    def intact_patterns(self) -> tuple[str, ...]:
         """Patterns for the annotations that have not been dropped so far."""
-        return self._patterns if self._has_dropped else (ALL,)
+        return self._patterns if self._has_dropped else (ALL_ANNOTATIONS,)

@@ -7,10 +7,10 @@ from typing import Any
 import msgspec
 from msgspec import Struct, field
 
-from kschedctl.errors import shown_path
+from kschedctl.errors import printable_path
 from kschedctl.sources.completeness import ListPage
-from kschedctl.sources.shape import Mismatch, ShapeError
 from kschedctl.sources.snapshot import LIST_HEADER_KEY, Header
+from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError
 
 
 class ListRecords(Struct):
@@ -19,25 +19,25 @@ class ListRecords(Struct):
     pages: list[ListPage] = field(default_factory=list)
     headers: list[Header] = field(default_factory=list)
 
-    def add(self, file: str, kind: str, count: int, metadata: Any) -> list[Mismatch]:
+    def add(self, file: str, kind: str, count: int, metadata: Any) -> list[FieldMismatch]:
         """Record a List, given its metadata as generic data or raw JSON, and return the problems in it."""
         if isinstance(metadata, msgspec.Raw):
             try:
                 metadata = msgspec.json.decode(metadata)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                return [Mismatch((), f"invalid JSON: {error}")]
+                return [FieldMismatch((), f"invalid JSON: {error}")]
         fields = metadata if isinstance(metadata, dict) else {}
         version, token = (str(fields.get(key) or "") for key in ("resourceVersion", "continue"))
         remaining = fields.get("remainingItemCount")
         remaining = remaining if isinstance(remaining, int) else 0
-        self.pages.append(ListPage(shown_path(file), kind, count, version, token, remaining))
+        self.pages.append(ListPage(printable_path(file), kind, count, version, token, remaining))
         if LIST_HEADER_KEY in fields:
             from kschedctl.sources.snapshot_reader import read_header
 
             try:
                 header = read_header(fields[LIST_HEADER_KEY])
-            except ShapeError as error:
-                return [Mismatch((LIST_HEADER_KEY, *m.path), m.message) for m in error.mismatches]
+            except SchemaMismatchError as error:
+                return [FieldMismatch((LIST_HEADER_KEY, *m.path), m.message) for m in error.mismatches]
             if header not in self.headers:  # each file of a converted directory repeats it
                 self.headers.append(header)
         return []

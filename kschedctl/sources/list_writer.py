@@ -9,18 +9,18 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, Place
-from kschedctl.objects.kind_names import kind_named
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
-from kschedctl.sources.atomic import Sink, replacing, write_lines
+from kschedctl.sources.atomic_write import BinaryWriter, open_atomic, write_lines
 from kschedctl.sources.snapshot import LIST_HEADER_KEY, Header, RecordedOrigin
 from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
 _encode = msgspec.json.Encoder(order="deterministic").encode
 
 
-def write_list(objects: Iterable[TopLevel], stream: Sink, header: Header | None = None) -> None:
+def write_list(objects: Iterable[TopLevel], stream: BinaryWriter, header: Header | None = None) -> None:
     """Write a List with one object per line. The header goes in its metadata, so caveats are not lost."""
     stream.write(b'{\n  "apiVersion": "v1",\n  "kind": "List",\n')
     if header is not None:
@@ -38,7 +38,7 @@ def save_list(objects: Iterable[TopLevel], path: str, header: Header | None = No
     Raises:
         InputError: The file cannot be written.
     """
-    with replacing(path) as file:
+    with open_atomic(path) as file:
         write_list(objects, file, header)
 
 
@@ -56,5 +56,5 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
         ) from None
     for kind in STORED_KINDS:
         if of_kind := [obj for obj in objects if type(obj) is kind.type]:
-            name = kind.plural if kind_named(kind.plural) is kind else kind.resource
+            name = kind.plural if find_kind(kind.plural) is kind else kind.resource
             save_list(of_kind, str(Path(path) / f"{name}.json"), header)

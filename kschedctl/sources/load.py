@@ -11,16 +11,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import Place
-from kschedctl.objects.kinds import BY_TYPE, KINDS, kind_of
+from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS, kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
-from kschedctl.sources.access import NOT_COLLECTED
 from kschedctl.sources.content import paused_gc
 from kschedctl.sources.document import raise_all
-from kschedctl.sources.intake import Intake
-from kschedctl.sources.lines import FieldPath
+from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.loader import Loader
-from kschedctl.sources.provenance import Provenance, UnreadObject
+from kschedctl.sources.missing_kinds import NOT_COLLECTED
+from kschedctl.sources.object_collector import ObjectCollector
+from kschedctl.sources.provenance import Provenance, SkippedObject
 from kschedctl.sources.snapshot import Header as SnapshotHeader
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kschedctl.sources.unknown_fields import UnknownField
 
 
-class Loaded(Struct, frozen=True, dict=True):
+class LoadedObjects(Struct, frozen=True, dict=True):
     """Loaded objects and what is known about their source."""
 
     objects: list[TopLevel]
@@ -40,9 +40,9 @@ class Loaded(Struct, frozen=True, dict=True):
     """The headers of the inputs that are snapshots."""
     unknown: tuple[UnknownField, ...] = ()
     """Unknown fields, if `check_fields` was set."""
-    unread: tuple[UnreadObject, ...] = ()
+    skipped_objects: tuple[SkippedObject, ...] = ()
     """Skipped objects and their locations, if `check_fields` was set."""
-    left_out: tuple[str, ...] = ()
+    skipped_directories: tuple[str, ...] = ()
     """Subdirectories that hold manifests but were not read."""
     other_headers: tuple[SnapshotHeader, ...] = ()
     """What is known about the inputs that are not snapshots, such as the namespaces that a dump lacks."""
@@ -53,7 +53,7 @@ class Loaded(Struct, frozen=True, dict=True):
         headers = (*self.snapshots, *self.other_headers)
         if not any(header.missing for header in headers):
             return headers
-        supplied = {(BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))}
+        supplied = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))}
         return tuple(
             replace(
                 header, missing=tuple(m for m in header.missing if (m.resource, m.reason) not in supplied)
@@ -62,7 +62,7 @@ class Loaded(Struct, frozen=True, dict=True):
         )
 
     @cached_property
-    def absent(self) -> frozenset[type[TopLevel]]:
+    def absent_kinds(self) -> frozenset[type[TopLevel]]:
         """Kinds with no objects that the cluster may still have. Only a live read shows that it has none."""
         if any(header.taken_at for header in self.headers):
             return frozenset()
@@ -102,13 +102,13 @@ def load(
     pod_templates: PodTemplates | None = None,
     stdin: BinaryIO | None = None,
     observer: Observer = SILENT,
-) -> Loaded:
+) -> LoadedObjects:
     """Load files, directories, tar archives and, for `-`, the given stream.
 
     Args:
         paths: The inputs. Formats are detected from the content.
         check_fields: Treat the inputs as manifests rather than a cluster: warn about unknown fields, and reject
-            partial input instead of recording it in `Loaded.headers`.
+            partial input instead of recording it in `LoadedObjects.headers`.
         pod_templates: Pod template locations in custom resources, or None for the built-in ones.
         stdin: The stream to read for `-`.
         observer: Receives warnings and notes about skipped objects.
@@ -118,49 +118,49 @@ def load(
         InputErrors: The input has several problems.
         UsageError: `-` is among the paths, and there is no stream.
     """
-    intake = Intake(check_fields=check_fields, pod_templates=pod_templates)
-    loader = Loader(intake, stdin, observer)
+    collector = ObjectCollector(check_fields=check_fields, pod_templates=pod_templates)
+    loader = Loader(collector, stdin, observer)
     with paused_gc():
         for path in paths:
             loader.load_path(path)
         other_headers = loader.finish()
-    for field in intake.unknown:
+    for field in collector.unknown:
         observer.warning(str(field))
     raise_all(loader.problems)
-    for (api_version, kind), count in sorted(intake.skipped.items()):
-        observer.note(f"skipped {count} {kind} ({api_version}){_why_skipped(api_version, kind)}")
-    return Loaded(
-        intake.objects,
-        intake.skipped,
-        intake.provenance,
-        tuple(intake.snapshots),
-        tuple(intake.unknown),
-        tuple(intake.unread),
-        tuple(loader.left_out),
+    for (api_version, kind), count in sorted(collector.skipped.items()):
+        observer.note(f"skipped {count} {kind} ({api_version}){_skip_reason(api_version, kind)}")
+    return LoadedObjects(
+        collector.objects,
+        collector.skipped,
+        collector.provenance,
+        tuple(collector.snapshots),
+        tuple(collector.unknown),
+        tuple(collector.skipped_objects),
+        tuple(loader.skipped_directories),
         other_headers,
     )
 
 
-def together(first: Loaded, second: Loaded) -> Loaded:
+def concat_loaded(first: LoadedObjects, second: LoadedObjects) -> LoadedObjects:
     """Concatenate the results of two loads."""
     count = len(first.objects)
-    later = [replace(origin, first=origin.first + count) for origin in second._provenance.origins]
+    later = [replace(origin, first_index=origin.first_index + count) for origin in second._provenance.origins]
     provenance = Provenance(
         [*first._provenance.origins, *later], [*first._provenance.paths, *second._provenance.paths]
     )
-    return Loaded(
+    return LoadedObjects(
         [*first.objects, *second.objects],
         first.skipped + second.skipped,
         provenance,
         (*first.snapshots, *second.snapshots),
         (*first.unknown, *second.unknown),
-        (*first.unread, *second.unread),
-        (*first.left_out, *second.left_out),
+        (*first.skipped_objects, *second.skipped_objects),
+        (*first.skipped_directories, *second.skipped_directories),
         (*first.other_headers, *second.other_headers),
     )
 
 
-def _why_skipped(api_version: str, kind: str) -> str:
+def _skip_reason(api_version: str, kind: str) -> str:
     """List the supported versions of a kind that was skipped for its API version."""
-    known = kind_of(api_version, kind)
-    return f": only {' and '.join(known.api_versions)} is read" if known else ""
+    known_kind = kind_of(api_version, kind)
+    return f": only {' and '.join(known_kind.api_versions)} is read" if known_kind else ""

@@ -10,32 +10,32 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.observer import Observer
 from kschedctl.sources import completeness
 from kschedctl.sources.content import Input
-from kschedctl.sources.document import EMPTY, Parsed, parse
-from kschedctl.sources.duplicates import Duplicates
-from kschedctl.sources.intake import Intake
+from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, ParsedInput, parse
+from kschedctl.sources.duplicates import DuplicateChecker
+from kschedctl.sources.object_collector import ObjectCollector
 from kschedctl.sources.paths import resolve
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
 
 if TYPE_CHECKING:
     from kschedctl.sources.dumps import Dump
-    from kschedctl.sources.tool_output import Cleaned
+    from kschedctl.sources.tool_output import CleanedOutput
 
 
 class Loader:
     """The state of one call to `load`."""
 
-    def __init__(self, intake: Intake, stdin: BinaryIO | None, observer: Observer) -> None:
-        self.intake = intake
+    def __init__(self, collector: ObjectCollector, stdin: BinaryIO | None, observer: Observer) -> None:
+        self.collector = collector
         self.problems: list[KschedError] = []
-        self.left_out: list[str] = []
-        self._is_cluster = not intake.check_fields
+        self.skipped_directories: list[str] = []
+        self._is_cluster = not collector.check_fields
         self._stdin = stdin
         self._observer = observer
-        self._duplicates = Duplicates(intake)
+        self._duplicates = DuplicateChecker(collector)
         self._headers: list[Header] = []
         self._notes: list[Note] = []
 
@@ -43,8 +43,8 @@ class Loader:
         """Load a file, a directory, an archive or standard input."""
         try:
             resolved = resolve(path, self._stdin, is_cluster=self._is_cluster)
-            self.left_out += resolved.left_out
-            dump_start = len(self.intake.objects)
+            self.skipped_directories += resolved.skipped_directories
+            dump_start = len(self.collector.objects)
             for dump in resolved.dumps:
                 self._load_dump(path, dump, dump_start)
             for source in resolved.files:
@@ -55,20 +55,24 @@ class Loader:
     def finish(self) -> tuple[Header, ...]:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicates.remove()
-        notes = [*self._notes, *self.intake.notes, *completeness.truncation_notes(self.intake.lists.pages)]
-        if ("v1", "Status") in self.intake.skipped:  # what the API server sends instead of a list
+        notes = [
+            *self._notes,
+            *self.collector.notes,
+            *completeness.truncation_notes(self.collector.lists.pages),
+        ]
+        if ("v1", "Status") in self.collector.skipped:  # what the API server sends instead of a list
             notes.append(completeness.collection_error_note("a Status object in the input"))
         if not self._is_cluster:
             # Part of a cluster is still useful, with a caveat. Part of a release is not.
             self.problems += [InputError(note.text) for note in notes]
             return ()
-        headers = [*self.intake.lists.headers, *self._headers]
+        headers = [*self.collector.lists.headers, *self._headers]
         if not any(note.code == NAMESPACE_ONLY for header in headers for note in header.notes):
-            notes += filter(None, [completeness.narrow_note(self.intake.objects)])
+            notes += filter(None, [completeness.namespace_only_note(self.collector.objects)])
         return (*headers, *([Header(notes=tuple(notes))] if notes else []))
 
     def _load_dump(self, path: str, dump: Dump, dump_start: int) -> None:
-        first, count = len(self.intake.objects), 0
+        first, count = len(self.collector.objects), 0
         for file, source in dump.inputs():
             # An empty pod list is a failed write, not a namespace without pods.
             self._load_input(source, may_be_empty=not dump.namespace_listed_in(file), dump_start=dump_start)
@@ -76,70 +80,72 @@ class Loader:
         self._observer.note(
             f"{path}: {dump.layout.name}; read {count} of {len(dump.paths)} YAML and JSON files"
         )
-        objects = self.intake.objects[first:]
+        objects = self.collector.objects[first:]
         namespaces = {obj.name if isinstance(obj, Namespace) else obj.metadata.namespace for obj in objects}
         header = dump.header(namespaces - {""})
         if header not in self._headers:
             self._headers.append(header)
 
     def _load_input(self, source: Input, *, may_be_empty: bool, dump_start: int | None = None) -> None:
-        intake = self.intake
-        first, first_page = len(intake.objects), len(intake.lists.pages)
+        collector = self.collector
+        first, first_page = len(collector.objects), len(collector.lists.pages)
         try:
             parsed, cleaned = self._parse(source)
         except InputError as error:
             self.problems.append(error)
             return
         for part in parsed.json:
-            intake.take_json(part)
+            collector.add_json(part)
         for document in parsed.yaml:
-            intake.take_data(document.data, document.position)
-        problems = parsed.problems + intake.problems
-        intake.problems.clear()
+            collector.add_data(document.data, document.position)
+        problems = parsed.problems + collector.problems
+        collector.problems.clear()
         if not may_be_empty and not (parsed.json or parsed.yaml or problems):
-            problems.append(source.error(EMPTY if cleaned is None else "contains messages but no objects"))
+            problems.append(
+                source.error(EMPTY_INPUT_MESSAGE if cleaned is None else "contains messages but no objects")
+            )
         elif cleaned is not None:
             self._notes += cleaned.notes
             self._set_release_namespaces(first, cleaned.releases)
         if self._is_cluster:
-            problems += self._nameless(first)
-            if pages := intake.lists.pages[first_page:]:
+            problems += self._unnamed_object_errors(first)
+            if pages := collector.lists.pages[first_page:]:
                 header = completeness.cluster_info_header(pages, has_logs=bool(cleaned and cleaned.has_logs))
                 self._headers += filter(None, [header])
         problems += self._duplicates.check(first, dump_start)
         for part in parsed.json:
             part.lines.release()
-        self.problems += sorted(problems, key=_line)
+        self.problems += sorted(problems, key=_problem_line)
 
-    def _parse(self, source: Input) -> tuple[Parsed, Cleaned | None]:
+    def _parse(self, source: Input) -> tuple[ParsedInput, CleanedOutput | None]:
         """Parse an input. Search it for tool messages only if it is not plain objects, to keep those fast."""
-        decode_item = self.intake.decode_item
+        decode_item = self.collector.decode_item
         parsed = parse(source, decode_item)
         if not parsed.problems and all(_is_plain(document.data) for document in parsed.yaml):
             return parsed, None
-        from kschedctl.sources.tool_output import clean
+        from kschedctl.sources.tool_output import clean_tool_output
 
-        cleaned = clean(source, is_cluster=self._is_cluster)
+        cleaned = clean_tool_output(source, is_cluster=self._is_cluster)
         if cleaned is None:
             return parsed, None
-        return parse(Input.of_bytes(source.name, cleaned.content), decode_item), cleaned
+        return parse(Input.from_bytes(source.name, cleaned.content), decode_item), cleaned
 
     def _set_release_namespaces(self, start: int, releases: list[tuple[int, str]]) -> None:
         """Put objects without a namespace in that of their Helm release; `default` is left for `-n` to override."""
-        objects = self.intake.objects
+        objects = self.collector.objects
         for i in range(start, len(objects)) if releases else ():
-            obj, line = objects[i], self.intake.provenance.place_of(i).line or 0
+            obj, line = objects[i], self.collector.provenance.place_of(i).line or 0
             after = bisect_right(releases, line, key=lambda release: release[0])
             namespace = releases[after - 1][1] if after else "default"
-            if namespace != "default" and BY_TYPE[type(obj)].namespaced and not obj.metadata.namespace:
+            if namespace != "default" and KIND_BY_TYPE[type(obj)].namespaced and not obj.metadata.namespace:
                 objects[i] = replace(obj, metadata=replace(obj.metadata, namespace=namespace))
 
-    def _nameless(self, start: int) -> list[KschedError]:
+    def _unnamed_object_errors(self, start: int) -> list[KschedError]:
         """Report cluster objects without a name. Admission checks the names in manifests."""
-        objects, provenance = self.intake.objects, self.intake.provenance
+        objects, provenance = self.collector.objects, self.collector.provenance
         return [
             InputError(
-                f"{BY_TYPE[type(objects[i])].kind} without metadata.name; cluster objects must have a name",
+                f"{KIND_BY_TYPE[type(objects[i])].kind} without metadata.name; cluster objects must have a name",
                 place=provenance.place_of(i),
                 hint="Pass objects that do not exist yet with -f FILE.",
             )
@@ -155,6 +161,6 @@ def _is_plain(data: Any) -> bool:
     )
 
 
-def _line(problem: KschedError) -> float:
+def _problem_line(problem: KschedError) -> float:
     line = problem.place.line if problem.place else None
     return math.inf if line is None else line

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.load import Loaded
+from kschedctl.sources.load import LoadedObjects
 
 
 class DefaultNamespace(str):
@@ -21,19 +21,19 @@ def explicit_namespace(namespace: str | None) -> str | None:
     return None if isinstance(namespace, DefaultNamespace) else namespace
 
 
-def in_namespace(obj: TopLevel, namespace: str | None) -> TopLevel:
+def with_default_namespace(obj: TopLevel, namespace: str | None) -> TopLevel:
     """Set the namespace of a namespaced object that has none."""
-    if not namespace or obj.metadata.namespace or not BY_TYPE[type(obj)].namespaced:
+    if not namespace or obj.metadata.namespace or not KIND_BY_TYPE[type(obj)].namespaced:
         return obj
     return replace(obj, metadata=replace(obj.metadata, namespace=str(namespace)))
 
 
-def other_namespaces(loaded: Loaded, namespace: str | None) -> Iterator[InputError]:
+def namespace_conflicts(loaded: LoadedObjects, namespace: str | None) -> Iterator[InputError]:
     """Yield an error for each object whose namespace conflicts with `-n`."""
     if not explicit_namespace(namespace):
         return
     for i, obj in enumerate(loaded.objects):
-        if BY_TYPE[type(obj)].namespaced and obj.metadata.namespace not in ("", namespace):
+        if KIND_BY_TYPE[type(obj)].namespaced and obj.metadata.namespace not in ("", namespace):
             yield InputError(
                 f"{obj.kind} {obj.full_name} has a namespace that does not match -n {namespace}",
                 place=loaded.place_of(i),

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec import Struct, field
 
-from kschedctl.errors import UsageError, shown_path
-from kschedctl.objects.phrases import names_text
+from kschedctl.errors import UsageError, printable_path
+from kschedctl.objects.phrases import format_names
 from kschedctl.sources.archive import EXTRACT_HINT, is_archive, read_members
-from kschedctl.sources.content import EVERYTHING_BELOW, STDIN, Input, os_error_text
+from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input, os_error_text
 
 if TYPE_CHECKING:
     from kschedctl.sources.dumps import Dump
@@ -22,23 +22,23 @@ _MANIFEST_NAME = re.compile(r"(?!\._).+\.(?:json|yaml|yml)(?:\.gz)?")  # macOS s
 _NO_MANIFESTS = "no *.yaml, *.yml or *.json file"
 
 
-class Resolved(Struct):
+class ResolvedInputs(Struct):
     """The inputs behind one path.
 
     Attributes:
         files: Ordinary files, in the order in which kubectl reads them.
         dumps: Recognized cluster dumps.
-        left_out: Subdirectories that hold manifests but are not read.
+        skipped_directories: Subdirectories that hold manifests but are not read.
         is_single_file: Whether the path named one file, which then must not be empty.
     """
 
     files: list[Input] = field(default_factory=list)
     dumps: list[Dump] = field(default_factory=list)
-    left_out: list[str] = field(default_factory=list)
+    skipped_directories: list[str] = field(default_factory=list)
     is_single_file: bool = False
 
 
-def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> Resolved:
+def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedInputs:
     """Return the inputs that a path names.
 
     As with `kubectl apply -f DIR`, subdirectories are read only on request (`DIR/**`). Archives and, for a cluster,
@@ -50,19 +50,19 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> Resolved:
     """
     if not path:
         raise UsageError("a path is empty")
-    directory = path.removesuffix(EVERYTHING_BELOW)
+    directory = path.removesuffix(RECURSIVE_SUFFIX)
     if path != STDIN and os.path.isdir(directory):
         try:
-            return _directory(directory, recursive=directory != path, is_cluster=is_cluster)
+            return _resolve_directory(directory, recursive=directory != path, is_cluster=is_cluster)
         except OSError as error:
             raise Input(error.filename or path).error(os_error_text(error)) from None
-    source = Input.of(path, stdin)
+    source = Input.from_path(path, stdin)
     if is_archive(source):
-        return _archive(source, is_cluster=is_cluster)
-    return Resolved([source], is_single_file=True)
+        return _resolve_archive(source, is_cluster=is_cluster)
+    return ResolvedInputs([source], is_single_file=True)
 
 
-def _directory(directory: str, *, recursive: bool, is_cluster: bool) -> Resolved:
+def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> ResolvedInputs:
     errors: list[OSError] = []
     paths = _manifests_below(directory, errors.append)
     top_level = [path for path in paths if "/" not in path]
@@ -72,25 +72,25 @@ def _directory(directory: str, *, recursive: bool, is_cluster: bool) -> Resolved
 
     _reject_charts(paths if recursive else top_level, lambda path: os.path.dirname(open_file(path).name))
     # Matching with the directory's own name also recognizes BUNDLE/cluster-resources.
-    own_name = os.path.basename(os.path.abspath(directory)) + "/"
-    resolved = _group(paths, open_file, is_cluster=is_cluster, prefix=own_name)
+    directory_name = os.path.basename(os.path.abspath(directory)) + "/"
+    resolved = _group_by_dump(paths, open_file, is_cluster=is_cluster, prefix=directory_name)
     if not recursive and (resolved.files or not resolved.dumps):
         subdirectories = dict.fromkeys(path.partition("/")[0] for path in paths if "/" in path)
-        left_out = [os.path.join(directory, name) for name in subdirectories]
-        resolved = Resolved(list(map(open_file, top_level)), left_out=left_out)
+        skipped = [os.path.join(directory, name) for name in subdirectories]
+        resolved = ResolvedInputs(list(map(open_file, top_level)), skipped_directories=skipped)
         errors = [error for error in errors if error.filename == directory]
     _reject_several_dumps(resolved, Input(directory))
     if errors:
         raise errors[0]
     if not (resolved.files or resolved.dumps):
         hint = (
-            f"To read subdirectories, pass '{directory}{EVERYTHING_BELOW}'{'' if is_cluster else ' or -R'}."
+            f"To read subdirectories, pass '{directory}{RECURSIVE_SUFFIX}'{'' if is_cluster else ' or -R'}."
         )
         raise Input(directory).error(f"the directory holds {_NO_MANIFESTS}", hint=hint if paths else None)
     return resolved
 
 
-def _archive(source: Input, *, is_cluster: bool) -> Resolved:
+def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
     members = read_members(source, lambda path: bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path))))
     if not members:
         raise source.error(f"the archive holds {_NO_MANIFESTS}")
@@ -101,16 +101,16 @@ def _archive(source: Input, *, is_cluster: bool) -> Resolved:
         # Nested compression would get around the size limit of the archive.
         if content is None or content.startswith(b"\x1f\x8b"):
             raise source.error(f"{path} is a link, a special file or compressed", hint=EXTRACT_HINT)
-        return Input.of_bytes(f"{source.name}:{path}", content)
+        return Input.from_bytes(f"{source.name}:{path}", content)
 
-    resolved = _group(_in_kubectl_order(members), open_file, is_cluster=is_cluster)
+    resolved = _group_by_dump(_in_kubectl_order(members), open_file, is_cluster=is_cluster)
     _reject_several_dumps(resolved, source)
     return resolved
 
 
-def _group(
+def _group_by_dump(
     paths: list[str], open_file: Callable[[str], Input], *, is_cluster: bool, prefix: str = ""
-) -> Resolved:
+) -> ResolvedInputs:
     """Assign each file to the innermost dump that contains it, if any."""
     from kschedctl.sources.dump_layouts import find_dumps
     from kschedctl.sources.dumps import Dump
@@ -129,14 +129,14 @@ def _group(
             dumps[root].paths.append(full_path.removeprefix(root))
         else:
             files.append(open_file(path))
-    return Resolved(files, list(dumps.values()))
+    return ResolvedInputs(files, list(dumps.values()))
 
 
-def _reject_several_dumps(resolved: Resolved, source: Input) -> None:
+def _reject_several_dumps(resolved: ResolvedInputs, source: Input) -> None:
     """Refuse to merge dumps of different clusters or times, which would add up their capacity."""
     if len({dump.run_directory for dump in resolved.dumps}) > 1:
-        roots = names_text([dump.root for dump in resolved.dumps])
-        raise source.error(f"holds several cluster dumps: {shown_path(roots)}", hint="Pass one of them.")
+        roots = format_names([dump.root for dump in resolved.dumps])
+        raise source.error(f"holds several cluster dumps: {printable_path(roots)}", hint="Pass one of them.")
 
 
 def _reject_charts(paths: Iterable[str], chart_of: Callable[[str], str]) -> None:

@@ -11,14 +11,14 @@ from msgspec import Struct
 from kschedctl.errors import Place
 from kschedctl.sources.content import Input, paused_gc
 from kschedctl.sources.json import JsonText, count_lines
-from kschedctl.sources.json_lines import json_lines
-from kschedctl.sources.lines import FieldPath, Lines, path_text
+from kschedctl.sources.json_line_numbers import json_line_map
+from kschedctl.sources.line_map import FieldPath, LineMap, path_text
 
 if TYPE_CHECKING:
     from kschedctl.sources.yaml_builder import ListLayout, YamlDocument
 
 
-class Position(Struct):
+class DocumentPosition(Struct):
     """A document's location, from which its fields can be located."""
 
     file: str
@@ -53,14 +53,14 @@ class LazyYamlLines:
 
     def __call__(self, path: FieldPath) -> int:
         """Return the line of a field."""
-        return self._lines.at(path) if path else self._start
+        return self._lines.line_of(path) if path else self._start
 
     @cached_property
-    def _lines(self) -> Lines:
-        from kschedctl.sources.yaml_lines import yaml_lines
+    def _lines(self) -> LineMap:
+        from kschedctl.sources.yaml_line_numbers import yaml_line_map
 
         with paused_gc():
-            return yaml_lines(self._text, self._first_line, self._number)
+            return yaml_line_map(self._text, self._first_line, self._number)
 
 
 class LazyListLines:
@@ -69,7 +69,7 @@ class LazyListLines:
     def __init__(self, source: Input, document: YamlDocument, layout: ListLayout) -> None:
         self._source, self._layout = source, layout
         self._first_line, self._start = document.first_line, document.line
-        self._last: tuple[int, Lines] | None = None  # an item's problems are looked up consecutively
+        self._last: tuple[int, LineMap] | None = None  # an item's problems are looked up consecutively
 
     def __call__(self, path: FieldPath) -> int | None:
         """Return the line of a field, or None if the input has changed since it was read."""
@@ -85,15 +85,15 @@ class LazyListLines:
                 return self._line_in(self._layout.start, self._layout.end, self._first_line, path)
 
     def _line_in(self, start: int, end: int, first_line: int, path: FieldPath) -> int | None:
-        from kschedctl.sources.yaml_lines import yaml_lines
+        from kschedctl.sources.yaml_line_numbers import yaml_line_map
 
         if self._text is None:
             return None
         if self._last is None or self._last[0] != start:
             base = self._layout.start
             with paused_gc():
-                self._last = start, yaml_lines(self._text[start - base : end - base], first_line)
-        return self._last[1].at(path)
+                self._last = start, yaml_line_map(self._text[start - base : end - base], first_line)
+        return self._last[1].line_of(path)
 
     @cached_property
     def _text(self) -> bytes | None:
@@ -110,8 +110,8 @@ class LazyJsonLines:
     def __init__(self, source: Input, text: JsonText) -> None:
         self._source = source
         self._bounds = (text.start, text.end)
-        self._held: JsonText | None = text
-        self._last_item: tuple[int, Lines] | None = None  # an item's problems are looked up consecutively
+        self._cached_text: JsonText | None = text
+        self._last_item: tuple[int, LineMap] | None = None  # an item's problems are looked up consecutively
 
     def __call__(self, path: FieldPath) -> int | None:
         """Return the line of a field, or None if the input has changed since it was read."""
@@ -121,17 +121,17 @@ class LazyJsonLines:
             case ("items", int(index)) if index < len(self._item_lines):
                 return self._item_lines[index]
             case ("items", int(index), *rest) if index < len(self._item_lines):
-                return self._item(index).at(rest)
+                return self._item(index).line_of(rest)
             case _:
-                return self._lines.at(path) if self._lines else None
+                return self._lines.line_of(path) if self._lines else None
 
     def release(self) -> None:
         """Drop the text so that a large file does not stay in memory."""
-        self._held = None
+        self._cached_text = None
 
     def _text(self) -> JsonText | None:
-        if self._held is not None:
-            return self._held
+        if self._cached_text is not None:
+            return self._cached_text
         content = self._source.read_again()
         return None if content is None else JsonText(content, *self._bounds)
 
@@ -160,14 +160,14 @@ class LazyJsonLines:
             return text.item_spans() if text else []
 
     @cached_property
-    def _lines(self) -> Lines | None:
+    def _lines(self) -> LineMap | None:
         text = self._text()
-        return json_lines(bytes(text.view), text.first_line) if text else None
+        return json_line_map(bytes(text.view), text.first_line) if text else None
 
-    def _item(self, index: int) -> Lines:
+    def _item(self, index: int) -> LineMap:
         if self._last_item is None or self._last_item[0] != index:
             text = self._text()
             begin, end = self._item_spans[index]
             item = bytes(text.buffer[begin:end]) if text else b"{}"
-            self._last_item = (index, json_lines(item, self._item_lines[index]))
+            self._last_item = (index, json_line_map(item, self._item_lines[index]))
         return self._last_item[1]

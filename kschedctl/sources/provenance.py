@@ -7,16 +7,16 @@ from bisect import bisect_right
 from msgspec import Struct, field
 
 from kschedctl.errors import Place
-from kschedctl.sources.lines import FieldPath
-from kschedctl.sources.position import Position
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.position import DocumentPosition
 
 
 class DocumentOrigin(Struct):
     """The source of one document's objects."""
 
-    first: int
+    first_index: int
     """Index of the first object of the document."""
-    position: Position
+    position: DocumentPosition
 
 
 class Provenance(Struct):
@@ -28,11 +28,11 @@ class Provenance(Struct):
 
     def place_of(self, index: int, field: FieldPath = ()) -> Place:
         """Locate an object or one of its fields, falling back to the nearest existing parent."""
-        after = bisect_right(self.origins, index, key=lambda origin: origin.first)
+        after = bisect_right(self.origins, index, key=lambda origin: origin.first_index)
         return self.origins[after - 1].position.place_of_object(self.paths[index] + field)
 
 
-class UnreadObject(Struct, frozen=True):
+class SkippedObject(Struct, frozen=True):
     """A manifest object that was skipped because of its kind or API version."""
 
     api_version: str

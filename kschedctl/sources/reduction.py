@@ -15,16 +15,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.containers import Container
-from kschedctl.objects.groups import WorkloadSpec
 from kschedctl.objects.meta import Condition, ObjectMeta, TopLevel
 from kschedctl.objects.node import NodeStatus, NodeSystemInfo
 from kschedctl.objects.platforms import AksSchedulerSpec
 from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus
+from kschedctl.objects.pod_groups import WorkloadSpec
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
-from kschedctl.sources.auxiliary import embedded_configuration
-from kschedctl.sources.field_types import FieldType, Nesting, field_types
+from kschedctl.sources.auxiliary_objects import embedded_configuration
+from kschedctl.sources.field_types import ContainerKind, FieldType, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
 
 _POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled", RESIZE_EVALUATED})
@@ -35,9 +35,9 @@ _Object = TypeVar("_Object", bound=TopLevel)
 _Struct = TypeVar("_Struct", bound=Struct)
 
 
-def reduced(obj: _Object, keep: AnnotationFilter | None = None) -> _Object:
+def reduce_object(obj: _Object, keep_annotations: AnnotationFilter | None = None) -> _Object:
     """Return the object with only the fields that affect scheduling."""
-    return _reduced(obj, keep or AnnotationFilter())
+    return _reduced(obj, keep_annotations or AnnotationFilter())
 
 
 def _reduced(value: _Struct, keep: AnnotationFilter) -> _Struct:
@@ -48,9 +48,9 @@ def _reduced(value: _Struct, keep: AnnotationFilter) -> _Struct:
         for field in _reducible_fields(type_):
             if not (child := getattr(value, field.name)):
                 continue
-            if field.container is Nesting.LIST:
+            if field.container is ContainerKind.LIST:
                 changes[field.name] = tuple(_reduced(member, keep) for member in child)
-            elif field.container is Nesting.MAP:
+            elif field.container is ContainerKind.MAP:
                 changes[field.name] = {key: _reduced(member, keep) for key, member in child.items()}
             else:
                 changes[field.name] = _reduced(child, keep)
@@ -74,10 +74,10 @@ def _reaches_rule(type_: type[Struct] | None, visited: set[type[Struct]]) -> boo
 
 
 def _pod(pod: Pod, keep: AnnotationFilter) -> Pod:
-    metadata, status = _metadata(pod.metadata, keep), _pod_status(pod.status, pod.spec)
+    metadata, status = _reduce_metadata(pod.metadata, keep), _reduce_pod_status(pod.status, pod.spec)
     if status.conditions and any(c.type == RESIZE_EVALUATED for c in status.conditions):
         metadata = replace(metadata, generation=pod.metadata.generation)
-    return replace(pod, metadata=metadata, spec=_pod_spec(pod.spec, keep), status=status)
+    return replace(pod, metadata=metadata, spec=_reduce_pod_spec(pod.spec, keep), status=status)
 
 
 def _aks_scheduler(spec: AksSchedulerSpec, _: AnnotationFilter) -> AksSchedulerSpec:
@@ -90,11 +90,11 @@ def _node_info(info: NodeSystemInfo | None) -> NodeSystemInfo | None:
     return info and NodeSystemInfo(info.kubelet_version.partition("-")[0].partition("+")[0])
 
 
-def _metadata(meta: ObjectMeta, keep: AnnotationFilter) -> ObjectMeta:
+def _reduce_metadata(meta: ObjectMeta, keep_annotations: AnnotationFilter) -> ObjectMeta:
     if meta.annotations or meta.resource_version or meta.generate_name or meta.generation:
         return replace(
             meta,
-            annotations=keep(meta.annotations),
+            annotations=keep_annotations(meta.annotations),
             resource_version="",
             generation=0,
             generate_name="" if meta.name else meta.generate_name,
@@ -102,17 +102,19 @@ def _metadata(meta: ObjectMeta, keep: AnnotationFilter) -> ObjectMeta:
     return meta
 
 
-def _pod_spec(spec: PodSpec, keep: AnnotationFilter) -> PodSpec:
+def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSpec:
     """Drop volumes such as ConfigMaps, whose generated names would also keep replicas from sharing a template."""
     return replace(
         spec,
-        containers=tuple(_container(container) for container in spec.containers),
-        init_containers=tuple(_container(container) for container in spec.init_containers),
-        volumes=tuple(_volume(v, keep) for v in spec.volumes if v.has_source or v.is_local_storage),
+        containers=tuple(_reduce_container(container) for container in spec.containers),
+        init_containers=tuple(_reduce_container(container) for container in spec.init_containers),
+        volumes=tuple(
+            _reduce_volume(v, keep_annotations) for v in spec.volumes if v.has_source or v.is_local_storage
+        ),
     )
 
 
-def _container(container: Container) -> Container:
+def _reduce_container(container: Container) -> Container:
     """Drop the volume mounts that do not affect scheduling."""
     if not container.volume_mounts:
         return container
@@ -120,7 +122,7 @@ def _container(container: Container) -> Container:
     return replace(container, volume_mounts=mounts)
 
 
-def _volume(volume: Volume, keep: AnnotationFilter) -> Volume:
+def _reduce_volume(volume: Volume, keep_annotations: AnnotationFilter) -> Volume:
     """Reduce a volume. A claim template is generic data, so its metadata is filtered separately."""
     if volume.azure_file is not None:
         volume = replace(volume, azure_file=AzureFile())
@@ -130,7 +132,7 @@ def _volume(volume: Volume, keep: AnnotationFilter) -> Volume:
     kept = {key: template[key] for key in ("metadata", "spec") if key in template}
     meta = kept.get("metadata")
     if isinstance(meta, dict):
-        kept["metadata"] = _generic_metadata(meta, keep)
+        kept["metadata"] = _generic_metadata(meta, keep_annotations)
     return replace(volume, ephemeral=replace(volume.ephemeral, volume_claim_template=kept))
 
 
@@ -145,15 +147,15 @@ def _volume_spec(spec: PersistentVolumeSpec) -> PersistentVolumeSpec:
     return spec if spec.host_path is None else replace(spec, host_path=replace(spec.host_path, path=""))
 
 
-def _generic_metadata(meta: Mapping[str, object], keep: AnnotationFilter) -> dict[str, object]:
+def _generic_metadata(meta: Mapping[str, object], keep_annotations: AnnotationFilter) -> dict[str, object]:
     kept = {key: meta[key] for key in ("name", "labels") if key in meta}
     annotations = meta.get("annotations")
-    if isinstance(annotations, dict) and (few := keep(annotations)):
-        kept["annotations"] = few
+    if isinstance(annotations, dict) and (kept_annotations := keep_annotations(annotations)):
+        kept["annotations"] = kept_annotations
     return kept
 
 
-def _pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
+def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     if status.container_statuses or status.init_container_statuses:
         status = replace(
             status,
@@ -186,10 +188,10 @@ def _container_statuses(
             kept.append(status)
         elif status.resources is not None or status.allocated_resources:
             # The state matters if the container was removed from the spec, or is getting its first requests.
-            matters = status.name not in requests or (
+            needs_state = status.name not in requests or (
                 requests[status.name] and not status.allocated_resources
             )
-            kept.append(status if matters and status.is_running else replace(status, state=None))
+            kept.append(status if needs_state and status.is_running else replace(status, state=None))
     return tuple(kept)
 
 
@@ -199,10 +201,10 @@ def _without_message(condition: Condition) -> Condition:
 
 
 _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
-    ObjectMeta: _metadata,
+    ObjectMeta: _reduce_metadata,
     Condition: lambda condition, _: _without_message(condition),
     Pod: _pod,
-    PodSpec: _pod_spec,
+    PodSpec: _reduce_pod_spec,
     NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_node_info(status.node_info)),
     PersistentVolumeSpec: lambda spec, _: _volume_spec(spec),
     StorageClass: lambda obj, _: replace(obj, parameters={}),

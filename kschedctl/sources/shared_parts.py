@@ -13,10 +13,16 @@ from msgspec.structs import force_setattr
 
 from kschedctl.objects.pod import Pod, PodSpec
 
-_SPEC: Final = ("containers", "init_containers", "affinity", "tolerations", "topology_spread_constraints")
-_METADATA: Final = ("labels", "owner_references")
-_STATUS: Final = ("conditions", "container_statuses")
-_MOST: Final = 1 << 14
+_SPEC_FIELDS: Final = (
+    "containers",
+    "init_containers",
+    "affinity",
+    "tolerations",
+    "topology_spread_constraints",
+)
+_METADATA_FIELDS: Final = ("labels", "owner_references")
+_STATUS_FIELDS: Final = ("conditions", "container_statuses")
+_MAX_CACHE_SIZE: Final = 1 << 14
 """The cache size, which bounds memory if most pods are unique."""
 
 
@@ -24,7 +30,11 @@ class SharedParts:
     """A cache of the parts of recently read pods, keyed by content."""
 
     def __init__(self) -> None:
-        self._spec, self._metadata, self._status = _Known(_SPEC), _Known(_METADATA), _Known(_STATUS)
+        self._spec, self._metadata, self._status = (
+            _FieldCache(_SPEC_FIELDS),
+            _FieldCache(_METADATA_FIELDS),
+            _FieldCache(_STATUS_FIELDS),
+        )
 
     def share(self, pod: Pod) -> None:
         """Replace a pod's parts in place with equal ones from an earlier pod."""
@@ -46,39 +56,39 @@ class SharedSpecs:
 
     def __init__(self) -> None:
         self._decode = msgspec.json.Decoder(_SpecText).decode
-        self._known: dict[bytes, tuple[PodSpec, Any]] = {}
+        self._cache: dict[bytes, tuple[PodSpec, Any]] = {}
 
     def share(self, pod: Pod, data: dict[str, Any], text: msgspec.Raw | memoryview) -> bool:
         """Replace the spec in a pod and its source data with an earlier equal one. Return whether one exists."""
         key = bytes(self._decode(text).spec)
-        if key in self._known:
-            spec, data["spec"] = self._known[key]
+        if key in self._cache:
+            spec, data["spec"] = self._cache[key]
             force_setattr(pod, "spec", spec)
             return True
-        if len(self._known) >= _MOST:
-            self._known.clear()
+        if len(self._cache) >= _MAX_CACHE_SIZE:
+            self._cache.clear()
         if key:
-            self._known[key] = pod.spec, data["spec"]
+            self._cache[key] = pod.spec, data["spec"]
         return False
 
 
-class _Known:
+class _FieldCache:
     """A cache for a group of fields that usually repeat together."""
 
     def __init__(self, names: tuple[str, ...]) -> None:
         self._names = names
         self._values = attrgetter(*names)
         self._encode = msgspec.msgpack.Encoder().encode
-        self._known: dict[bytes, tuple[tuple[str, Any], ...]] = {}
+        self._cache: dict[bytes, tuple[tuple[str, Any], ...]] = {}
 
     def share(self, owner: Struct) -> None:
-        own = self._values(owner)
-        key = self._encode(own)
-        known = self._known.get(key)
-        if known is not None:
-            for name, value in known:
+        values = self._values(owner)
+        key = self._encode(values)
+        cached = self._cache.get(key)
+        if cached is not None:
+            for name, value in cached:
                 force_setattr(owner, name, value)
         else:
-            if len(self._known) >= _MOST:
-                self._known.clear()
-            self._known[key] = tuple(compress(zip(self._names, own, strict=True), own))
+            if len(self._cache) >= _MAX_CACHE_SIZE:
+                self._cache.clear()
+            self._cache[key] = tuple(compress(zip(self._names, values, strict=True), values))

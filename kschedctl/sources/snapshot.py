@@ -17,11 +17,11 @@ NAMESPACE_ONLY = "namespace-only"
 """The note code for an input that covers only some namespaces."""
 
 
-class _Part(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, kw_only=True):
+class _HeaderPart(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, kw_only=True):
     """The base class for the parts of a snapshot header."""
 
 
-class RecordedOrigin(_Part, frozen=True):
+class RecordedOrigin(_HeaderPart, frozen=True):
     """Where the objects were read from: a cluster, or files that were converted."""
 
     server: str = ""
@@ -34,7 +34,7 @@ class RecordedOrigin(_Part, frozen=True):
         return ", ".join(self.files)
 
 
-class PolicyRule(_Part, frozen=True):
+class PolicyRule(_HeaderPart, frozen=True):
     """A rule of an RBAC role."""
 
     api_groups: tuple[str, ...]
@@ -43,7 +43,7 @@ class PolicyRule(_Part, frozen=True):
     resource_names: tuple[str, ...] = ()
 
 
-class MissingKind(_Part, frozen=True):
+class MissingKind(_HeaderPart, frozen=True):
     """A kind whose objects are not in the snapshot, although the cluster may have some."""
 
     resource: str
@@ -58,14 +58,14 @@ class MissingKind(_Part, frozen=True):
     """The RBAC rule that would grant access."""
 
 
-class Note(_Part, frozen=True):
+class Note(_HeaderPart, frozen=True):
     """A note about how the objects were collected."""
 
     code: str
     text: str
 
 
-class Header(_Part, frozen=True):
+class Header(_HeaderPart, frozen=True):
     """The origin of an input and what it is known to lack."""
 
     api_version: str = API_VERSION
@@ -101,7 +101,7 @@ class Snapshot(Struct, frozen=True):
     objects: Sequence[TopLevel]
 
 
-class PodRow(_Part, frozen=True, gc=False):
+class PodRow(_HeaderPart, frozen=True, gc=False):
     """A pod, as a template reference and the fields that differ between replicas."""
 
     template: int

@@ -9,10 +9,16 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.lines import FieldPath
+from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.pod_templates import unfold_pods
-from kschedctl.sources.shape import Mismatch, ShapeError, decode, decode_slowly, describe
 from kschedctl.sources.snapshot import API_VERSION, Header, PodRow
+from kschedctl.sources.typed_decoding import (
+    FieldMismatch,
+    SchemaMismatchError,
+    decode,
+    decode_slowly,
+    describe,
+)
 
 
 class _Body(msgspec.Struct, frozen=True, rename="camel"):
@@ -88,69 +94,69 @@ def _check_time(taken_at: str) -> None:
     if not taken_at:
         return
     try:
-        known = datetime.fromisoformat(taken_at).tzinfo is not None
+        has_time_zone = datetime.fromisoformat(taken_at).tzinfo is not None
     except ValueError:
-        known = False
-    if not known:
+        has_time_zone = False
+    if not has_time_zone:
         message = (
             f"expected a timestamp with a time zone, such as 2026-03-01T10:00:00Z, got {describe(taken_at)}"
         )
-        raise ShapeError([Mismatch(("takenAt",), message)])
+        raise SchemaMismatchError([FieldMismatch(("takenAt",), message)])
 
 
 def _check_version(text: memoryview | bytes | msgspec.Raw) -> None:
     version = _envelope.decode(text).api_version
     if version != API_VERSION:
         message = f"unsupported snapshot version {version}; expected {API_VERSION}"
-        raise ShapeError([Mismatch(("apiVersion",), message)])
+        raise SchemaMismatchError([FieldMismatch(("apiVersion",), message)])
 
 
 def _decode_slowly(text: memoryview | bytes | msgspec.Raw) -> tuple[Header, _Body]:
     """Decode a snapshot that may contain nulls, and report every mismatch in the header and pod rows."""
     data = msgspec.json.decode(text)
-    mismatches: list[Mismatch] = []
+    mismatches: list[FieldMismatch] = []
     try:
         header = decode_slowly(data, Header)
-    except ShapeError as error:
+    except SchemaMismatchError as error:
         mismatches += error.mismatches
     for key in ("podTemplates", "items"):
         if isinstance(data.get(key), list):
             data[key] = [msgspec.Raw(msgspec.json.encode(item)) for item in data[key]]
     try:
         body = decode_slowly(data, _Body)
-    except ShapeError as error:
+    except SchemaMismatchError as error:
         mismatches += error.mismatches
     if mismatches:
-        raise ShapeError(mismatches)
+        raise SchemaMismatchError(mismatches)
     return header, body
 
 
 def _decode_templates(texts: list[msgspec.Raw]) -> list[Pod]:
     templates: list[Pod] = []
-    mismatches: list[Mismatch] = []
+    mismatches: list[FieldMismatch] = []
     for i, raw in enumerate(texts):
         try:
             templates.append(_template.decode(raw))
         except msgspec.ValidationError:
             try:
                 templates.append(decode(msgspec.json.decode(raw), Pod))
-            except ShapeError as error:
-                at: FieldPath = ("podTemplates", i)
-                mismatches += (Mismatch(at + m.path, m.message) for m in error.mismatches)
+            except SchemaMismatchError as error:
+                path: FieldPath = ("podTemplates", i)
+                mismatches += (FieldMismatch(path + m.path, m.message) for m in error.mismatches)
     if mismatches:
-        raise ShapeError(mismatches)
+        raise SchemaMismatchError(mismatches)
     return templates
 
 
 def _check_templates(rows: list[PodRow], count: int) -> None:
-    wrong = [i for i, row in enumerate(rows) if not 0 <= row.template < count]
-    if wrong:
-        raise ShapeError(
+    invalid_rows = [i for i, row in enumerate(rows) if not 0 <= row.template < count]
+    if invalid_rows:
+        raise SchemaMismatchError(
             [
-                Mismatch(
+                FieldMismatch(
                     ("pods", i, "template"),
                     f"pod template {rows[i].template} not found; the file has {count}",
                 )
-                for i in wrong
+                for i in invalid_rows
             ]
         )

@@ -18,7 +18,7 @@ def snapshot_schema() -> dict[str, Any]:
     kinds = [kind for kind in STORED_KINDS if kind.type is not Pod]
     types = [Header, PodRow, Pod, *(kind.type for kind in kinds)]
     (_, row, pod, *others), components = msgspec.json.schema_components(
-        types, ref_template=_REF, schema_hook=_anything
+        types, ref_template=_REF, schema_hook=_any_value_schema
     )
     head = components.pop("Header")["properties"]
     head["apiVersion"], head["kind"] = {"const": API_VERSION}, {"const": KIND}
@@ -46,7 +46,7 @@ def snapshot_schema() -> dict[str, Any]:
     }
 
 
-def _anything(type_: type) -> dict[str, Any]:
+def _any_value_schema(type_: type) -> dict[str, Any]:
     """Return the schema for generic data, such as an ephemeral volume's PVC template."""
     if type_ is object:
         return {"description": "Any value."}

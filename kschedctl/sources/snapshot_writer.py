@@ -10,7 +10,7 @@ from collections.abc import Iterable
 import msgspec
 
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.atomic import Sink, replacing, write_lines
+from kschedctl.sources.atomic_write import BinaryWriter, open_atomic, write_lines
 from kschedctl.sources.pod_templates import fold_pods
 from kschedctl.sources.snapshot import Snapshot
 
@@ -23,11 +23,11 @@ def save_snapshot(snapshot: Snapshot, path: str) -> None:
     Raises:
         InputError: The file cannot be written.
     """
-    with replacing(path) as file:
+    with open_atomic(path) as file:
         write_snapshot(snapshot, file)
 
 
-def write_snapshot(snapshot: Snapshot, stream: Sink) -> None:
+def write_snapshot(snapshot: Snapshot, stream: BinaryWriter) -> None:
     """Write a snapshot as JSON text."""
     templates, rows = fold_pods(obj for obj in snapshot.objects if isinstance(obj, Pod))
     header = msgspec.json.format(_encode_header(snapshot), indent=2)
@@ -45,7 +45,7 @@ def _encode_header(snapshot: Snapshot) -> bytes:
     return msgspec.json.encode(head | fields)
 
 
-def _write_list(stream: Sink, key: str, items: Iterable[bytes]) -> None:
+def _write_list(stream: BinaryWriter, key: str, items: Iterable[bytes]) -> None:
     stream.write(b',\n  "%s": [' % key.encode())
     write_lines(stream, items)
     stream.write(b"\n  ]")

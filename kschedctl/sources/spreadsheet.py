@@ -98,10 +98,10 @@ def _with_decimal_point(cell: str, column: str, delimiter: str, place: Place) ->
     grouped = _THOUSANDS.fullmatch(cell)
     # Locales that separate cells with semicolons group thousands with a point.
     if grouped and (grouped[1] == "," or delimiter == ";"):
-        whole, fraction = cell.split(grouped[1])
+        integer_part, fraction = cell.split(grouped[1])
         raise InputError(
             f"{column}: {cell!r} is ambiguous",
             place=place,
-            hint=f"Write {whole}{fraction} or {whole}.{fraction[:3]}0{fraction[3:]}.",
+            hint=f"Write {integer_part}{fraction} or {integer_part}.{fraction[:3]}0{fraction[3:]}.",
         )
     return cell.replace(",", ".") if _DECIMAL_COMMA.fullmatch(cell) else cell

@@ -8,7 +8,7 @@ import msgspec
 
 from kschedctl.objects.kinds import Kind
 from kschedctl.sources.content import Input
-from kschedctl.sources.json import Envelope
+from kschedctl.sources.json import ListEnvelope
 
 VERSION_FILE: Final = "cluster-info/cluster_version.json"
 ERRORS_SUFFIX: Final = "-errors.json"
@@ -37,13 +37,13 @@ def with_kind(source: Input, kind: Kind) -> Input:
     content = bytes(source.read())
     head = f'{{"apiVersion":"{kind.api_versions[0]}","kind":"{kind.kind}List",'.encode()
     if content.lstrip().startswith((b"[", b"null")):
-        return Input.of_bytes(source.name, head + b'"items":' + content + b"}")
+        return Input.from_bytes(source.name, head + b'"items":' + content + b"}")
     try:
-        envelope = msgspec.json.decode(content, type=Envelope)
+        envelope = msgspec.json.decode(content, type=ListEnvelope)
     except _UNREADABLE:
         return source  # the loader reports the error with its line
     if envelope.kind:
         return source
     if b'"items"' in content:
-        return Input.of_bytes(source.name, content.replace(b"{", head, 1))
-    return Input.of_bytes(source.name, head + b'"items":[' + content + b"]}")
+        return Input.from_bytes(source.name, content.replace(b"{", head, 1))
+    return Input.from_bytes(source.name, head + b'"items":[' + content + b"]}")

@@ -42,7 +42,7 @@ _UNSTRUCTURED: Final = {
 }
 
 
-class Cleaned(Struct):
+class CleanedOutput(Struct):
     """Tool output reduced to its YAML or JSON.
 
     Attributes:
@@ -58,7 +58,7 @@ class Cleaned(Struct):
     releases: list[tuple[int, str]] = field(default_factory=list)
 
 
-def clean(source: Input, *, is_cluster: bool) -> Cleaned | None:
+def clean_tool_output(source: Input, *, is_cluster: bool) -> CleanedOutput | None:
     """Remove container logs, Helm's release summary and notes, and notices; return None if there are none.
 
     Raises:
@@ -66,7 +66,9 @@ def clean(source: Input, *, is_cluster: bool) -> Cleaned | None:
     """
     content = source.read()
     original = bytes(content[text_start(content) :])
-    cleaned = Cleaned(_COLOR.sub(b"", original if b"\n" in original else original.replace(b"\r", b"\n")))
+    cleaned = CleanedOutput(
+        _COLOR.sub(b"", original if b"\n" in original else original.replace(b"\r", b"\n"))
+    )
     _remove_logs(cleaned, source)
     _remove_release_text(cleaned, source)
     _remove_notices(cleaned, source)
@@ -98,7 +100,7 @@ def _blank(text: bytes) -> bytes:
     return b"\n" * text.count(b"\n")
 
 
-def _remove_logs(cleaned: Cleaned, source: Input) -> None:
+def _remove_logs(cleaned: CleanedOutput, source: Input) -> None:
     content, position = cleaned.content, 0
     pieces = []
     while start := _LOG_START.search(content, position):
@@ -108,13 +110,13 @@ def _remove_logs(cleaned: Cleaned, source: Input) -> None:
         marker = b"==== END " + start[1]
         end = content.find(marker, start.end())
         if end < 0:
-            cleaned.notes.append(truncated_dump_note(source.shown_name))
+            cleaned.notes.append(truncated_dump_note(source.display_name))
         position = len(content) if end < 0 else end + len(marker)
         pieces.append(_blank(content[start.start() : position]))
     cleaned.content = b"".join([*pieces, content[position:]])
 
 
-def _remove_release_text(cleaned: Cleaned, source: Input) -> None:
+def _remove_release_text(cleaned: CleanedOutput, source: Input) -> None:
     """Keep the hooks and manifests of `helm install --dry-run`, which are what `helm template` prints."""
     before, *releases = _RELEASE.split(cleaned.content)
     pieces, line = [before], 1 + before.count(b"\n")
@@ -132,9 +134,9 @@ def _remove_release_text(cleaned: Cleaned, source: Input) -> None:
     cleaned.content = b"".join(pieces)
 
 
-def _remove_notices(cleaned: Cleaned, source: Input) -> None:
+def _remove_notices(cleaned: CleanedOutput, source: Input) -> None:
     error = next((notice for notice in _NOTICE.finditer(cleaned.content) if notice["error"]), None)
     if error is not None:
         line = 1 + cleaned.content.count(b"\n", 0, error.start())
-        cleaned.notes.append(collection_error_note(f"line {line} of {source.shown_name}"))
+        cleaned.notes.append(collection_error_note(f"line {line} of {source.display_name}"))
     cleaned.content = _NOTICE.sub(b"", cleaned.content)

@@ -11,9 +11,16 @@ from yaml import MarkedYAMLError, YAMLError
 from yaml.events import DocumentStartEvent, Event
 from yaml.reader import ReaderError
 
-from kschedctl.sources.content import Buffer, not_utf8
+from kschedctl.sources.content import Buffer, find_utf8_error
 from kschedctl.sources.json import count_lines
-from kschedctl.sources.yaml_builder import TOO_DEEP, Memos, Refused, YamlBuilder, YamlDocument, YamlProblem
+from kschedctl.sources.yaml_builder import (
+    TOO_DEEP_MESSAGE,
+    FatalYamlError,
+    ScalarCaches,
+    YamlBuilder,
+    YamlDocument,
+    YamlProblem,
+)
 
 # The dashes come before the test for the start of a line, because searching for a literal is much faster.
 _SEPARATOR = re.compile(rb"---(?<![^\n]---)[ \t]*(?:#[^\n]*)?\r?(?:\n|\Z)")
@@ -30,12 +37,12 @@ def read_yaml(text: bytes) -> Iterator[YamlDocument]:
     An invalid document does not hide later ones because, like kubectl, this splits the text at the
     `---` lines first.
     """
-    memo = Memos()
+    memo = ScalarCaches()
     for start, end, first_line in split_parts(text):
         yield from read_part(text[start:end], first_line, memo)
 
 
-def read_part(part: bytes, first_line: int, memo: Memos) -> list[YamlDocument]:
+def read_part(part: bytes, first_line: int, memo: ScalarCaches) -> list[YamlDocument]:
     """Return the documents between two separators."""
     documents = list(_documents(part, first_line, memo))
     if any(document.problems for document in documents):
@@ -43,7 +50,7 @@ def read_part(part: bytes, first_line: int, memo: Memos) -> list[YamlDocument]:
     return documents
 
 
-def _appended_outputs(part: bytes, line: int, memo: Memos) -> list[YamlDocument]:
+def _appended_outputs(part: bytes, line: int, memo: ScalarCaches) -> list[YamlDocument]:
     """Split `kubectl get` outputs that were appended without `---`; return nothing for any other text.
 
     In a handwritten manifest a missing separator stays an error, because kubectl would apply only the last object.
@@ -95,7 +102,7 @@ def split_parts(text: Buffer) -> Iterator[tuple[int, int, int]]:
         yield start, len(text), line
 
 
-def _documents(part: bytes, first_line: int, memo: Memos) -> Iterator[YamlDocument]:
+def _documents(part: bytes, first_line: int, memo: ScalarCaches) -> Iterator[YamlDocument]:
     """Yield the documents in a part. There is only one unless `...` or `--- text` splits the part."""
     try:
         parser = _parser(part)
@@ -108,8 +115,8 @@ def _documents(part: bytes, first_line: int, memo: Memos) -> Iterator[YamlDocume
             document = YamlDocument(part, first_line, line, number)
             try:
                 document.data = YamlBuilder(parser.get_event, memo, document).build()
-            except Refused as refused:
-                document.problems.append(YamlProblem(refused.line, refused.message))
+            except FatalYamlError as fatal:
+                document.problems.append(YamlProblem(fatal.line, fatal.message))
                 yield document
                 return
             if document.data is not None or document.problems:
@@ -121,7 +128,7 @@ def _documents(part: bytes, first_line: int, memo: Memos) -> Iterator[YamlDocume
 def _syntax_problem(error: YAMLError, part: bytes, first_line: int) -> YamlProblem:
     """Describe a parser error in one line, naming tab indentation if that is the cause."""
     if isinstance(error, ReaderError):
-        offset, message = not_utf8(part) or (int(error.position), f"not YAML: {error.reason}")
+        offset, message = find_utf8_error(part) or (int(error.position), f"not YAML: {error.reason}")
         return YamlProblem(first_line + part.count(b"\n", 0, offset), message)
     if not isinstance(error, MarkedYAMLError) or error.problem_mark is None:
         return YamlProblem(first_line, f"not YAML: {error}")
@@ -129,7 +136,7 @@ def _syntax_problem(error: YAMLError, part: bytes, first_line: int) -> YamlProbl
     if _TAB_INDENT.match(part, _start_of_line(part, offset)):
         return YamlProblem(first_line + offset, "a tab indents this line; YAML allows spaces only")
     if "nesting depth" in str(error.problem):
-        return YamlProblem(first_line + offset, TOO_DEEP)
+        return YamlProblem(first_line + offset, TOO_DEEP_MESSAGE)
     context = f"{error.context}: " if error.context else ""
     opened = error.context_mark.line if error.context_mark is not None else offset
     started = (

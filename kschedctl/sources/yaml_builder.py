@@ -1,7 +1,7 @@
 """Construction of JSON-like data from the events of PyYAML's C parser, with Go's semantics.
 
 PyYAML's own constructors take three times as long and read YAML 1.1 as Python does. Positions are not kept: they
-are recomputed by `yaml_lines` when an error needs one.
+are recomputed by `yaml_line_map` when an error needs one.
 """
 
 from __future__ import annotations
@@ -21,7 +21,14 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
-from kschedctl.sources.yaml_scalars import STRING_TAG, JsonScalar, Memo, key_text, resolve, resolve_tagged
+from kschedctl.sources.yaml_scalars import (
+    STRING_TAG,
+    JsonScalar,
+    ScalarCache,
+    key_text,
+    resolve,
+    resolve_tagged,
+)
 
 MAX_DEPTH = 256
 """The maximum nesting depth. Real manifests stay below 100."""
@@ -29,11 +36,11 @@ MAX_DEPTH = 256
 MAX_ALIASED_NODES = 1_000_000
 """The most nodes that a document's aliases may expand to."""
 
-TOO_DEEP = f"nested more than {MAX_DEPTH} levels deep"
+TOO_DEEP_MESSAGE = f"nested more than {MAX_DEPTH} levels deep"
 """The error message for exceeding `MAX_DEPTH`."""
 
 
-_RENDERED = re.compile(rb"(?:[ \t]*+(?:#(?! Source: )[^\n]*+)?\r?\n)*+# Source: ([^\r\n]+)")
+_HELM_SOURCE_COMMENT = re.compile(rb"(?:[ \t]*+(?:#(?! Source: )[^\n]*+)?\r?\n)*+# Source: ([^\r\n]+)")
 """Matches Helm's `# Source:` comment."""
 
 
@@ -75,7 +82,7 @@ class YamlDocument(Struct):
     @property
     def template(self) -> str | None:
         """The Helm template named in the `# Source:` comment, if any."""
-        match = _RENDERED.match(self.text)
+        match = _HELM_SOURCE_COMMENT.match(self.text)
         return None if match is None else match[1].decode(errors="replace")
 
 
@@ -88,7 +95,7 @@ class _MergeKey(str):
 _MERGE = _MergeKey("<<")
 
 
-class Refused(Exception):
+class FatalYamlError(Exception):
     """The document cannot be read any further."""
 
     def __init__(self, line: int, message: str) -> None:
@@ -97,12 +104,12 @@ class Refused(Exception):
         self.message = message
 
 
-class Memos:
+class ScalarCaches:
     """Caches of resolved scalars for one input."""
 
     def __init__(self) -> None:
-        self.values: Memo[JsonScalar] = Memo(finite_value)
-        self.keys: Memo[str] = Memo(key_text)
+        self.values: ScalarCache[JsonScalar] = ScalarCache(finite_value)
+        self.keys: ScalarCache[str] = ScalarCache(key_text)
         self.keys[_MERGE] = _MERGE
 
 
@@ -116,7 +123,7 @@ def finite_value(text: str) -> JsonScalar:
     return value
 
 
-class _Merged(Struct):
+class _MergedKeys(Struct):
     """The keys that a mapping has only from a merge, and that may still be overridden."""
 
     container: dict[str, Any]
@@ -127,13 +134,13 @@ class _Merged(Struct):
 class YamlBuilder:
     """Builds the data of one document from its events."""
 
-    def __init__(self, get_event: Callable[[], Any], memo: Memos, document: YamlDocument) -> None:
+    def __init__(self, get_event: Callable[[], Any], memo: ScalarCaches, document: YamlDocument) -> None:
         self._get_event = get_event
         self._memo = memo
         self._document = document
         self._anchors: dict[str, tuple[Any, int]] = {}  # each anchor's value and YAML node count
         self._open_anchors: set[str] = set()
-        self._merged: dict[int, _Merged] = {}  # by the id of the mapping
+        self._merged: dict[int, _MergedKeys] = {}  # by the id of the mapping
         self._aliased_nodes = 0
 
     def build(self) -> Any:
@@ -165,9 +172,9 @@ class YamlBuilder:
                         if event.anchor is not None:
                             self._anchors[event.anchor] = (key, 1)
                         if key in container:
-                            self._given_again(container, key, event)
+                            self._on_duplicate_key(container, key, event)
                         continue
-                    value = values[event.value] if event.implicit[0] else _quoted(event)
+                    value = values[event.value] if event.implicit[0] else _quoted_value(event)
                     if event.anchor is not None:
                         self._anchors[event.anchor] = (value, 1)
                 elif kind is MappingStartEvent or kind is SequenceStartEvent:
@@ -187,7 +194,7 @@ class YamlBuilder:
                     if key is None:
                         key = _alias_key(value)
                         if key in container:
-                            self._given_again(container, key, event)
+                            self._on_duplicate_key(container, key, event)
                         continue
                 else:  # the end of the document
                     return container[0]
@@ -200,12 +207,12 @@ class YamlBuilder:
                     container[key] = value
                     key = None
         except ValueError as error:
-            raise Refused(self._line(event), str(error)) from None
+            raise FatalYamlError(self._line(event), str(error)) from None
 
     def _line(self, event: Any) -> int:
         return self._document.first_line + int(event.start_mark.line)
 
-    def _given_again(self, container: dict[str, Any], key: str, event: Any) -> None:
+    def _on_duplicate_key(self, container: dict[str, Any], key: str, event: Any) -> None:
         """Report a duplicate key, unless it overrides a value that came from a merge."""
         merged = self._merged.get(id(container))
         if merged is not None and key in merged.keys:
@@ -219,7 +226,7 @@ class YamlBuilder:
         if key is None:
             raise ValueError("a mapping or a list cannot be a key")
         if depth >= MAX_DEPTH:
-            raise ValueError(TOO_DEEP)
+            raise ValueError(TOO_DEEP_MESSAGE)
         if event.anchor is not None:
             self._open_anchors.add(event.anchor)
 
@@ -246,7 +253,7 @@ class YamlBuilder:
         overridden by keys after it.
         """
         sources = value if isinstance(value, list) else [value]
-        merged = self._merged.setdefault(id(container), _Merged(container))
+        merged = self._merged.setdefault(id(container), _MergedKeys(container))
         for source in reversed(sources):
             if not isinstance(source, dict):
                 raise ValueError("a merge key << takes a mapping or a list of mappings")
@@ -263,7 +270,7 @@ def event_key(event: Any) -> str:
     return key_text(event.value) if event.implicit[0] else _quoted_key(event)
 
 
-def _quoted(event: Any) -> JsonScalar:
+def _quoted_value(event: Any) -> JsonScalar:
     """Return the value of a quoted or tagged scalar."""
     if event.implicit[1]:
         return str(event.value)

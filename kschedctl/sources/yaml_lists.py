@@ -14,10 +14,10 @@ from typing import Any, Final
 from yaml.events import AliasEvent
 
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.content import Buffer, forget
+from kschedctl.sources.content import Buffer, release_pages
 from kschedctl.sources.yaml import events, read_part, read_yaml, split_parts
 from kschedctl.sources.yaml_block import BlockReader, UnsupportedYaml
-from kschedctl.sources.yaml_builder import ListLayout, Memos, YamlDocument
+from kschedctl.sources.yaml_builder import ListLayout, ScalarCaches, YamlDocument
 
 _HEAD: Final = re.compile(
     rb"(?:\xef\xbb\xbf)?(?:(?:#(?! Source: )[ -~]*+)?\r?\n)*+"
@@ -32,7 +32,7 @@ _ITEMS_PER_RELEASE: Final = 512
 
 def read_lists(content: Buffer, decode_item: Callable[[Any], Any]) -> Iterator[YamlDocument]:
     """Yield the same documents as `read_yaml`, but pass the items of kubectl's Lists through `decode_item`."""
-    memo = Memos()
+    memo = ScalarCaches()
     for start, end, line in split_parts(content):
         try:
             documents = list(_lists(content, start, end, line, decode_item))
@@ -56,7 +56,7 @@ def _lists(
         if not str(envelope.data.get("kind")).endswith("List"):
             raise UnsupportedYaml
         layout = ListLayout(start, tail.end(), offsets, [line + head[0].count(b"\n")])
-        forget(content, start, end)
+        release_pages(content, start, end)
         data = envelope.data | {"items": list(_items(content, layout, decode_item))}
         yield YamlDocument(b"", line, line + envelope.line - 1, data=data, layout=layout)
         start, line = layout.end, layout.item_lines[-1] + tail[0].count(b"\n")
@@ -86,7 +86,7 @@ def _items(content: Buffer, layout: ListLayout, decode_item: Callable[[Any], Any
         item = decode_item(data)
         yield item
         if index % _ITEMS_PER_RELEASE == 0:
-            forget(content, layout.start, end)
+            release_pages(content, layout.start, end)
 
 
 def _lines(text: str) -> list[str]:

@@ -15,7 +15,7 @@ from typing import Generic, TypeVar
 _Value = TypeVar("_Value")
 JsonScalar = str | int | float | bool | None
 
-_WORDS: dict[str, JsonScalar] = {
+_KEYWORD_VALUES: dict[str, JsonScalar] = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
     **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
     **dict.fromkeys(("", "~", "null", "Null", "NULL"), None),
@@ -27,9 +27,9 @@ _NUMBER_STARTS = frozenset("+-.0123456789")
 _INTEGER = re.compile(r"([-+]?)(?:0[xX]([0-9a-fA-F]+)|0[bB]([01]+)|0[oO]?([0-7]+)|(0|[1-9][0-9]*))")
 _BASES = (16, 2, 8, 10)
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
-_LONGEST_INTEGER = 4_000  # in characters; a longer integer exceeds 64 bits unless it is zero-padded
+_MAX_INTEGER_LENGTH = 4_000  # in characters; a longer integer exceeds 64 bits unless it is zero-padded
 _JSON_EXPONENT = 1e21  # Go writes floats this large to JSON with an exponent, so they are not integers there
-_SINGLE_DIGITS = range(6, 10)  # significant digits that a 32-bit float may need
+_FLOAT32_DIGITS = range(6, 10)  # significant digits that a 32-bit float may need
 
 STRING_TAG = "tag:yaml.org,2002:str"
 NULL_TAG = "tag:yaml.org,2002:null"
@@ -52,8 +52,8 @@ def resolve(text: str) -> JsonScalar:
     Integral floats are returned as `int`, because Go writes them to JSON without a fraction. NaN and the
     infinities have no JSON representation, so the caller rejects them.
     """
-    if text in _WORDS:
-        return _WORDS[text]
+    if text in _KEYWORD_VALUES:
+        return _KEYWORD_VALUES[text]
     if text[0] not in _NUMBER_STARTS:
         return text
     plain = text if text[0] == "." else text.replace("_", "")
@@ -102,7 +102,7 @@ def key_text(text: str) -> str:
             return _single_precision(float(value))
 
 
-class Memo(dict[str, _Value], Generic[_Value]):
+class ScalarCache(dict[str, _Value], Generic[_Value]):
     """A bounded cache for a function of a string. Manifests repeat a few distinct scalars very often."""
 
     _LIMIT = 20_000
@@ -124,7 +124,7 @@ def _integer(plain: str) -> int | None:
     if match is None:
         return None
     sign, *digits = match.groups()
-    if len(plain) > _LONGEST_INTEGER:
+    if len(plain) > _MAX_INTEGER_LENGTH:
         return None
     value = next(int(d, base) for d, base in zip(digits, _BASES, strict=True) if d)
     value = -value if sign == "-" else value
@@ -148,7 +148,7 @@ def _single_precision(value: float) -> str:
     import ctypes
 
     single = ctypes.c_float(value).value
-    texts = (f"{single:.{digits}g}" for digits in _SINGLE_DIGITS)
+    texts = (f"{single:.{digits}g}" for digits in _FLOAT32_DIGITS)
     return next((t for t in texts if ctypes.c_float(float(t)).value == single), repr(single))
 
 

@@ -12,8 +12,8 @@
 `check_plugin` reports all contract violations together in one AssertionError.
 """
 
-from kschedctl.testing.cluster import CANDIDATES, SAMPLE, Data, node, pod
 from kschedctl.testing.contract import check_plugin
-from kschedctl.testing.trial import PluginAnswer, try_plugin
+from kschedctl.testing.plugin_runner import PluginAnswer, try_plugin
+from kschedctl.testing.sample_cluster import CANDIDATES, SAMPLE, Data, node, pod
 
 __all__ = ["CANDIDATES", "SAMPLE", "Data", "PluginAnswer", "check_plugin", "node", "pod", "try_plugin"]

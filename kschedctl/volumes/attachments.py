@@ -8,8 +8,20 @@ from typing import Final
 from kschedctl.objects.pod_volumes import Volume
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.claims import ClaimUse, PodWithVolumes, claim_uses, class_of_claim, is_owned_by, key_of
-from kschedctl.volumes.in_tree import PLUGIN_OF_PROVISIONER, TranslationError, handle_of, plugin_of
+from kschedctl.volumes.claims import (
+    ClaimUse,
+    PodWithVolumes,
+    claim_class_name,
+    claim_key,
+    claim_uses,
+    is_owned_by,
+)
+from kschedctl.volumes.csi_migration import (
+    PLUGIN_BY_PROVISIONER,
+    TranslationError,
+    csi_volume_handle,
+    in_tree_plugin,
+)
 
 _UNBOUND_PREFIX: Final = "unbound-0123456789abcdefghijklmn"
 """Stands in for the random 32-character prefix that kube-scheduler generates at startup."""
@@ -26,20 +38,20 @@ class AttachmentError(ValueError):
 def may_attach(pod: PodWithVolumes) -> bool:
     """Return whether some volume of the pod could count against a limit."""
     return any(
-        v.persistent_volume_claim is not None or v.ephemeral is not None or plugin_of(v) is not None
+        v.persistent_volume_claim is not None or v.ephemeral is not None or in_tree_plugin(v) is not None
         for v in pod.spec.volumes
     )
 
 
-def attachments_of(
-    pod: PodWithVolumes, catalog: StorageCatalog, counted: Collection[str], *, strict: bool
+def attachable_volumes(
+    pod: PodWithVolumes, catalog: StorageCatalog, counted_plugins: Collection[str], *, strict: bool
 ) -> Mapping[str, str]:
     """Return the driver of each volume that a pod attaches, by unique name (`driver/handle`).
 
     Args:
         pod: The pod.
         catalog: Storage objects. Assumed bindings are ignored: an unbound PVC counts for its StorageClass.
-        counted: Names of the in-tree plugins whose volumes count toward their CSI driver's limit on the node.
+        counted_plugins: Names of the in-tree plugins whose volumes count toward their CSI driver's limit on the node.
         strict: Whether a missing PVC is an error (for the pod being scheduled) or ignored (for assigned pods).
 
     Raises:
@@ -47,18 +59,20 @@ def attachments_of(
         AttachmentError: A claim belongs to another pod, or an inline volume cannot be translated.
     """
     uses = {use.volume: use for use in claim_uses(pod)}
-    found: dict[str, str] = {}
+    drivers: dict[str, str] = {}
     for volume in pod.spec.volumes:
         use = uses.get(volume.name)
         if use is not None:
             claim = _usable_claim(use, pod, catalog, strict=strict)
-            attached = None if claim is None else _of_claim(claim, catalog, counted)
+            driver_and_handle = (
+                None if claim is None else _claim_driver_and_handle(claim, catalog, counted_plugins)
+            )
         else:
-            attached = _of_inline(volume, counted)
-        if attached is not None:
-            driver, handle = attached
-            found[f"{driver}/{handle}"] = driver
-    return found
+            driver_and_handle = _inline_driver_and_handle(volume, counted_plugins)
+        if driver_and_handle is not None:
+            driver, handle = driver_and_handle
+            drivers[f"{driver}/{handle}"] = driver
+    return drivers
 
 
 def _usable_claim(
@@ -80,44 +94,47 @@ def _usable_claim(
     return claim
 
 
-def _of_claim(
-    claim: PersistentVolumeClaim, catalog: StorageCatalog, counted: Collection[str]
+def _claim_driver_and_handle(
+    claim: PersistentVolumeClaim, catalog: StorageCatalog, counted_plugins: Collection[str]
 ) -> tuple[str, str] | None:
     """Return a PVC's driver and handle from its PV or, if unbound, its StorageClass and a placeholder."""
     volume = catalog.volumes.get(claim.spec.volume_name) if claim.spec.volume_name else None
     if volume is not None:
-        return _of_volume(volume, counted)
-    storage_class = catalog.classes.get(class_of_claim(claim))
+        return _pv_driver_and_handle(volume, counted_plugins)
+    storage_class = catalog.classes.get(claim_class_name(claim))
     if storage_class is None:
         return None
     driver = storage_class.provisioner
-    plugin = PLUGIN_OF_PROVISIONER.get(driver)
+    plugin = PLUGIN_BY_PROVISIONER.get(driver)
     if plugin is not None:
-        if plugin.name not in counted:
+        if plugin.name not in counted_plugins:
             return None
         driver = plugin.driver
-    return driver, f"{_UNBOUND_PREFIX}-{key_of(claim)}"
+    return driver, f"{_UNBOUND_PREFIX}-{claim_key(claim)}"
 
 
-def _of_volume(volume: PersistentVolume, counted: Collection[str]) -> tuple[str, str] | None:
+def _pv_driver_and_handle(
+    volume: PersistentVolume, counted_plugins: Collection[str]
+) -> tuple[str, str] | None:
     csi = volume.spec.csi
     if csi is not None:
         return (csi.driver, csi.volume_handle) if csi.driver and csi.volume_handle else None
-    plugin = plugin_of(volume.spec)
-    if plugin is None or plugin.name not in counted:
+    plugin = in_tree_plugin(volume.spec)
+    if plugin is None or plugin.name not in counted_plugins:
         return None
     try:
-        handle = handle_of(plugin, volume.spec, volume.metadata.labels)
+        handle = csi_volume_handle(plugin, volume.spec, volume.metadata.labels)
+    # Upstream does not count a PV that it cannot translate.
     except TranslationError:
         return None
     return (plugin.driver, handle) if handle else None
 
 
-def _of_inline(volume: Volume, counted: Collection[str]) -> tuple[str, str] | None:
-    plugin = plugin_of(volume)
-    if plugin is None or plugin.name not in counted:
+def _inline_driver_and_handle(volume: Volume, counted_plugins: Collection[str]) -> tuple[str, str] | None:
+    plugin = in_tree_plugin(volume)
+    if plugin is None or plugin.name not in counted_plugins:
         return None
     try:
-        return plugin.driver, handle_of(plugin, volume, {})
+        return plugin.driver, csi_volume_handle(plugin, volume, {})
     except TranslationError as error:
         raise AttachmentError(f"converting volume({volume.name}) from inline to csi: {error}") from error

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from kschedctl.cluster.store import ObjectStore
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.storage import (
     CsiDriver,
@@ -19,7 +19,7 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeAttachment,
 )
-from kschedctl.volumes.claims import ClaimKey, class_of_volume, key_of
+from kschedctl.volumes.claims import ClaimKey, claim_key, volume_class_name
 
 T = TypeVar("T", bound=TopLevel)
 
@@ -33,9 +33,9 @@ class StorageCatalog(Struct, frozen=True):
         classes: By name.
         csi_nodes: By name, which is the node's.
         drivers: By name.
-        volumes_of_class: Class name -> its volumes by name. The real list is in random order.
-        capacities_of_class: Class name -> published capacities by namespace and name.
-        attachments_of_node: Node name -> attachments.
+        volumes_by_class: Class name -> its volumes by name. The real list is in random order.
+        capacities_by_class: Class name -> published capacities by namespace and name.
+        attachments_by_node: Node name -> attachments.
     """
 
     claims: Mapping[ClaimKey, PersistentVolumeClaim]
@@ -43,22 +43,22 @@ class StorageCatalog(Struct, frozen=True):
     classes: Mapping[str, StorageClass]
     csi_nodes: Mapping[str, CsiNode]
     drivers: Mapping[str, CsiDriver]
-    volumes_of_class: Mapping[str, tuple[PersistentVolume, ...]]
-    capacities_of_class: Mapping[str, tuple[CsiStorageCapacity, ...]]
-    attachments_of_node: Mapping[str, tuple[VolumeAttachment, ...]]
+    volumes_by_class: Mapping[str, tuple[PersistentVolume, ...]]
+    capacities_by_class: Mapping[str, tuple[CsiStorageCapacity, ...]]
+    attachments_by_node: Mapping[str, tuple[VolumeAttachment, ...]]
 
     @classmethod
-    def of(cls, store: ObjectStore) -> StorageCatalog:
+    def from_store(cls, store: ObjectStore) -> StorageCatalog:
         """Index the storage objects of a cluster."""
         return cls(
-            claims={key_of(c): c for c in store.all(PersistentVolumeClaim).values()},
+            claims={claim_key(c): c for c in store.all(PersistentVolumeClaim).values()},
             volumes=_by_name(store.all(PersistentVolume)),
             classes=_by_name(store.all(StorageClass)),
             csi_nodes=_by_name(store.all(CsiNode)),
             drivers=_by_name(store.all(CsiDriver)),
-            volumes_of_class=_grouped(store.all(PersistentVolume), class_of_volume),
-            capacities_of_class=_grouped(store.all(CsiStorageCapacity), lambda c: c.storage_class_name),
-            attachments_of_node=_grouped(store.all(VolumeAttachment), lambda a: a.spec.node_name),
+            volumes_by_class=_grouped(store.all(PersistentVolume), volume_class_name),
+            capacities_by_class=_grouped(store.all(CsiStorageCapacity), lambda c: c.storage_class_name),
+            attachments_by_node=_grouped(store.all(VolumeAttachment), lambda a: a.spec.node_name),
         )
 
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.quantity import ZERO, Quantity, parse
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 
 CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
@@ -81,27 +81,27 @@ def is_owned_by(claim: PersistentVolumeClaim, pod: PodWithVolumes) -> bool:
     return claim.namespace == pod.namespace and owner is not None and owner.uid == pod.uid
 
 
-def key_of(claim: PersistentVolumeClaim) -> ClaimKey:
+def claim_key(claim: PersistentVolumeClaim) -> ClaimKey:
     """Return the identity of a claim."""
     return ClaimKey(claim.namespace, claim.name)
 
 
-def uid_of(claim: PersistentVolumeClaim) -> str:
+def claim_uid(claim: PersistentVolumeClaim) -> str:
     """Return a PVC's UID, or `namespace/name` if unset."""
     return claim.metadata.uid or claim.full_name
 
 
-def class_of_claim(claim: PersistentVolumeClaim) -> str:
+def claim_class_name(claim: PersistentVolumeClaim) -> str:
     """Return a PVC's StorageClass name or an empty string. The beta annotation wins, even if empty."""
-    return _class_of(claim.metadata, claim.spec.storage_class_name or "")
+    return _class_name(claim.metadata, claim.spec.storage_class_name or "")
 
 
-def class_of_volume(volume: PersistentVolume) -> str:
+def volume_class_name(volume: PersistentVolume) -> str:
     """Return a PV's StorageClass name or an empty string. The beta annotation wins, even if empty."""
-    return _class_of(volume.metadata, volume.spec.storage_class_name)
+    return _class_name(volume.metadata, volume.spec.storage_class_name)
 
 
-def _class_of(metadata: ObjectMeta, field: str) -> str:
+def _class_name(metadata: ObjectMeta, field: str) -> str:
     return metadata.annotations.get(CLASS_ANNOTATION, field)
 
 
@@ -113,10 +113,10 @@ def is_fully_bound(claim: PersistentVolumeClaim) -> bool:
 def requested_storage(claim: PersistentVolumeClaim) -> Quantity:
     """Return a PVC's storage request, or 0 if unset."""
     raw = claim.spec.resources.requests.get("storage")
-    return ZERO if raw is None else parse(raw)
+    return ZERO if raw is None else parse_quantity(raw)
 
 
-def capacity_of(volume: PersistentVolume) -> Quantity:
+def volume_capacity(volume: PersistentVolume) -> Quantity:
     """Return a PV's capacity, or 0 if unset."""
     raw = volume.spec.capacity.get("storage")
-    return ZERO if raw is None else parse(raw)
+    return ZERO if raw is None else parse_quantity(raw)

@@ -7,15 +7,15 @@ from functools import cached_property
 
 import numpy as np
 
-from kschedctl.cluster.labels import NodeLabels
+from kschedctl.cluster.node_labels import NodeLabels
 from kschedctl.cluster.state import ClusterState
-from kschedctl.volumes.assumed import AssumedBindings, BindingPlan
-from kschedctl.volumes.attached import AttachedVolumes
+from kschedctl.volumes.assumed_bindings import AssumedBindings, BindingPlan
+from kschedctl.volumes.attached_volumes import AttachedVolumes
 from kschedctl.volumes.binding import VolumeBinder
 from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.csi_nodes import Counted, CsiNodeColumns
+from kschedctl.volumes.csi_nodes import CountedPlugins, CsiNodeColumns
 from kschedctl.volumes.topology import Mask
-from kschedctl.volumes.users import VolumeUsers
+from kschedctl.volumes.volume_users import VolumeUsers
 
 
 class ClusterStorage:
@@ -27,11 +27,11 @@ class ClusterStorage:
     """
 
     def __init__(self, cluster: ClusterState) -> None:
-        self.catalog = StorageCatalog.of(cluster.objects)
+        self.catalog = StorageCatalog.from_store(cluster.objects)
         self.assumed = AssumedBindings()
         self._cluster = cluster
         self._users = VolumeUsers(cluster.pods)
-        self._columns = _Columns(cluster, self.catalog, self.assumed)
+        self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed)
 
     @classmethod
     def of(cls, cluster: ClusterState) -> ClusterStorage:
@@ -41,25 +41,27 @@ class ClusterStorage:
     @property
     def binder(self) -> VolumeBinder:
         """The binder for the current nodes."""
-        return self._current.binder
+        return self._current_columns.binder
 
     @property
     def csi_nodes(self) -> CsiNodeColumns:
         """CSINode columns."""
-        return self._current.csi_nodes
+        return self._current_columns.csi_nodes
 
-    def attached(self, *, portworx_by_annotation: bool = False) -> AttachedVolumes:
-        """Return each node's current attachments, counting in-tree volumes per `CsiNodeColumns.counted`."""
-        return self._current.attached(portworx_by_annotation).catch_up()
+    def attached_volumes(self, *, portworx_by_annotation: bool = False) -> AttachedVolumes:
+        """Return each node's current attachments, counting in-tree volumes per `CsiNodeColumns.counted_plugins`."""
+        return self._current_columns.attached(portworx_by_annotation).sync()
 
-    def counting_nodes(self, *, portworx_by_annotation: bool = False) -> Mapping[Counted, Mask]:
+    def nodes_by_counted_plugins(
+        self, *, portworx_by_annotation: bool = False
+    ) -> Mapping[CountedPlugins, Mask]:
         """Group nodes, as bool (N,) masks, by the in-tree plugins that count toward their limits."""
-        return self._current.counting_nodes(portworx_by_annotation)
+        return self._current_columns.nodes_by_counted_plugins(portworx_by_annotation)
 
     @property
-    def users(self) -> VolumeUsers:
+    def volume_users(self) -> VolumeUsers:
         """The index of the pods that reference each PVC and disk."""
-        return self._users.catch_up()
+        return self._users.sync()
 
     def reserve(self, plan: BindingPlan) -> None:
         """Assume a plan's bindings. The change is journaled."""
@@ -70,24 +72,24 @@ class ClusterStorage:
         self._cluster.journal.record(self.assumed.release(plan))
 
     @property
-    def _current(self) -> _Columns:
+    def _current_columns(self) -> _NodeStorageColumns:
         """The columns for the current rows."""
-        if self._columns.log is not self._cluster.changes:
-            self._columns = _Columns(self._cluster, self.catalog, self.assumed)
+        if self._columns.change_log is not self._cluster.changes:
+            self._columns = _NodeStorageColumns(self._cluster, self.catalog, self.assumed)
         return self._columns
 
 
-class _Columns:
+class _NodeStorageColumns:
     """Per-row data, valid until rows are renumbered. The binder is also rebuilt when labels change."""
 
     def __init__(self, cluster: ClusterState, catalog: StorageCatalog, assumed: AssumedBindings) -> None:
-        self.log = cluster.changes
+        self.change_log = cluster.changes
         self._binder: tuple[NodeLabels, VolumeBinder] | None = None
         self._cluster = cluster
         self._catalog = catalog
         self._assumed = assumed
         self._attached: dict[bool, AttachedVolumes] = {}
-        self._counting: dict[bool, dict[Counted, Mask]] = {}
+        self._nodes_by_plugins: dict[bool, dict[CountedPlugins, Mask]] = {}
 
     @cached_property
     def csi_nodes(self) -> CsiNodeColumns:
@@ -102,20 +104,22 @@ class _Columns:
         return self._binder[1]
 
     def attached(self, portworx_by_annotation: bool) -> AttachedVolumes:
-        known = self._attached.get(portworx_by_annotation)
-        if known is None:
-            counted = self.csi_nodes.counted(portworx_by_annotation=portworx_by_annotation)
-            known = AttachedVolumes(self._cluster, self._catalog, counted)
-            self._attached[portworx_by_annotation] = known
-        return known
+        attached = self._attached.get(portworx_by_annotation)
+        if attached is None:
+            counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
+            attached = AttachedVolumes(self._cluster, self._catalog, counted_plugins)
+            self._attached[portworx_by_annotation] = attached
+        return attached
 
-    def counting_nodes(self, portworx_by_annotation: bool) -> dict[Counted, Mask]:
-        known = self._counting.get(portworx_by_annotation)
-        if known is None:
-            counted = self.csi_nodes.counted(portworx_by_annotation=portworx_by_annotation)
-            known = {
-                kind: np.fromiter((own == kind for own in counted), bool, len(counted))
-                for kind in dict.fromkeys(counted)
+    def nodes_by_counted_plugins(self, portworx_by_annotation: bool) -> dict[CountedPlugins, Mask]:
+        masks = self._nodes_by_plugins.get(portworx_by_annotation)
+        if masks is None:
+            counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
+            masks = {
+                plugins: np.fromiter(
+                    (node_plugins == plugins for node_plugins in counted_plugins), bool, len(counted_plugins)
+                )
+                for plugins in dict.fromkeys(counted_plugins)
             }
-            self._counting[portworx_by_annotation] = known
-        return known
+            self._nodes_by_plugins[portworx_by_annotation] = masks
+        return masks

@@ -26,11 +26,11 @@ class LegacyDisk(Struct, frozen=True):
 
 def legacy_disks(spec: PodSpec) -> tuple[LegacyDisk, ...]:
     """Return the legacy disks of a pod."""
-    disks = (_disk_of(volume) for volume in spec.volumes)
+    disks = (_legacy_disk(volume) for volume in spec.volumes)
     return tuple(disk for disk in disks if disk is not None)
 
 
-def _disk_of(volume: Volume) -> LegacyDisk | None:
+def _legacy_disk(volume: Volume) -> LegacyDisk | None:
     if (gce := volume.gce_persistent_disk) is not None:
         return LegacyDisk(frozenset({("gce", gce.pd_name)}), gce.read_only)
     if (ebs := volume.aws_elastic_block_store) is not None:

@@ -11,8 +11,8 @@ from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.claims import (
     ClaimUse,
     PodWithVolumes,
+    claim_class_name,
     claim_uses,
-    class_of_claim,
     is_fully_bound,
     is_owned_by,
 )
@@ -62,12 +62,12 @@ class PodVolumes(Struct, frozen=True):
         return bool(self.bound or self.delayed)
 
 
-def sort_claims(pod: PodWithVolumes, catalog: StorageCatalog) -> PodVolumes | UnusableClaim:
+def classify_claims(pod: PodWithVolumes, catalog: StorageCatalog) -> PodVolumes | UnusableClaim:
     """Classify a pod's PVCs. Missing, lost and wrongly owned PVCs are reported before unbound ones."""
     usable = []
     for use in claim_uses(pod):
         claim = catalog.claims.get(use.key)
-        problem = _problem(claim, use, pod)
+        problem = _claim_state_problem(claim, use, pod)
         if problem is not None:
             return UnusableClaim(problem, use, claim)
         assert claim is not None
@@ -76,25 +76,25 @@ def sort_claims(pod: PodWithVolumes, catalog: StorageCatalog) -> PodVolumes | Un
     for use, claim in usable:
         if is_fully_bound(claim):
             bound.append(claim)
-        elif is_delayed(claim, catalog):
+        elif is_delay_binding(claim, catalog):
             delayed.append(claim)
         else:
             return UnusableClaim(VolumeClaimProblem.UNBOUND, use, claim)
     return PodVolumes(tuple(bound), tuple(delayed))
 
 
-def problem_of(use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog) -> VolumeClaimProblem | None:
+def claim_problem(use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog) -> VolumeClaimProblem | None:
     """Return why a PVC makes the pod unschedulable on every node, if it does."""
     claim = catalog.claims.get(use.key)
-    problem = _problem(claim, use, pod)
+    problem = _claim_state_problem(claim, use, pod)
     if problem is not None:
         return problem
     assert claim is not None
-    usable = is_fully_bound(claim) or is_delayed(claim, catalog)
+    usable = is_fully_bound(claim) or is_delay_binding(claim, catalog)
     return None if usable else VolumeClaimProblem.UNBOUND
 
 
-def _problem(
+def _claim_state_problem(
     claim: PersistentVolumeClaim | None, use: ClaimUse, pod: PodWithVolumes
 ) -> VolumeClaimProblem | None:
     if claim is None:
@@ -108,9 +108,9 @@ def _problem(
     return None
 
 
-def is_delayed(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> bool:
+def is_delay_binding(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> bool:
     """Return whether an unbound PVC waits for its first consumer. One with a `volumeName` does not."""
-    storage_class = catalog.classes.get(class_of_claim(claim))
+    storage_class = catalog.classes.get(claim_class_name(claim))
     return (
         storage_class is not None
         and storage_class.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER

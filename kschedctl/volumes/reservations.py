@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.volumes.assumed import AssumedBindings, ClaimReference
-from kschedctl.volumes.claims import ClaimKey, key_of, uid_of
+from kschedctl.volumes.assumed_bindings import AssumedBindings, ClaimReference
+from kschedctl.volumes.claims import ClaimKey, claim_key, claim_uid
 from kschedctl.volumes.topology import Mask
 
 
@@ -19,50 +19,56 @@ class Reservations:
     def __init__(self, volumes: Sequence[PersistentVolume], assumed: AssumedBindings) -> None:
         self._volumes = volumes
         self._assumed = assumed
-        self._position = {volume.name: i for i, volume in enumerate(volumes)}
-        self._written = [_written(volume) for volume in volumes]
-        self._now: list[ClaimReference | None] = [None] * len(volumes)
-        self._of_claim: dict[ClaimKey, set[int]] = defaultdict(set)
+        self._index_by_name = {volume.name: i for i, volume in enumerate(volumes)}
+        self._claim_refs = [_claim_ref(volume) for volume in volumes]
+        self._current_refs: list[ClaimReference | None] = [None] * len(volumes)
+        self._indexes_by_claim: dict[ClaimKey, set[int]] = defaultdict(set)
         self._claimed = np.zeros(len(volumes), bool)
-        self._follower = assumed.changes.follow()
-        self._read(self._position)
+        self._change_cursor = assumed.changes.cursor()
+        self._refresh(self._index_by_name)
 
-    def catch_up(self) -> Reservations:
+    def sync(self) -> Reservations:
         """Apply the bindings assumed or released since the last call."""
-        news = self._follower.news()
-        self._read(self._position if news is None else news)
+        changed_names = self._change_cursor.read_new()
+        self._refresh(self._index_by_name if changed_names is None else changed_names)
         return self
 
-    def _read(self, names: Iterable[str]) -> None:
+    def _refresh(self, names: Iterable[str]) -> None:
         """Refresh the named PVs, skipping those in other pools."""
         for name in names:
-            position = self._position.get(name)
+            position = self._index_by_name.get(name)
             if position is not None:
-                self._set(position, self._assumed.claim_of_volume.get(name, self._written[position]))
+                self._set_reference(
+                    position, self._assumed.claim_by_volume.get(name, self._claim_refs[position])
+                )
 
     @property
     def claimed(self) -> Mask:
         """The PVs that are reserved for a PVC, bool (P,). Read-only."""
         return self._claimed
 
-    def of(self, claim: PersistentVolumeClaim) -> list[int]:
+    def reserved_for(self, claim: PersistentVolumeClaim) -> list[int]:
         """Return the indices of the PVs reserved for this PVC, sorted by name."""
-        key, uid = key_of(claim), uid_of(claim)
-        named = self._of_claim.get(key, ())
-        mine = [i for i in named if (now := self._now[i]) is not None and now.is_for(key, uid)]
-        return sorted(mine, key=lambda i: self._volumes[i].name)
+        key, uid = claim_key(claim), claim_uid(claim)
+        indexes = self._indexes_by_claim.get(key, ())
+        matching = [
+            i
+            for i in indexes
+            if (reference := self._current_refs[i]) is not None and reference.matches(key, uid)
+        ]
+        return sorted(matching, key=lambda i: self._volumes[i].name)
 
-    def _set(self, position: int, reference: ClaimReference | None) -> None:
-        before = self._now[position]
-        if before is not None:
-            self._of_claim[before.key].discard(position)
+    def _set_reference(self, position: int, reference: ClaimReference | None) -> None:
+        previous = self._current_refs[position]
+        if previous is not None:
+            self._indexes_by_claim[previous.key].discard(position)
         if reference is not None:
-            self._of_claim[reference.key].add(position)
-        self._now[position] = reference
+            self._indexes_by_claim[reference.key].add(position)
+        self._current_refs[position] = reference
         self._claimed[position] = reference is not None
 
 
-def _written(volume: PersistentVolume) -> ClaimReference | None:
+def _claim_ref(volume: PersistentVolume) -> ClaimReference | None:
     reference = volume.spec.claim_ref
     if reference is None:
         return None

@@ -11,10 +11,10 @@ import numpy as np
 
 from kschedctl.objects.selectors import Selector, parse_label_selector
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.volumes.assumed import AssumedBindings
-from kschedctl.volumes.claims import capacity_of, requested_storage
+from kschedctl.volumes.assumed_bindings import AssumedBindings
+from kschedctl.volumes.claims import requested_storage, volume_capacity
 from kschedctl.volumes.reservations import Reservations
-from kschedctl.volumes.topology import Ints, Mask, NodeTopology, Terms, affinity_terms
+from kschedctl.volumes.topology import Ints, Mask, NodeTopology, TopologyTerms, affinity_terms
 
 NO_VOLUME: Final = -1
 
@@ -34,115 +34,123 @@ class VolumePool:
     def __init__(
         self, volumes: Sequence[PersistentVolume], topology: NodeTopology, assumed: AssumedBindings
     ) -> None:
-        self.volumes = tuple(sorted(volumes, key=lambda v: (capacity_of(v).nano, v.name)))
+        self.volumes = tuple(sorted(volumes, key=lambda v: (volume_capacity(v).nano, v.name)))
         self._topology = topology
         self._reservations = Reservations(self.volumes, assumed)
-        self._sizes = [capacity_of(volume).nano for volume in self.volumes]
-        self._available = self._column([v.status.phase == "Available" for v in self.volumes])
-        self._deleted = self._column([v.metadata.deletion_timestamp is not None for v in self.volumes])
-        sorts = [_sort_of(v) for v in self.volumes]
-        self._sorts = list(dict.fromkeys(sorts))
-        code = {sort: i for i, sort in enumerate(self._sorts)}
-        self._labelled_by: dict[Selector, Mask] = {}
-        self._sort = np.fromiter((code[sort] for sort in sorts), np.int64, len(sorts))
+        self._sizes = [volume_capacity(volume).nano for volume in self.volumes]
+        self._available = self._to_mask([v.status.phase == "Available" for v in self.volumes])
+        self._deleted = self._to_mask([v.metadata.deletion_timestamp is not None for v in self.volumes])
+        mode_keys = [_mode_key(v) for v in self.volumes]
+        self._mode_keys = list(dict.fromkeys(mode_keys))
+        index_by_key = {mode_key: i for i, mode_key in enumerate(self._mode_keys)}
+        self._masks_by_selector: dict[Selector, Mask] = {}
+        self._mode_key_index = np.fromiter(
+            (index_by_key[mode_key] for mode_key in mode_keys), np.int64, len(mode_keys)
+        )
 
-    def _column(self, cells: list[bool]) -> Mask:
-        return np.fromiter(cells, bool, len(cells))
+    def _to_mask(self, values: list[bool]) -> Mask:
+        return np.fromiter(values, bool, len(values))
 
-    def find(self, claim: PersistentVolumeClaim, selector: Selector | None, taken: Sequence[Ints]) -> Ints:
+    def find_matching_volume(
+        self, claim: PersistentVolumeClaim, selector: Selector | None, already_matched: Sequence[Ints]
+    ) -> Ints:
         """Return the volume for the claim on each node.
 
         Args:
             claim: A claim of this class that is not bound.
             selector: Its parsed selector, or None if it has none.
-            taken: For each earlier claim of the pod in this class its volume per node, int64 (N,).
+            already_matched: For each earlier claim of the pod in this class its volume per node, int64 (N,).
 
         Returns:
             int64 (N,), position in `volumes`, `NO_VOLUME` where none fits.
         """
-        reservations = self._reservations.catch_up()
-        suitable = self._suitable(claim)
-        found = self._smallest(suitable & self._free(claim, selector) & ~reservations.claimed, taken)
+        reservations = self._reservations.sync()
+        suitable = self._matches_size_and_mode(claim)
+        volume_by_node = self._smallest_per_node(
+            suitable & self._available_for(claim, selector) & ~reservations.claimed, already_matched
+        )
         undecided = np.ones(self._topology.count, bool)
-        for position in reservations.of(claim):
+        for position in reservations.reserved_for(claim):
             if suitable[position]:
                 # A PV reserved for the PVC is the only option: a node that cannot reach it gets no volume.
-                here = undecided.copy()
-                for earlier in taken:
-                    here &= earlier != position
-                reachable = self._topology.mask(self._terms[position])
-                found = np.where(here, np.where(reachable, position, NO_VOLUME), found)
-                undecided &= ~here
-        return found
+                applies = undecided.copy()
+                for earlier in already_matched:
+                    applies &= earlier != position
+                reachable = self._topology.mask(self._affinity_terms[position])
+                volume_by_node = np.where(applies, np.where(reachable, position, NO_VOLUME), volume_by_node)
+                undecided &= ~applies
+        return volume_by_node
 
-    def unfit(self, claim: PersistentVolumeClaim, row: int) -> dict[str, list[str]]:
+    def mismatches_by_reason(self, claim: PersistentVolumeClaim, row: int) -> dict[str, list[str]]:
         """Return PV names grouped by why they do not match a PVC on one node. Each PV appears once."""
-        reservations = self._reservations.catch_up()
+        reservations = self._reservations.sync()
         claimed = reservations.claimed.copy()
-        claimed[reservations.of(claim)] = False
-        reachable = np.array([row in self._topology.rows(terms) for terms in self._distinct], bool)
-        left = np.ones(len(self.volumes), bool)
+        claimed[reservations.reserved_for(claim)] = False
+        reachable = np.array(
+            [row in self._topology.matching_rows(terms) for terms in self._affinity_ids], bool
+        )
+        remaining = np.ones(len(self.volumes), bool)
         selector = None if claim.spec.selector is None else parse_label_selector(claim.spec.selector)
-        wanted = claim.spec.selector.match_labels if claim.spec.selector else {}
-        labels = ",".join(f"{key}={value}" for key, value in wanted.items())
-        found = {}
-        for why, mask in (
+        match_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
+        labels = ",".join(f"{key}={value}" for key, value in match_labels.items())
+        by_reason = {}
+        for reason, mask in (
             (
                 "Released, with its old claimRef",
-                self._column([v.status.phase == "Released" for v in self.volumes]),
+                self._to_mask([v.status.phase == "Released" for v in self.volumes]),
             ),
             ("bound to another PVC", claimed),
-            ("too small", self._column([size < requested_storage(claim).nano for size in self._sizes])),
+            ("too small", self._to_mask([size < requested_storage(claim).nano for size in self._sizes])),
             ("not available", ~self._available),
             (
                 f"not matching the PVC's selector {labels}".rstrip(),
-                ~left if selector is None else ~self._labelled(selector),
+                ~remaining if selector is None else ~self._matches_selector(selector),
             ),
-            ("not reachable", ~reachable[self._reach]),
-            ("with another access mode, volume mode or attributes class", left),
+            ("not reachable", ~reachable[self._affinity_id_by_volume]),
+            ("with another access mode, volume mode or attributes class", remaining),
         ):
-            found[why] = [self.volumes[at].name for at in np.flatnonzero(left & mask)]
-            left = left & ~mask
-        return found
+            by_reason[reason] = [self.volumes[index].name for index in np.flatnonzero(remaining & mask)]
+            remaining = remaining & ~mask
+        return by_reason
 
-    def _suitable(self, claim: PersistentVolumeClaim) -> Mask:
+    def _matches_size_and_mode(self, claim: PersistentVolumeClaim) -> Mask:
         """Return the undeleted PVs with a matching size, mode and attributes class, bool (P,). Checked first."""
         fits = ~self._deleted
         fits[: bisect_left(self._sizes, requested_storage(claim).nano)] = False
-        wanted = (claim.spec.volume_mode or _FILESYSTEM, claim.spec.volume_attributes_class_name or "")
-        same = [sort[:2] == wanted for sort in self._sorts]
-        fits &= np.array(same, bool)[self._sort]
+        claim_mode = (claim.spec.volume_mode or _FILESYSTEM, claim.spec.volume_attributes_class_name or "")
+        mode_matches = [mode_key[:2] == claim_mode for mode_key in self._mode_keys]
+        fits &= np.array(mode_matches, bool)[self._mode_key_index]
         return fits
 
-    def _free(self, claim: PersistentVolumeClaim, selector: Selector | None) -> Mask:
+    def _available_for(self, claim: PersistentVolumeClaim, selector: Selector | None) -> Mask:
         """Return the available PVs with matching access modes and labels, bool (P,). Reserved PVs skip this."""
         modes = frozenset(claim.spec.access_modes)
-        grants = [modes <= sort[2] for sort in self._sorts]
-        free: Mask = self._available & np.array(grants, bool)[self._sort]
-        return free if selector is None else free & self._labelled(selector)
+        mode_matches = [modes <= mode_key[2] for mode_key in self._mode_keys]
+        free: Mask = self._available & np.array(mode_matches, bool)[self._mode_key_index]
+        return free if selector is None else free & self._matches_selector(selector)
 
-    def _labelled(self, selector: Selector) -> Mask:
+    def _matches_selector(self, selector: Selector) -> Mask:
         """Return the volumes whose labels the selector selects, bool (P,)."""
-        known = self._labelled_by.get(selector)
-        if known is None:
-            known = self._column([selector.matches(volume.metadata.labels) for volume in self.volumes])
-            self._labelled_by[selector] = known
-        return known
+        mask = self._masks_by_selector.get(selector)
+        if mask is None:
+            mask = self._to_mask([selector.matches(volume.metadata.labels) for volume in self.volumes])
+            self._masks_by_selector[selector] = mask
+        return mask
 
-    def _smallest(self, candidates: Mask, taken: Sequence[Ints]) -> Ints:
+    def _smallest_per_node(self, candidates: Mask, already_matched: Sequence[Ints]) -> Ints:
         """Return the first candidate that each node reaches and that no earlier claim has, int64 (N,).
 
         Volumes with the same reach form a group. Earlier claims took at most `len(taken)` volumes of a node,
         so of each group the first `len(taken) + 1` candidates are enough.
         """
-        members = self._by_reach[candidates[self._by_reach]]
-        reach = self._reach[members]
-        if not len(members):
+        volume_indexes = self._volumes_by_affinity[candidates[self._volumes_by_affinity]]
+        affinity_ids = self._affinity_id_by_volume[volume_indexes]
+        if not len(volume_indexes):
             return np.full(self._topology.count, NO_VOLUME)
-        starts = np.flatnonzero(np.r_[True, reach[1:] != reach[:-1]])
-        rank = np.arange(len(members)) - np.repeat(starts, np.diff(np.r_[starts, len(members)]))
-        positions, rows = self._pairs(members[rank <= len(taken)])
-        for earlier in taken:
+        starts = np.flatnonzero(np.r_[True, affinity_ids[1:] != affinity_ids[:-1]])
+        rank = np.arange(len(volume_indexes)) - np.repeat(starts, np.diff(np.r_[starts, len(volume_indexes)]))
+        positions, rows = self._volume_node_pairs(volume_indexes[rank <= len(already_matched)])
+        for earlier in already_matched:
             kept = earlier[rows] != positions
             positions, rows = positions[kept], rows[kept]
         best = np.full(self._topology.count, len(self.volumes))
@@ -150,15 +158,15 @@ class VolumePool:
         best[best == len(self.volumes)] = NO_VOLUME
         return best
 
-    def _pairs(self, members: Ints) -> tuple[Ints, Ints]:
-        """Return every (PV index, reachable row) pair for `members`, as two int64 arrays."""
-        reach = self._reach[members]
-        starts, counts = self._reach_start[reach], self._reach_size[reach]
-        within = np.arange(counts.sum()) - np.repeat(np.cumsum(counts) - counts, counts)
-        return np.repeat(members, counts), self._reach_rows[np.repeat(starts, counts) + within]
+    def _volume_node_pairs(self, volume_indexes: Ints) -> tuple[Ints, Ints]:
+        """Return every (PV index, reachable row) pair for `volume_indexes`, as two int64 arrays."""
+        affinity_ids = self._affinity_id_by_volume[volume_indexes]
+        starts, counts = self._affinity_offsets[affinity_ids], self._affinity_node_counts[affinity_ids]
+        offsets = np.arange(counts.sum()) - np.repeat(np.cumsum(counts) - counts, counts)
+        return np.repeat(volume_indexes, counts), self._affinity_rows[np.repeat(starts, counts) + offsets]
 
     @cached_property
-    def _terms(self) -> list[Terms]:
+    def _affinity_terms(self) -> list[TopologyTerms]:
         """Each volume's node affinity terms. Static matching never translates in-tree volumes."""
         return [
             affinity_terms(v.spec.node_affinity.required if v.spec.node_affinity else None)
@@ -166,38 +174,38 @@ class VolumePool:
         ]
 
     @cached_property
-    def _distinct(self) -> dict[Terms, int]:
+    def _affinity_ids(self) -> dict[TopologyTerms, int]:
         """The index of each distinct node affinity (its "reach")."""
-        return {terms: i for i, terms in enumerate(dict.fromkeys(self._terms))}
+        return {terms: i for i, terms in enumerate(dict.fromkeys(self._affinity_terms))}
 
     @cached_property
-    def _reach(self) -> Ints:
+    def _affinity_id_by_volume(self) -> Ints:
         """int64 (P,): the index of each volume's reach."""
-        return np.fromiter((self._distinct[t] for t in self._terms), np.int64, len(self.volumes))
+        return np.fromiter((self._affinity_ids[t] for t in self._affinity_terms), np.int64, len(self.volumes))
 
     @cached_property
-    def _by_reach(self) -> Ints:
+    def _volumes_by_affinity(self) -> Ints:
         """int64 (P,): volume indices sorted by reach, then by size."""
-        return np.argsort(self._reach, kind="stable")
+        return np.argsort(self._affinity_id_by_volume, kind="stable")
 
     @cached_property
-    def _reach_size(self) -> Ints:
+    def _affinity_node_counts(self) -> Ints:
         """int64 (distinct,): the number of nodes in each reach."""
-        sizes = [len(self._topology.rows(terms)) for terms in self._distinct]
+        sizes = [len(self._topology.matching_rows(terms)) for terms in self._affinity_ids]
         return np.array(sizes, np.int64)
 
     @cached_property
-    def _reach_start(self) -> Ints:
-        """int64 (distinct,): the offset of each reach's rows in `_reach_rows`."""
-        return np.cumsum(self._reach_size) - self._reach_size
+    def _affinity_offsets(self) -> Ints:
+        """int64 (distinct,): the offset of each reach's rows in `_affinity_rows`."""
+        return np.cumsum(self._affinity_node_counts) - self._affinity_node_counts
 
     @cached_property
-    def _reach_rows(self) -> Ints:
+    def _affinity_rows(self) -> Ints:
         """int64: the rows of all distinct reaches, concatenated."""
-        return np.concatenate([self._topology.rows(terms) for terms in self._distinct])
+        return np.concatenate([self._topology.matching_rows(terms) for terms in self._affinity_ids])
 
 
-def _sort_of(volume: PersistentVolume) -> tuple[str, str, frozenset[str]]:
+def _mode_key(volume: PersistentVolume) -> tuple[str, str, frozenset[str]]:
     """Return a PV's volume mode, attributes class and access modes."""
     spec = volume.spec
     return (

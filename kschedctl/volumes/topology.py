@@ -11,7 +11,7 @@ from typing import Protocol, TypeAlias
 import numpy as np
 import numpy.typing as npt
 
-from kschedctl.cluster.labels import LabelColumn
+from kschedctl.cluster.node_labels import LabelColumn
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.selectors import Requirement, SelectorError, lenient_node_terms, parse_label_selector
 from kschedctl.objects.storage import StorageClass
@@ -19,11 +19,11 @@ from kschedctl.objects.storage import StorageClass
 Mask: TypeAlias = npt.NDArray[np.bool_]
 Ints: TypeAlias = npt.NDArray[np.int64]
 
-Terms: TypeAlias = tuple[tuple[Requirement, ...], ...]
+TopologyTerms: TypeAlias = tuple[tuple[Requirement, ...], ...]
 """Requirements on node labels, ANDed within a term; the terms are ORed."""
 
-EVERYWHERE: Terms = ((),)
-NOWHERE: Terms = ()
+EVERYWHERE: TopologyTerms = ((),)
+NOWHERE: TopologyTerms = ()
 
 
 class NodeLabelColumns(Protocol):
@@ -40,11 +40,11 @@ class NodeLabelColumns(Protocol):
     def column(self, key: str) -> LabelColumn:
         """Return a label key over all nodes."""
 
-    def mask_of(self, requirement: Requirement) -> Mask:
+    def match_requirement(self, requirement: Requirement) -> Mask:
         """Return which nodes meet a requirement, bool (N,)."""
 
 
-def affinity_terms(required: NodeSelector | None) -> Terms:
+def affinity_terms(required: NodeSelector | None) -> TopologyTerms:
     """Convert a PV's required node affinity to terms.
 
     Only labels count: the node's name is not given to the matcher, so a term of fields alone matches every
@@ -55,7 +55,7 @@ def affinity_terms(required: NodeSelector | None) -> Terms:
     return tuple(term.expressions for term in lenient_node_terms(required))
 
 
-def class_terms(storage_class: StorageClass) -> Terms:
+def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
     """Convert `allowedTopologies` to terms. Empty allows all nodes, and a malformed term matches none."""
     if not storage_class.allowed_topologies:
         return EVERYWHERE
@@ -71,13 +71,13 @@ def class_terms(storage_class: StorageClass) -> Terms:
     return affinity_terms(NodeSelector(node_selector_terms=terms))
 
 
-def selector_terms(selector: LabelSelector | None) -> Terms:
+def selector_terms(selector: LabelSelector | None) -> TopologyTerms:
     """Return the nodes that a capacity's topology selects: none without a selector or with a malformed one."""
     try:
         parsed = parse_label_selector(selector)
     except SelectorError:
         return NOWHERE
-    return NOWHERE if parsed.nothing else (parsed.requirements,)
+    return NOWHERE if parsed.matches_nothing else (parsed.requirements,)
 
 
 class NodeTopology:
@@ -86,7 +86,7 @@ class NodeTopology:
     def __init__(self, nodes: NodeLabelColumns) -> None:
         self._nodes = nodes
         self._count = len(nodes.names)
-        self._rows: dict[Terms, Ints] = {}
+        self._rows: dict[TopologyTerms, Ints] = {}
         self._rows_by_value: dict[str, dict[str, Ints]] = {}
 
     @property
@@ -94,43 +94,51 @@ class NodeTopology:
         """Number of nodes N."""
         return self._count
 
-    def rows(self, terms: Terms) -> Ints:
+    def matching_rows(self, terms: TopologyTerms) -> Ints:
         """Return the rows that match one of the terms, int64, ascending, read-only."""
-        known = self._rows.get(terms)
-        if known is None:
-            found = [self._rows_of_term(term) for term in terms]
-            known = found[0] if len(found) == 1 else np.unique(np.concatenate([_NONE, *found]))
-            self._rows[terms] = known
-        return known
+        rows = self._rows.get(terms)
+        if rows is None:
+            rows_per_term = [self._rows_matching_term(term) for term in terms]
+            rows = (
+                rows_per_term[0]
+                if len(rows_per_term) == 1
+                else np.unique(np.concatenate([_NO_ROWS, *rows_per_term]))
+            )
+            self._rows[terms] = rows
+        return rows
 
-    def mask(self, terms: Terms) -> Mask:
+    def mask(self, terms: TopologyTerms) -> Mask:
         """Return which nodes match one of the terms, bool (N,)."""
         mask = np.zeros(self._count, bool)
-        mask[self.rows(terms)] = True
+        mask[self.matching_rows(terms)] = True
         return mask
 
-    def _rows_of_term(self, term: tuple[Requirement, ...]) -> Ints:
+    def _rows_matching_term(self, term: tuple[Requirement, ...]) -> Ints:
         if len(term) == 1 and term[0].operator == "In":
-            by_value = self._by_value(term[0].key)
-            found = [by_value[value] for value in sorted(set(term[0].values)) if value in by_value]
-            return found[0] if len(found) == 1 else np.sort(np.concatenate([_NONE, *found]))
+            by_value = self._label_value_index(term[0].key)
+            rows_per_value = [by_value[value] for value in sorted(set(term[0].values)) if value in by_value]
+            return (
+                rows_per_value[0]
+                if len(rows_per_value) == 1
+                else np.sort(np.concatenate([_NO_ROWS, *rows_per_value]))
+            )
         mask = np.ones(self._count, bool)
         for requirement in term:
-            mask &= self._nodes.mask_of(requirement)
+            mask &= self._nodes.match_requirement(requirement)
         return np.flatnonzero(mask)
 
-    def _by_value(self, key: str) -> dict[str, Ints]:
+    def _label_value_index(self, key: str) -> dict[str, Ints]:
         """Return the rows that have each value of a label, in ascending order."""
-        known = self._rows_by_value.get(key)
-        if known is None:
+        rows_by_value = self._rows_by_value.get(key)
+        if rows_by_value is None:
             column = self._nodes.column(key)
             order = np.argsort(column.codes, kind="stable")
             starts = np.searchsorted(column.codes[order], np.arange(len(column.values) + 1))
-            known = {
+            rows_by_value = {
                 value: order[starts[code] : starts[code + 1]] for code, value in enumerate(column.values)
             }
-            self._rows_by_value[key] = known
-        return known
+            self._rows_by_value[key] = rows_by_value
+        return rows_by_value
 
 
-_NONE: Ints = np.zeros(0, np.int64)
+_NO_ROWS: Ints = np.zeros(0, np.int64)

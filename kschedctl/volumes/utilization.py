@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from kschedctl.objects.go import div
-from kschedctl.objects.quantity import parse
-from kschedctl.volumes.binding import BindingAnswer
-from kschedctl.volumes.claims import capacity_of, requested_storage
+from kschedctl.objects.go_semantics import truncating_div
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.volumes.binding import BindingResult
+from kschedctl.volumes.claims import requested_storage, volume_capacity
 from kschedctl.volumes.provisioning import NO_CAPACITY
 from kschedctl.volumes.static_matching import NO_VOLUME
 
-FULL = 100
+MAX_UTILIZATION = 100
 
 
-def utilizations(answer: BindingAnswer, row: int) -> tuple[int, ...]:
+def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
     """Return the utilization percentage of each StorageClass if the pod were placed on a node.
 
     Statically bound PVs count against their own size. Only if there are none, provisioned volumes count
@@ -22,24 +22,30 @@ def utilizations(answer: BindingAnswer, row: int) -> tuple[int, ...]:
     """
     requested: dict[str, int] = defaultdict(int)
     capacity: dict[str, int] = defaultdict(int)
-    for binding in answer.static:
-        if binding.volume[row] != NO_VOLUME:
-            volume = binding.pool.volumes[binding.volume[row]]
+    for binding in binding_result.static_bindings:
+        if binding.volume_by_node[row] != NO_VOLUME:
+            volume = binding.pool.volumes[binding.volume_by_node[row]]
             name = volume.spec.storage_class_name
             requested[name] += requested_storage(binding.claim).value()
-            capacity[name] += capacity_of(volume).value()
+            capacity[name] += volume_capacity(volume).value()
     if not requested:
-        for provision in answer.provisions:
-            source = int(provision.offer.source[row])
-            if provision.mask[row] and provision.offer.capacities is not None and source != NO_CAPACITY:
+        for provision in binding_result.provisions:
+            capacity_index = int(provision.options.source[row])
+            if (
+                provision.mask[row]
+                and provision.options.capacities is not None
+                and capacity_index != NO_CAPACITY
+            ):
                 name = provision.claim.spec.storage_class_name or ""
                 requested[name] += requested_storage(provision.claim).value()
                 # The last PVC of a StorageClass wins, because upstream assigns here instead of adding.
-                capacity[name] = parse(provision.offer.capacities[source].capacity or 0).value()
+                capacity[name] = parse_quantity(
+                    provision.options.capacities[capacity_index].capacity or 0
+                ).value()
     return tuple(_percent(requested[name], capacity[name]) for name in requested)
 
 
 def _percent(requested: int, capacity: int) -> int:
     if capacity == 0 or requested > capacity:
-        return FULL
-    return div(requested * 100, capacity)
+        return MAX_UTILIZATION
+    return truncating_div(requested * 100, capacity)

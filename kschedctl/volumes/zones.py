@@ -11,11 +11,11 @@ from kschedctl.objects.selectors import Requirement
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, REGION, TOPOLOGY_LABELS, ZONE, ZONE_SEPARATOR
 from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.claims import ClaimKey, PodWithVolumes, claim_uses, class_of_claim
+from kschedctl.volumes.claims import ClaimKey, PodWithVolumes, claim_class_name, claim_uses
 from kschedctl.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.volumes.topology import Mask, NodeLabelColumns
 
-_GA_OF = {BETA_ZONE: ZONE, BETA_REGION: REGION}
+_GA_LABEL_BY_BETA = {BETA_ZONE: ZONE, BETA_REGION: REGION}
 
 
 class ZoneProblem(Enum):
@@ -30,10 +30,10 @@ class ZoneProblem(Enum):
 
 
 class UnknownZones(Struct, frozen=True):
-    """The first PVC whose zones cannot be determined. `subject` names the missing object."""
+    """The first PVC whose zones cannot be determined. `missing_name` names the missing object."""
 
     problem: ZoneProblem
-    subject: str = ""
+    missing_name: str = ""
 
 
 class ZoneConstraint(Struct, frozen=True):
@@ -58,6 +58,7 @@ def zone_constraints(
     """Return the constraints of all bound volumes of a pod; generic ephemeral volumes have none."""
     constraints: list[ZoneConstraint] = []
     for use in claim_uses(pod):
+        # Upstream checks the zones of persistentVolumeClaim volumes only.
         if use.ephemeral:
             continue
         if not use.key.name:
@@ -73,13 +74,13 @@ def zone_constraints(
         volume = catalog.volumes.get(claim.spec.volume_name)
         if volume is None:
             return UnknownZones(ZoneProblem.VOLUME_MISSING, claim.spec.volume_name)
-        constraints += _constraints_of(volume, use.key)
+        constraints += _volume_constraints(volume, use.key)
     return tuple(constraints)
 
 
 def _unbound_problem(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> UnknownZones | None:
     """Return why a claim has no volume; None for one that waits for its first consumer."""
-    name = class_of_claim(claim)
+    name = claim_class_name(claim)
     if not name:
         return UnknownZones(ZoneProblem.NEITHER_VOLUME_NOR_CLASS)
     storage_class = catalog.classes.get(name)
@@ -90,7 +91,7 @@ def _unbound_problem(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> U
     return UnknownZones(ZoneProblem.VOLUME_UNNAMED)
 
 
-def _constraints_of(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneConstraint]:
+def _volume_constraints(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneConstraint]:
     constraints = []
     for key in TOPOLOGY_LABELS:
         parts = [part.strip() for part in volume.metadata.labels.get(key, "").split(ZONE_SEPARATOR)]
@@ -99,16 +100,20 @@ def _constraints_of(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneConst
     return constraints
 
 
-def violations(constraint: ZoneConstraint, nodes: NodeLabelColumns) -> Mask:
+def violating_nodes(constraint: ZoneConstraint, nodes: NodeLabelColumns) -> Mask:
     """Return the nodes that violate the constraint, bool (N,). Nodes with no topology labels always pass.
 
     A beta label of the volume is also met by the node's GA label where the node has no beta label.
     """
-    inside = nodes.mask_of(Requirement(constraint.key, "In", constraint.values))
-    ga = _GA_OF.get(constraint.key)
-    if ga is not None:
-        lacks = nodes.mask_of(Requirement(constraint.key, "DoesNotExist"))
-        inside = inside | (lacks & nodes.mask_of(Requirement(ga, "In", constraint.values)))
-    labelled = np.logical_or.reduce([nodes.mask_of(Requirement(key, "Exists")) for key in TOPOLOGY_LABELS])
-    outside: Mask = labelled & ~inside
+    inside = nodes.match_requirement(Requirement(constraint.key, "In", constraint.values))
+    ga_label = _GA_LABEL_BY_BETA.get(constraint.key)
+    if ga_label is not None:
+        lacks_beta_label = nodes.match_requirement(Requirement(constraint.key, "DoesNotExist"))
+        inside = inside | (
+            lacks_beta_label & nodes.match_requirement(Requirement(ga_label, "In", constraint.values))
+        )
+    has_topology_label = np.logical_or.reduce(
+        [nodes.match_requirement(Requirement(key, "Exists")) for key in TOPOLOGY_LABELS]
+    )
+    outside: Mask = has_topology_label & ~inside
     return outside

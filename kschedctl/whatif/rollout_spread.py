@@ -13,87 +13,97 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.meta import TopLevel
 from kschedctl.plugins.pod_topology_spread import PodTopologySpread
-from kschedctl.plugins.spread_counts import HardCounts
-from kschedctl.simulation.controllers.rollout import RollingUpdate
+from kschedctl.plugins.spread_counts import HardConstraintCounts
+from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import Task
-from kschedctl.workloads import WorkloadKey, key_of
-from kschedctl.workloads.replicated import HASH_LABEL
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _PLUGIN = PodTopologySpread.spec.name
 
 
-class SpreadAtEnd(Struct, frozen=True):
+class SpreadAfterRollout(Struct, frozen=True):
     """The state of a DoNotSchedule spread constraint after a rolling update.
 
     Attributes:
         workload: The workload.
-        key: The topology key.
+        topology_key: The topology key.
         max_skew: The allowed skew.
-        counts: The pod count of each domain, largest first.
-        own_revision: Whether the constraint counts only pods of the same revision.
+        domain_counts: The pod count of each domain, largest first.
+        is_per_revision: Whether the constraint counts only pods of the same revision.
     """
 
     workload: WorkloadKey
-    key: str
+    topology_key: str
     max_skew: int
-    counts: tuple[int, ...]
-    own_revision: bool = False
+    domain_counts: tuple[int, ...]
+    is_per_revision: bool = False
 
     @property
     def skew(self) -> int:
         """The actual skew."""
-        return self.counts[0] - self.counts[-1]
+        return self.domain_counts[0] - self.domain_counts[-1]
 
     @property
-    def broken(self) -> bool:
+    def is_violated(self) -> bool:
         """Whether the skew exceeds `max_skew`."""
         return self.skew > self.max_skew
 
 
-def broken_spreads(
-    session: Session, tasks: Sequence[Task], rollouts: Sequence[RollingUpdate]
-) -> list[SpreadAtEnd]:
+def violated_spreads(
+    session: Session, tracked_pods: Sequence[TrackedPod], rollouts: Sequence[RolloutResult]
+) -> list[SpreadAfterRollout]:
     """Return the spread constraints that completed rollouts leave violated."""
-    return [one for one in spreads_at_end(session, tasks, rollouts) if one.broken]
+    return [spread for spread in spreads_after_rollout(session, tracked_pods, rollouts) if spread.is_violated]
 
 
-def spreads_at_end(
-    session: Session, tasks: Sequence[Task], rollouts: Sequence[RollingUpdate]
-) -> list[SpreadAtEnd]:
+def spreads_after_rollout(
+    session: Session, tracked_pods: Sequence[TrackedPod], rollouts: Sequence[RolloutResult]
+) -> list[SpreadAfterRollout]:
     """Return the final state of the spread constraints of completed rollouts."""
-    done = {update.workload for update in rollouts if not update.stuck}
-    found: dict[tuple[WorkloadKey, str], SpreadAtEnd] = {}
-    for task in tasks:
-        record = task.record
-        if task.workload not in done or record is None or not task.placed:
+    completed_workloads = {update.workload for update in rollouts if not update.stuck}
+    spreads: dict[tuple[WorkloadKey, str], SpreadAfterRollout] = {}
+    for tracked_pod in tracked_pods:
+        record = tracked_pod.record
+        if tracked_pod.workload not in completed_workloads or record is None or not tracked_pod.placed:
             continue
-        done.discard(task.workload)
+        completed_workloads.discard(tracked_pod.workload)
         framework = session.scheduler.framework(record.pod.spec.scheduler_name)
-        if framework is None or not framework.has(_PLUGIN):
+        if framework is None or not framework.has_plugin(_PLUGIN):
             continue
-        state: tuple[HardCounts, ...] = (
+        state: tuple[HardConstraintCounts, ...] = (
             framework.plugin(_PLUGIN).pre_filter(record, session.cluster).state or ()
         )
-        for hard in state:
-            counts = tuple(sorted(hard.counts[hard.present].tolist(), reverse=True))
-            constraint = hard.constraint
-            own_revision = any(one.key == HASH_LABEL for one in constraint.selector.requirements)
-            end = SpreadAtEnd(task.workload, constraint.key, constraint.max_skew, counts, own_revision)
-            if len(counts) > 1 and hard.own and (end.broken or (task.workload, constraint.key) not in found):
-                found[task.workload, constraint.key] = end
-    return list(found.values())
+        for hard_counts in state:
+            counts = tuple(sorted(hard_counts.counts[hard_counts.eligible_domains].tolist(), reverse=True))
+            constraint = hard_counts.constraint
+            is_per_revision = any(
+                requirement.key == HASH_LABEL for requirement in constraint.selector.requirements
+            )
+            spread = SpreadAfterRollout(
+                tracked_pod.workload, constraint.topology_key, constraint.max_skew, counts, is_per_revision
+            )
+            if (
+                len(counts) > 1
+                and hard_counts.self_match
+                and (spread.is_violated or (tracked_pod.workload, constraint.topology_key) not in spreads)
+            ):
+                spreads[tracked_pod.workload, constraint.topology_key] = spread
+    return list(spreads.values())
 
 
-def by_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:
+def with_spread_per_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:
     """Add `pod-template-hash` to `matchLabelKeys` in the spread constraints of some Deployments."""
     return [
-        _counting_own(obj) if isinstance(obj, Deployment) and key_of(obj) in workloads else obj
+        _with_hash_match_label_key(obj)
+        if isinstance(obj, Deployment) and workload_key(obj) in workloads
+        else obj
         for obj in objects
     ]
 
 
-def _counting_own(workload: Deployment) -> Deployment:
+def _with_hash_match_label_key(workload: Deployment) -> Deployment:
     template = workload.spec.template
     constraints = tuple(
         constraint

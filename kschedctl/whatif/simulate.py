@@ -13,24 +13,24 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, most_to_make
-from kschedctl.simulation.controllers.helm import install
-from kschedctl.simulation.controllers.rollout import RollingUpdate
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
+from kschedctl.simulation.controllers.helm import install_release
+from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop, SinglePassLoop
-from kschedctl.simulation.scheduler.loop import Inspect, Reporting
-from kschedctl.simulation.scheduler.replay import Replay, ReplayLoop
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
+from kschedctl.simulation.scheduler.replay import ReplayLoop, ReplaySettings
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.task import Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.content import paused_gc
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.utilization import Utilization
 
 
-class Plan(Struct, frozen=True):
+class SimulationSpec(Struct, frozen=True):
     """What to simulate.
 
     Attributes:
@@ -40,9 +40,9 @@ class Plan(Struct, frozen=True):
         single_pass: Try each pod once. This implies immediate effects.
         effects: How long evicted pods hold their resources.
         replay: How to replay the queue, or None to queue all pods at once.
-        tells: Record the event log.
-        counts: Only count the equivalent pods that exceed the pod limits of all nodes together.
-        at_least: Create at least this many pods of each workload even so.
+        record_events: Record the event log.
+        count_excess_pods: Only count the equivalent pods that exceed the pod limits of all nodes together.
+        min_pods_per_workload: Create at least this many pods of each workload even so.
         ignore_pending: Keep pods that were already pending out of the verdict. They are still scheduled.
     """
 
@@ -51,10 +51,10 @@ class Plan(Struct, frozen=True):
     changes: Sequence[Change] = ()
     single_pass: bool = False
     effects: EffectsModel = EffectsModel.IN_FLIGHT
-    replay: Replay | None = None
-    tells: bool = False
-    counts: bool = False
-    at_least: int = 0
+    replay: ReplaySettings | None = None
+    record_events: bool = False
+    count_excess_pods: bool = False
+    min_pods_per_workload: int = 0
     ignore_pending: bool = False
 
     @property
@@ -68,93 +68,101 @@ class SimulationResult:
 
     Attributes:
         simulator: The cluster at the end. Fork it to ask further questions.
-        plan: What was simulated.
+        spec: What was simulated.
         tasks: Every pod that needed scheduling, in order of arrival.
         rollouts: The rollouts.
         notes: Remarks for the report.
-        queue: The waiting times of a replay, if there was one.
+        queue_result: The waiting times of a replay, if there was one.
     """
 
-    def __init__(self, simulator: Simulator, plan: Plan, loaded: Session) -> None:
-        world, loop = simulator.world, simulator.loop
-        self.simulator, self.plan, self._loaded = simulator, plan, loaded
-        self.session, self.world, self.effects = simulator.session, world, plan.model
-        self.tasks, self.evictions, self.lost = simulator.tasks, world.evictions, world.lost
-        self.passes, self.seconds, self.story = loop.passes, loop.seconds, loop.events
+    def __init__(self, simulator: Simulator, spec: SimulationSpec, base_session: Session) -> None:
+        api_state, loop = simulator.api_state, simulator.loop
+        self.simulator, self.spec, self._base_session = simulator, spec, base_session
+        self.session, self.api_state, self.effects = simulator.session, api_state, spec.model
+        self.tasks, self.evictions, self.lost_pods = simulator.tasks, api_state.evictions, api_state.lost_pods
+        self.passes, self.seconds, self.event_log = loop.passes, loop.seconds, loop.events
         self.group_messages = loop.group_messages
-        workloads = [c for c in simulator.controllers if isinstance(c, WorkloadController)]
-        self.rollouts = [rollout.result() for controller in workloads for rollout in controller.rollouts]
-        self.notes = [*world.notes, *simulator.informer.creation.notes, *_batching_notes(loop.hints_taken)]
-        self.queue = loop.queue_result if isinstance(loop, ReplayLoop) else None
+        workload_controllers = [c for c in simulator.controllers if isinstance(c, WorkloadController)]
+        self.rollouts = [
+            rollout.result() for controller in workload_controllers for rollout in controller.rollouts
+        ]
+        self.notes = [
+            *api_state.notes,
+            *simulator.informer.pod_creation.notes,
+            *_batching_notes(loop.hints_taken),
+        ]
+        self.queue_result = loop.queue_result if isinstance(loop, ReplayLoop) else None
         # A workload's last unscheduled pod stands for those that were only counted.
-        for key, task in {task.workload: task for task in self.tasks if not task.placed}.items():
-            task.counted = world.counted.get(key, 0)
+        for key, tracked_pod in {
+            tracked_pod.workload: tracked_pod for tracked_pod in self.tasks if not tracked_pod.placed
+        }.items():
+            tracked_pod.extra_copies = api_state.extra_copies.get(key, 0)
 
     @cached_property
-    def before(self) -> Utilization:
+    def utilization_before(self) -> Utilization:
         """The utilization as loaded."""
-        return Utilization.of(self._loaded.cluster)
+        return Utilization.from_cluster(self._base_session.cluster)
 
     @cached_property
-    def after(self) -> Utilization:
+    def utilization_after(self) -> Utilization:
         """The utilization at the end."""
-        return Utilization.of(self.session.cluster)
+        return Utilization.from_cluster(self.session.cluster)
 
     @property
-    def relevant(self) -> list[Task]:
+    def pods_in_verdict(self) -> list[TrackedPod]:
         """The tasks that count for the verdict."""
         return (
             [t for t in self.tasks if t.placed or not t.was_pending]
-            if self.plan.ignore_pending
+            if self.spec.ignore_pending
             else self.tasks
         )
 
     @property
-    def unscheduled(self) -> list[Task]:
+    def unscheduled(self) -> list[TrackedPod]:
         """The pods without a node that count for the verdict."""
-        return [task for task in self.relevant if task.node is None]
+        return [tracked_pod for tracked_pod in self.pods_in_verdict if tracked_pod.node is None]
 
     @property
-    def pending(self) -> list[Task]:
+    def pending(self) -> list[TrackedPod]:
         """The unscheduled pods that exist."""
-        return [task for task in self.unscheduled if task.pending]
+        return [tracked_pod for tracked_pod in self.unscheduled if tracked_pod.pending]
 
     @property
-    def refused(self) -> list[Task]:
+    def kubelet_rejected(self) -> list[TrackedPod]:
         """The pods that a kubelet rejects."""
-        return [task for task in self.unscheduled if task.refusal is not None]
+        return [tracked_pod for tracked_pod in self.unscheduled if tracked_pod.kubelet_rejection is not None]
 
     @property
-    def not_created(self) -> list[Task]:
+    def not_created(self) -> list[TrackedPod]:
         """The pods that a quota or another pod keeps from being created."""
-        return [task for task in self.unscheduled if task.not_created]
+        return [tracked_pod for tracked_pod in self.unscheduled if tracked_pod.not_created]
 
     @property
-    def possible(self) -> bool:
+    def succeeds(self) -> bool:
         """Whether every pod is scheduled and every rollout completes."""
-        return not self.unscheduled and not self.stuck
+        return not self.unscheduled and not self.stuck_rollouts
 
     @property
-    def stuck(self) -> list[RollingUpdate]:
+    def stuck_rollouts(self) -> list[RolloutResult]:
         """The rollouts that cannot continue."""
-        return [update for update in self.rollouts if update.stuck]
+        return [rollout for rollout in self.rollouts if rollout.stuck]
 
 
 def simulate(
-    loaded: Session,
+    base_session: Session,
     options: SchedulingOptions,
-    plan: Plan,
+    spec: SimulationSpec,
     *,
-    inspector: Callable[[Session], Inspect] | None = None,
+    inspector: Callable[[Session], DecisionInspector] | None = None,
     inspect_all: bool = False,
     observer: Observer = SILENT,
 ) -> SimulationResult:
     """Apply a plan to a copy of a cluster, and settle it.
 
     Args:
-        loaded: The cluster. It is not modified.
+        base_session: The cluster. It is not modified.
         options: The scheduler options.
-        plan: The manifests and changes.
+        spec: The manifests and changes.
         inspector: Creates the callback that inspects decisions.
         inspect_all: Inspect scheduled pods too.
         observer: Receives progress updates.
@@ -163,62 +171,71 @@ def simulate(
         UsageError: A change refers to an object that does not exist.
         InputError: An object is invalid.
     """
-    simulator = start(loaded, options, plan)
+    simulator = start_simulator(base_session, options, spec)
     inspect = inspector(simulator.session) if inspector else None
-    simulator.reporting = Reporting(inspect, inspect_all, plan.tells, observer)
+    simulator.reporting = ReportingOptions(inspect, inspect_all, spec.record_events, observer)
     simulator.settle()
     simulator.explain()
-    return SimulationResult(simulator, plan, loaded)
+    return SimulationResult(simulator, spec, base_session)
 
 
-def start(loaded: Session, options: SchedulingOptions, plan: Plan, *, pending: bool = True) -> Simulator:
+def start_simulator(
+    base_session: Session, options: SchedulingOptions, spec: SimulationSpec, *, pending: bool = True
+) -> Simulator:
     """Apply a plan to a copy of a cluster without settling it. See `Simulator.start` for the arguments."""
-    if plan.replay is not None and plan.model is EffectsModel.IMMEDIATE:
+    if spec.replay is not None and spec.model is EffectsModel.IMMEDIATE:
         raise UsageError(
             "a queue replay cannot have immediate effects",
             hint="Remove --effects immediate or --single-pass.",
         )
     with paused_gc():
         # Pods are not counted against the nodes' pod limits if an autoscaler may add nodes.
-        configuration = None if loaded.autoscaling.enabled else loaded.scheduler.configuration
-        world = changed_world(loaded.objects, plan, configuration)
-        simulator = Simulator.start(world, loaded, options, pending=pending)
-    if plan.replay is not None:
-        simulator.make_loop = partial(ReplayLoop, plan.replay)
-        if loaded.autoscaling.enabled:
-            world.scale_up.assume(["In a queue replay, autoscalers act only after the last arrival"])
-    elif plan.model is EffectsModel.IMMEDIATE:
-        simulator.make_loop = SinglePassLoop if plan.single_pass else ImmediateLoop
+        configuration = None if base_session.autoscaling.enabled else base_session.scheduler.configuration
+        api_state = build_api_state(base_session.objects, spec, configuration)
+        simulator = Simulator.start(api_state, base_session, options, pending=pending)
+    if spec.replay is not None:
+        simulator.make_loop = partial(ReplayLoop, spec.replay)
+        if base_session.autoscaling.enabled:
+            api_state.scale_up.add_assumptions(
+                ["In a queue replay, autoscalers act only after the last arrival"]
+            )
+    elif spec.model is EffectsModel.IMMEDIATE:
+        simulator.make_loop = SinglePassLoop if spec.single_pass else ImmediateLoop
     return simulator
 
 
-def changed_world(
-    objects: Sequence[TopLevel], plan: Plan, configuration: SchedulerConfiguration | None = None
-) -> World:
+def build_api_state(
+    objects: Sequence[TopLevel], spec: SimulationSpec, configuration: SchedulerConfiguration | None = None
+) -> ApiState:
     """Return the objects after a plan's manifests and changes, before any controller has reconciled them.
 
-    `plan.counts` applies only with a `configuration`.
+    `spec.counts` applies only with a `configuration`.
     """
-    world = World(objects)
+    api_state = ApiState(objects)
     # A replay is not idle until its end, so it cannot wait for hooks.
-    install(world, plan.manifests, plan.rollout, phased=plan.replay is None)
-    for change in plan.changes:
-        change.apply(world)
-    if configuration and plan.counts and plan.replay is None and (world.deployed or world.resized):
-        limit = None if has_hooked_workload(world) else most_to_make(world.nodes, configuration)
-        world.max_equivalent = None if limit is None else max(limit, plan.at_least)
-    return world
+    install_release(api_state, spec.manifests, spec.rollout, phased=spec.replay is None)
+    for change in spec.changes:
+        change.apply(api_state)
+    if (
+        configuration
+        and spec.count_excess_pods
+        and spec.replay is None
+        and (api_state.deployed or api_state.scaled_workloads)
+    ):
+        limit = None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
+        api_state.max_equivalent_pods = None if limit is None else max(limit, spec.min_pods_per_workload)
+    return api_state
 
 
-def settled_session(found: SimulationResult) -> Session:
+def settled_session(result: SimulationResult) -> Session:
     """Return the cluster at the end of a simulation, as if it were loaded from a snapshot."""
-    return found.session.with_objects(found.simulator.objects(), found.session.scheduler.options)
+    return result.session.with_objects(result.simulator.objects(), result.session.scheduler.options)
 
 
-def _batching_notes(hints_taken: int) -> list[str]:
-    if not hints_taken:
+def _batching_notes(batched_pod_count: int) -> list[str]:
+    if not batched_pod_count:
         return []
     return [
-        f"{plural(hints_taken, 'pod')} reused the scores of an equivalent pod (OpportunisticBatching). A real "
+        f"{plural(batched_pod_count, 'pod')} reused the scores of an equivalent pod (OpportunisticBatching). A real "
         "scheduler does so only within 500 ms; to turn it off, use --feature-gates OpportunisticBatching=false"
     ]

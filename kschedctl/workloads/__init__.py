@@ -3,19 +3,26 @@
 from kschedctl.workloads.expand import expand
 from kschedctl.workloads.generated_claims import with_generated_claims
 from kschedctl.workloads.names import generated_names
-from kschedctl.workloads.ownership import Ownership, PodGroups
-from kschedctl.workloads.workload import WORKLOADS, Expansion, Workload, WorkloadKey, key_of, replicas_of
+from kschedctl.workloads.ownership import Ownership, PodsByWorkload
+from kschedctl.workloads.workload import (
+    WORKLOAD_TYPES,
+    Expansion,
+    Workload,
+    WorkloadKey,
+    replica_count,
+    workload_key,
+)
 
 __all__ = [
-    "WORKLOADS",
+    "WORKLOAD_TYPES",
     "Expansion",
     "Ownership",
-    "PodGroups",
+    "PodsByWorkload",
     "Workload",
     "WorkloadKey",
     "expand",
     "generated_names",
-    "key_of",
-    "replicas_of",
+    "replica_count",
     "with_generated_claims",
+    "workload_key",
 ]

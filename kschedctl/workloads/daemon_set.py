@@ -6,7 +6,7 @@ from collections.abc import Container, Iterable
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.constraints import Affinity, NodeAffinity, Toleration
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
@@ -15,14 +15,14 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import lenient_node_terms
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.workloads.names import generated_names, template_hash
-from kschedctl.workloads.template import pod_from
+from kschedctl.workloads.pod_template import pod_from_template
 from kschedctl.workloads.workload import Expansion
 
 GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
 GENERATION_LABEL = "pod-template-generation"
 REVISION_LABEL = "controller-revision-hash"
 _NODE_NAME = "metadata.name"
-_TOLERATED = (
+_AUTOMATIC_TOLERATIONS = (
     ("not-ready", "NoExecute"),
     ("unreachable", "NoExecute"),
     ("disk-pressure", "NoSchedule"),
@@ -30,39 +30,39 @@ _TOLERATED = (
     ("pid-pressure", "NoSchedule"),
     ("unschedulable", "NoSchedule"),
 )
-_TOLERATED_ON_HOST_NETWORK = (("network-unavailable", "NoSchedule"),)
+_HOST_NETWORK_TOLERATIONS = (("network-unavailable", "NoSchedule"),)
 
 
 def expand_daemon_set(
-    owner: DaemonSet, nodes: Iterable[Node], taken: Container[str] = frozenset()
+    owner: DaemonSet, nodes: Iterable[Node], used_names: Container[str] = frozenset()
 ) -> Expansion:
     """Create a pod for every eligible node, in node order."""
     template = owner.spec.template
-    spec = daemon_spec(owner)
+    spec = daemon_pod_spec(owner)
     labels = {REVISION_LABEL: template_hash(template)}
     generation = owner.metadata.annotations.get(GENERATION_ANNOTATION, "")
     if generation.isdecimal():
         labels[GENERATION_LABEL] = generation
-    eligible = [node for node in nodes if is_eligible(spec, node)]
-    names = generated_names(f"{owner.name}-", taken)
+    eligible = [node for node in nodes if should_run_on(spec, node)]
+    names = generated_names(f"{owner.name}-", used_names)
     pods = (
-        pod_from(template, owner, name, labels=labels, spec=pinned(spec, node.name))
+        pod_from_template(template, owner, name, labels=labels, spec=pin_to_node(spec, node.name))
         for node, name in zip(eligible, names, strict=False)
     )
     return Expansion(tuple(pods))
 
 
-def is_eligible(spec: PodSpec, node: Node) -> bool:
-    """Return whether a DaemonSet pod should start on the node. `spec` must come from `daemon_spec`."""
-    return _is_meant_for(spec, node) and _tolerates(spec, node, "NoSchedule", "NoExecute")
+def should_run_on(spec: PodSpec, node: Node) -> bool:
+    """Return whether a DaemonSet pod should start on the node. `spec` must come from `daemon_pod_spec`."""
+    return _matches_node(spec, node) and _tolerates(spec, node, "NoSchedule", "NoExecute")
 
 
-def may_stay(spec: PodSpec, node: Node) -> bool:
+def should_continue_running(spec: PodSpec, node: Node) -> bool:
     """Return whether a running DaemonSet pod may stay on its node. NoSchedule taints do not evict it."""
-    return _is_meant_for(spec, node) and _tolerates(spec, node, "NoExecute")
+    return _matches_node(spec, node) and _tolerates(spec, node, "NoExecute")
 
 
-def _is_meant_for(spec: PodSpec, node: Node) -> bool:
+def _matches_node(spec: PodSpec, node: Node) -> bool:
     if spec.node_name and spec.node_name != node.name:
         return False
     labels = node.metadata.labels
@@ -73,11 +73,11 @@ def _is_meant_for(spec: PodSpec, node: Node) -> bool:
 
 
 def _tolerates(spec: PodSpec, node: Node, *effects: str) -> bool:
-    hard = (taint for taint in node.spec.taints if taint.effect in effects)
-    return all(is_tolerated(spec.tolerations, taint) for taint in hard)
+    taints = (taint for taint in node.spec.taints if taint.effect in effects)
+    return all(is_tolerated(spec.tolerations, taint) for taint in taints)
 
 
-def daemon_spec(owner: DaemonSet) -> PodSpec:
+def daemon_pod_spec(owner: DaemonSet) -> PodSpec:
     """Return a DaemonSet's pod spec with the automatic tolerations, before it is pinned to a node."""
     spec = owner.spec.template.spec
     return replace(spec, tolerations=with_daemon_tolerations(spec))
@@ -86,18 +86,20 @@ def daemon_spec(owner: DaemonSet) -> PodSpec:
 def with_daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     """Return the spec's tolerations plus those that the DaemonSet controller adds."""
     tolerations = list(spec.tolerations)
-    wanted = _TOLERATED + (_TOLERATED_ON_HOST_NETWORK if spec.host_network else ())
-    for condition, effect in wanted:
-        own = Toleration(key=f"node.kubernetes.io/{condition}", operator="Exists", effect=effect)
-        same = [i for i, t in enumerate(tolerations) if replace(t, toleration_seconds=None) == own]
-        if same:
-            tolerations[same[0]] = own
+    automatic = _AUTOMATIC_TOLERATIONS + (_HOST_NETWORK_TOLERATIONS if spec.host_network else ())
+    for condition, effect in automatic:
+        toleration = Toleration(key=f"node.kubernetes.io/{condition}", operator="Exists", effect=effect)
+        matching_indexes = [
+            i for i, t in enumerate(tolerations) if replace(t, toleration_seconds=None) == toleration
+        ]
+        if matching_indexes:
+            tolerations[matching_indexes[0]] = toleration
         else:
-            tolerations.append(own)
+            tolerations.append(toleration)
     return tuple(tolerations)
 
 
-def pinned(spec: PodSpec, node: str) -> PodSpec:
+def pin_to_node(spec: PodSpec, node: str) -> PodSpec:
     """Pin a spec to a node by replacing its required node affinity with a match on the node name."""
     field = NodeSelectorRequirement(key=_NODE_NAME, operator="In", values=(node,))
     selector = NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(field,)),))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.int_or_percent import scaled
+from kschedctl.objects.int_or_percent import scaled_value
 
 
 class DaemonUpdateLimits(NamedTuple):
@@ -21,7 +21,7 @@ class DaemonUpdateLimits(NamedTuple):
     surge: int
 
 
-def replaces_on_delete(owner: DaemonSet) -> bool:
+def uses_on_delete_strategy(owner: DaemonSet) -> bool:
     """Return whether the update strategy is OnDelete."""
     strategy = owner.spec.update_strategy
     return strategy is not None and strategy.type == "OnDelete"
@@ -36,5 +36,7 @@ def update_limits(owner: DaemonSet, desired: int) -> DaemonUpdateLimits:
     rolling = strategy.rolling_update if strategy else None
     unavailable = 1 if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable
     surge = 0 if rolling is None or rolling.max_surge is None else rolling.max_surge
-    limits = DaemonUpdateLimits(scaled(unavailable, desired, up=True), scaled(surge, desired, up=True))
+    limits = DaemonUpdateLimits(
+        scaled_value(unavailable, desired, round_up=True), scaled_value(surge, desired, round_up=True)
+    )
     return limits if any(limits) else DaemonUpdateLimits(1, 0)

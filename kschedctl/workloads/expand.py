@@ -16,8 +16,8 @@ from kschedctl.objects.apps import (
 from kschedctl.objects.node import Node
 from kschedctl.workloads.daemon_set import expand_daemon_set
 from kschedctl.workloads.job import expand_cron_job, expand_job
-from kschedctl.workloads.replicated import expand_deployment, expand_replicas
-from kschedctl.workloads.stateful_set import missing_members
+from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
+from kschedctl.workloads.stateful_set import expand_missing_replicas
 from kschedctl.workloads.workload import Expansion, Workload
 
 
@@ -36,15 +36,15 @@ def expand(
         nodes: The cluster's nodes, used for a DaemonSet.
         replica_sets: The cluster's ReplicaSets. A Deployment reuses the one that matches its template.
         taken: Pod names already used in the namespace.
-        most: See `pods_made`. Ignored for a DaemonSet, which the node count already bounds.
+        most: See `split_pod_count`. Ignored for a DaemonSet, which the node count already bounds.
     """
     match workload:
         case Deployment():
-            return expand_deployment(workload, replica_sets, taken=taken, most=most)
+            return expand_deployment(workload, replica_sets, used_names=taken, max_pods=most)
         case ReplicaSet() | ReplicationController():
-            return expand_replicas(workload, taken=taken, most=most)
+            return expand_replicas(workload, used_names=taken, max_pods=most)
         case StatefulSet():
-            return missing_members(workload, most=most)
+            return expand_missing_replicas(workload, max_pods=most)
         case DaemonSet():
             return expand_daemon_set(workload, nodes, taken)
         case Job():

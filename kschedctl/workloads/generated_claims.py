@@ -8,17 +8,17 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError
+from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.meta import ObjectMeta, OwnerReference, TopLevel
 from kschedctl.objects.pod import Pod, PodResourceClaimStatus
-from kschedctl.objects.resource import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimSpec
 from kschedctl.workloads.names import generated_names
-from kschedctl.workloads.succession import Find
+from kschedctl.workloads.replacement_pods import ObjectLookup
 
 POD_CLAIM_ANNOTATION = "resource.kubernetes.io/pod-claim-name"
 
 
-def with_generated_claims(pod: Pod, find: Find) -> tuple[Pod, tuple[TopLevel, ...]]:
+def with_generated_claims(pod: Pod, find: ObjectLookup) -> tuple[Pod, tuple[TopLevel, ...]]:
     """Generate a pod's claims, and return the pod with its updated status along with the claims.
 
     A missing ResourceClaimTemplate generates no claim, which the scheduler then reports.
@@ -34,9 +34,9 @@ def with_generated_claims(pod: Pod, find: Find) -> tuple[Pod, tuple[TopLevel, ..
         if volume.ephemeral is not None
     ]
     statuses = list(pod.status.resource_claim_statuses)
-    known = {status.name for status in statuses}
+    resolved_names = {status.name for status in statuses}
     for entry in pod.spec.resource_claims:
-        if entry.resource_claim_template_name is None or entry.name in known:
+        if entry.resource_claim_template_name is None or entry.name in resolved_names:
             continue
         template = find(ResourceClaimTemplate, entry.resource_claim_template_name, pod.namespace)
         if template is not None:
@@ -47,7 +47,7 @@ def with_generated_claims(pod: Pod, find: Find) -> tuple[Pod, tuple[TopLevel, ..
     return replace(pod, status=status), tuple(claims)
 
 
-def _owner(pod: Pod) -> tuple[OwnerReference, ...]:
+def _owner_references(pod: Pod) -> tuple[OwnerReference, ...]:
     return (OwnerReference(api_version="v1", kind="Pod", name=pod.name, uid=pod.uid, controller=True),)
 
 
@@ -61,29 +61,32 @@ def ephemeral_claim(pod: Pod, volume: str, template: dict[str, Any]) -> Persiste
         metadata = msgspec.convert(template.get("metadata") or {}, ObjectMeta)
         spec = msgspec.convert(template.get("spec") or {}, PersistentVolumeClaimSpec)
     except msgspec.ValidationError as error:
-        where = f"the volumeClaimTemplate of volume {volume} in pod {pod.full_name}"
-        raise InputError(f"{where} is invalid: {error}") from error
+        source = f"the volumeClaimTemplate of volume {volume} in pod {pod.full_name}"
+        raise InputError(f"{source} is invalid: {error}") from error
     return PersistentVolumeClaim(
         api_version="v1",
         kind="PersistentVolumeClaim",
         metadata=replace(
-            metadata, name=f"{pod.name}-{volume}", namespace=pod.namespace, owner_references=_owner(pod)
+            metadata,
+            name=f"{pod.name}-{volume}",
+            namespace=pod.namespace,
+            owner_references=_owner_references(pod),
         ),
         spec=spec,
     )
 
 
 def _resource_claim(pod: Pod, entry: str, template: ResourceClaimTemplate) -> ResourceClaim:
-    own = template.spec.metadata
+    template_metadata = template.spec.metadata
     return ResourceClaim(
         api_version="resource.k8s.io/v1",
         kind="ResourceClaim",
         metadata=replace(
-            own,
+            template_metadata,
             name=next(generated_names(f"{pod.name}-{entry}-")),
             namespace=pod.namespace,
-            annotations={**own.annotations, POD_CLAIM_ANNOTATION: entry},
-            owner_references=_owner(pod),
+            annotations={**template_metadata.annotations, POD_CLAIM_ANNOTATION: entry},
+            owner_references=_owner_references(pod),
         ),
         spec=template.spec.spec,
     )

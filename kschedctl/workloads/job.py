@@ -11,31 +11,31 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.workloads.limits import pods_made
+from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.names import generated_names
-from kschedctl.workloads.template import pod_from
-from kschedctl.workloads.workload import Expansion, controlled_by, uid_of
+from kschedctl.workloads.pod_template import pod_from_template
+from kschedctl.workloads.workload import Expansion, controller_references, object_uid
 
 INDEX_KEY = "batch.kubernetes.io/job-completion-index"
 _NAME_LABELS = ("job-name", "batch.kubernetes.io/job-name")
 _UID_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid")
 _PREFIX_LIMIT = 58
 _INTERVAL = re.compile(r"([0-9]{1,18})(?:-([0-9]{1,18}))?", re.ASCII)
-_FAILURES = frozenset({"Failed", "FailureTarget"})
-_SUCCESSES = frozenset({"Complete", "SuccessCriteriaMet"})
+_FAILURE_CONDITIONS = frozenset({"Failed", "FailureTarget"})
+_SUCCESS_CONDITIONS = frozenset({"Complete", "SuccessCriteriaMet"})
 
 
-def why_idle(job: Job) -> str:
+def idle_reason(job: Job) -> str:
     """Return why a Job runs no pods, or an empty string if it is active."""
     if job.spec.suspend:
         return "it is suspended"
-    met = {condition.type for condition in job.status.conditions if condition.status == "True"}
-    if met & _FAILURES:
+    true_conditions = {condition.type for condition in job.status.conditions if condition.status == "True"}
+    if true_conditions & _FAILURE_CONDITIONS:
         return "it has failed"
-    return "it is complete" if met & _SUCCESSES else ""
+    return "it is complete" if true_conditions & _SUCCESS_CONDITIONS else ""
 
 
-def replaces_ended_only(job: Job) -> bool:
+def replaces_only_failed_pods(job: Job) -> bool:
     """Return whether the Job waits for a pod to terminate fully before replacing it."""
     return job.spec.pod_replacement_policy == "Failed"
 
@@ -52,20 +52,23 @@ def fails_after_evictions(job: Job, count: int) -> bool:
     return exceeded or spec.backoff_limit_per_index == 0
 
 
-def expand_job(job: Job, taken: Container[str] = frozenset(), most: int | None = None) -> Expansion:
-    """Create the pods that a Job runs concurrently, avoiding `taken` names. See `pods_made` for `most`."""
-    if why_idle(job):
+def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int | None = None) -> Expansion:
+    """Create the pods that a Job runs concurrently, avoiding `used_names` names.
+
+    See `split_pod_count` for `max_pods`.
+    """
+    if idle_reason(job):
         return Expansion()
     labels = dict.fromkeys(_NAME_LABELS, job.name)
     if not job.spec.manual_selector:
-        labels |= dict.fromkeys(_UID_LABELS, uid_of(job))
-    count, counted = pods_made(concurrent_pods(job), most, job)
+        labels |= dict.fromkeys(_UID_LABELS, object_uid(job))
+    count, omitted_count = split_pod_count(concurrent_pods(job), max_pods, job)
     if job.spec.completion_mode == "Indexed":
-        pods = tuple(_indexed(job, index, labels) for index in _open_indexes(job, count))
-        return Expansion(pods, counted=counted)
-    names = islice(generated_names(f"{job.name}-", taken), count)
-    pods = tuple(pod_from(job.spec.template, job, name, labels=labels) for name in names)
-    return Expansion(pods, counted=counted)
+        pods = tuple(_indexed_pod(job, index, labels) for index in _first_pending_indexes(job, count))
+        return Expansion(pods, counted=omitted_count)
+    names = islice(generated_names(f"{job.name}-", used_names), count)
+    pods = tuple(pod_from_template(job.spec.template, job, name, labels=labels) for name in names)
+    return Expansion(pods, counted=omitted_count)
 
 
 def concurrent_pods(job: Job) -> int:
@@ -79,8 +82,8 @@ def concurrent_pods(job: Job) -> int:
     return max(min(parallelism, completions - succeeded), 0)
 
 
-def expand_cron_job(cron_job: CronJob, most: int | None = None) -> Expansion:
-    """Create a CronJob's next Job and its pods. See `pods_made` for `most`."""
+def expand_cron_job(cron_job: CronJob, max_pods: int | None = None) -> Expansion:
+    """Create a CronJob's next Job and its pods. See `split_pod_count` for `max_pods`."""
     if cron_job.spec.suspend:
         return Expansion()
     template = cron_job.spec.job_template
@@ -93,16 +96,16 @@ def expand_cron_job(cron_job: CronJob, most: int | None = None) -> Expansion:
             namespace=cron_job.namespace,
             labels=template.metadata.labels,
             annotations=template.metadata.annotations,
-            owner_references=controlled_by(cron_job),
+            owner_references=controller_references(cron_job),
         ),
         spec=template.spec,
     )
-    found = expand_job(job, most=most)
-    return Expansion(found.pods, (job,), found.counted)
+    expansion = expand_job(job, max_pods=max_pods)
+    return Expansion(expansion.pods, (job,), expansion.counted)
 
 
-def _indexed(job: Job, index: int, labels: dict[str, str]) -> Pod:
-    number = {INDEX_KEY: str(index)}
+def _indexed_pod(job: Job, index: int, labels: dict[str, str]) -> Pod:
+    index_label = {INDEX_KEY: str(index)}
     prefix = f"{job.name}-{index}-"
     if len(prefix) > _PREFIX_LIMIT:
         tail = f"-{index}-"
@@ -110,12 +113,14 @@ def _indexed(job: Job, index: int, labels: dict[str, str]) -> Pod:
     name = next(generated_names(prefix))
     spec = job.spec.template.spec
     spec = replace(spec, hostname=f"{job.name}-{index}")
-    return pod_from(job.spec.template, job, name, labels={**labels, **number}, annotations=number, spec=spec)
+    return pod_from_template(
+        job.spec.template, job, name, labels={**labels, **index_label}, annotations=index_label, spec=spec
+    )
 
 
-def _open_indexes(job: Job, count: int) -> list[int]:
+def _first_pending_indexes(job: Job, count: int) -> list[int]:
     """Return the lowest indexes that have neither succeeded nor permanently failed."""
-    done = [*_intervals(job.status.completed_indexes), *_intervals(job.status.failed_indexes)]
+    done = [*_parse_intervals(job.status.completed_indexes), *_parse_intervals(job.status.failed_indexes)]
     return list(islice(_gaps(sorted(done), job.spec.completions or 0), count))
 
 
@@ -128,7 +133,7 @@ def _gaps(intervals: Iterable[tuple[int, int]], end: int) -> Iterator[int]:
     yield from range(position, end)
 
 
-def _intervals(text: str) -> Iterator[tuple[int, int]]:
+def _parse_intervals(text: str) -> Iterator[tuple[int, int]]:
     """Parse `0,3-5` into (0, 0), (3, 5). Like the Job controller, skip malformed parts."""
     for part in text.split(","):
         match = _INTERVAL.fullmatch(part)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 
 SUPPORTED_PODS: Final = 150_000
@@ -14,46 +14,48 @@ SUPPORTED_PODS: Final = 150_000
 SUPPORTED_NODES: Final = 5_000
 """The maximum number of nodes that Kubernetes supports in a cluster."""
 
-MOST_PODS: Final = 200_000
+MAX_GENERATED_PODS: Final = 200_000
 """The maximum number of pods generated per command. Each takes about half a millisecond."""
 
-ONE_BY_ONE: Final = 1_000
+MIN_GENERATED_PODS: Final = 1_000
 """Up to this many pods per workload are always generated, even if they cannot all fit."""
 
-MOST_REPLICAS: Final = 2**31 - 1
+MAX_REPLICAS: Final = 2**31 - 1
 """The largest value of an int32 `replicas` field."""
 
-MOST_NODES: Final = 50_000
+MAX_ADDED_NODES: Final = 50_000
 """The maximum number of added nodes."""
 
 
-def pods_made(wanted: int, most: int | None, owner: TopLevel) -> tuple[int, int]:
+def split_pod_count(desired: int, max_pods: int | None, owner: TopLevel) -> tuple[int, int]:
     """Split a replica count into pods to generate and pods that are only counted.
 
     Args:
-        wanted: The desired number of pods.
-        most: Generate at most `max(most, ONE_BY_ONE)` pods. None generates all.
+        desired: The desired number of pods.
+        max_pods: Generate at most `max(most, ONE_BY_ONE)` pods. None generates all.
         owner: The workload, for the error message.
 
     Raises:
-        UsageError: More than `MOST_PODS` pods would be generated.
+        UsageError: More than `MAX_GENERATED_PODS` pods would be generated.
     """
-    made = wanted if most is None else min(wanted, max(most, ONE_BY_ONE))
-    if made > MOST_PODS:
-        kind = BY_TYPE[type(owner)].kind
-        raise UsageError(f"{kind} {owner.full_name} requests {wanted:,} pods; {_AT_MOST}", hint=_HINT)
-    return max(made, 0), max(wanted - made, 0)
+    generated = desired if max_pods is None else min(desired, max(max_pods, MIN_GENERATED_PODS))
+    if generated > MAX_GENERATED_PODS:
+        kind = KIND_BY_TYPE[type(owner)].kind
+        raise UsageError(f"{kind} {owner.full_name} requests {desired:,} pods; {_LIMIT_MESSAGE}", hint=_HINT)
+    return max(generated, 0), max(desired - generated, 0)
 
 
-def check_pods_made(count: int) -> None:
-    """Raise UsageError if all workloads together generate more than `MOST_PODS` pods."""
-    if count > MOST_PODS:
+def check_generated_pod_count(count: int) -> None:
+    """Raise UsageError if all workloads together generate more than `MAX_GENERATED_PODS` pods."""
+    if count > MAX_GENERATED_PODS:
         raise UsageError(
-            f"the workloads request more than {MOST_PODS:,} pods in total; {_AT_MOST}", hint=_HINT
+            f"the workloads request more than {MAX_GENERATED_PODS:,} pods in total; {_LIMIT_MESSAGE}",
+            hint=_HINT,
         )
 
 
-_AT_MOST: Final = (
-    f"at most {MOST_PODS:,} can be simulated, and Kubernetes supports {SUPPORTED_PODS:,} in a cluster"
+_LIMIT_MESSAGE: Final = (
+    f"at most {MAX_GENERATED_PODS:,} can be simulated, and Kubernetes "
+    f"supports {SUPPORTED_PODS:,} in a cluster"
 )
 _HINT: Final = "Use `kschedctl capacity` to count how many fit without creating each pod."

@@ -8,14 +8,14 @@ from collections.abc import Container, Iterator
 import msgspec
 from msgspec.structs import replace
 
+from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.pod import PodTemplateSpec
-from kschedctl.objects.written import as_read
 
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 """Kubernetes' alphabet for generated names, which has no vowels or easily confused characters."""
 
 _SUFFIX_LENGTH = 5
-_SUFFIXES = len(ALPHABET) ** _SUFFIX_LENGTH
+_SUFFIX_COUNT = len(ALPHABET) ** _SUFFIX_LENGTH
 _STRIDE = 8_191_111  # coprime with the number of suffixes, so that every suffix occurs once
 _PREFIX_LIMIT = 63 - _SUFFIX_LENGTH
 NAME_LIMIT = 253
@@ -30,15 +30,15 @@ def generated_names(prefix: str, taken: Container[str] = frozenset()) -> Iterato
     """
     start = zlib.crc32(prefix.encode())
     base = prefix[:_PREFIX_LIMIT]
-    for turn in range(_SUFFIXES):
-        name = base + _suffix((start + turn * _STRIDE) % _SUFFIXES)
+    for attempt in range(_SUFFIX_COUNT):
+        name = base + _suffix((start + attempt * _STRIDE) % _SUFFIX_COUNT)
         if name not in taken:
             yield name
 
 
 def template_hash(template: PodTemplateSpec) -> str:
     """Return a stable substitute for `pod-template-hash`. The real value hashes a dump of Go structs."""
-    spec = as_read(template.spec)
+    spec = without_manifest(template.spec)
     # Leave out local storage, so that generated names stay the same across releases.
     spec = replace(spec, volumes=tuple(replace(v, empty_dir=None, host_path=None) for v in spec.volumes))
     digits = str(zlib.crc32(_encode(replace(template, spec=spec))))

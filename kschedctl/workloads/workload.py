@@ -18,14 +18,14 @@ from kschedctl.objects.apps import (
     ReplicationController,
     StatefulSet,
 )
-from kschedctl.objects.kinds import BY_TYPE, is_upstream_group
+from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import OwnerReference, TopLevel
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 
 Workload = Deployment | ReplicaSet | StatefulSet | DaemonSet | Job | CronJob | ReplicationController
-Replicated = Deployment | ReplicaSet | StatefulSet | ReplicationController
+ReplicatedWorkload = Deployment | ReplicaSet | StatefulSet | ReplicationController
 """The kinds that have `spec.replicas`."""
-WORKLOADS = (Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, CronJob, ReplicationController)
+WORKLOAD_TYPES = (Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, CronJob, ReplicationController)
 
 
 class WorkloadKey(NamedTuple):
@@ -55,22 +55,22 @@ class Expansion(Struct, frozen=True):
     counted: int = 0
 
 
-def key_of(obj: TopLevel) -> WorkloadKey:
+def workload_key(obj: TopLevel) -> WorkloadKey:
     """Return the identity of an object as a workload."""
-    return WorkloadKey(BY_TYPE[type(obj)].kind, obj.metadata.namespace or "default", obj.metadata.name)
+    return WorkloadKey(KIND_BY_TYPE[type(obj)].kind, obj.metadata.namespace or "default", obj.metadata.name)
 
 
-def known_as(obj: TopLevel) -> WorkloadKey:
+def user_facing_key(obj: TopLevel) -> WorkloadKey:
     """Return the key to show to users: that of the controlling custom resource, if any, or the object's."""
     owner = obj.metadata.controller
     if owner is None or is_upstream_group(owner.api_version):
-        return key_of(obj)
+        return workload_key(obj)
     return WorkloadKey(owner.kind, obj.namespace, owner.name)
 
 
-def uid_of(obj: TopLevel) -> str:
+def object_uid(obj: TopLevel) -> str:
     """Return an object's UID, derived from its kind, namespace and name if it has none."""
-    return obj.metadata.uid or _derived_uid("/".join(key_of(obj)))
+    return obj.metadata.uid or _derived_uid("/".join(workload_key(obj)))
 
 
 @lru_cache(maxsize=1_024)  # every replica asks for its owner's UID
@@ -78,17 +78,21 @@ def _derived_uid(key: str) -> str:
     return str(uuid5(NAMESPACE_URL, key))
 
 
-def controlled_by(obj: TopLevel) -> tuple[OwnerReference, ...]:
+def controller_references(obj: TopLevel) -> tuple[OwnerReference, ...]:
     """Return the owner references for an object that `obj` controls."""
-    kind = BY_TYPE[type(obj)]
+    kind = KIND_BY_TYPE[type(obj)]
     return (
         OwnerReference(
-            api_version=kind.api_versions[0], kind=kind.kind, name=obj.name, uid=uid_of(obj), controller=True
+            api_version=kind.api_versions[0],
+            kind=kind.kind,
+            name=obj.name,
+            uid=object_uid(obj),
+            controller=True,
         ),
     )
 
 
-def replicas_of(workload: Workload) -> int | None:
+def replica_count(workload: Workload) -> int | None:
     """Return `spec.replicas`, a Job's `spec.parallelism`, or None for kinds that have neither."""
     match workload:
         case Deployment() | ReplicaSet() | StatefulSet() | ReplicationController():

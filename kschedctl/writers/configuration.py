@@ -7,69 +7,70 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from kschedctl.framework.configuration import Profile, SchedulerConfiguration, effective
+from kschedctl.framework.configuration import Profile, SchedulerConfiguration, effective_configuration
 from kschedctl.framework.configuration.legacy import Translation
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.safe_text import safe_json, safe_text, without_commands
-from kschedctl.writers.formats import Look
+from kschedctl.safe_text import escape_workflow_commands, safe_json, safe_text
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.yaml_text import yaml_text
 
-_COMMENT: Final = 80
-_HEADS: Final = ("apiVersion", "kind")
+_COMMENT_WIDTH: Final = 80
+_TYPE_META_KEYS: Final = ("apiVersion", "kind")
 
 
 def configuration_json(configuration: SchedulerConfiguration) -> str:
     """Format the effective configuration as JSON."""
-    return safe_json(json.dumps(effective(configuration), indent=2, ensure_ascii=False))
+    return safe_json(json.dumps(effective_configuration(configuration), indent=2, ensure_ascii=False))
 
 
 def configuration_yaml(configuration: SchedulerConfiguration) -> str:
     """Format the effective configuration as YAML."""
-    return yaml_text(effective(configuration)).rstrip("\n")
+    return yaml_text(effective_configuration(configuration)).rstrip("\n")
 
 
-def translation_yaml(found: Translation) -> str:
+def translation_yaml(translation: Translation) -> str:
     """Render a translated configuration as YAML, with comments on omitted and changed settings."""
     parts = [
-        *_comment("Omitted because kube-scheduler no longer has an equivalent:", found.lost),
-        *_comment("Now expressed differently:", found.notes),
+        *_comment("Omitted because kube-scheduler no longer has an equivalent:", translation.lost),
+        *_comment("Now expressed differently:", translation.notes),
     ]
-    return "\n".join([*map(safe_text, parts), yaml_text(found.configuration).rstrip("\n")])
+    return "\n".join([*map(safe_text, parts), yaml_text(translation.configuration).rstrip("\n")])
 
 
-def translation_json(found: Translation) -> str:
+def translation_json(translation: Translation) -> str:
     """Format a translated configuration as JSON."""
-    return safe_json(json.dumps(found.configuration, indent=2, ensure_ascii=False))
+    return safe_json(json.dumps(translation.configuration, indent=2, ensure_ascii=False))
 
 
-def _comment(head: str, lines: Sequence[str]) -> Iterator[str]:
+def _comment(heading: str, lines: Sequence[str]) -> Iterator[str]:
     if not lines:
         return
-    yield f"# {head}"
+    yield f"# {heading}"
     for line in lines:
-        yield from textwrap.wrap(line, _COMMENT, initial_indent="# - ", subsequent_indent="#   ")
+        yield from textwrap.wrap(line, _COMMENT_WIDTH, initial_indent="# - ", subsequent_indent="#   ")
 
 
-def configuration_table(configuration: SchedulerConfiguration, look: Look) -> str:
+def configuration_table(configuration: SchedulerConfiguration, display: DisplayOptions) -> str:
     """List each profile's plugins by extension point, with weights and arguments."""
     source = configuration.origin or "defaults"
     lines = [f"kube-scheduler {configuration.version}, configuration: {source}"]
     if configuration.gates.changed:
-        gates = (f"{name}={str(on).lower()}" for name, on in configuration.gates.changed.items())
+        gates = (f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items())
         lines.append(f"feature gates: {', '.join(gates)}")
     arguments = {
-        shown["schedulerName"]: shown["pluginConfig"] for shown in effective(configuration)["profiles"]
+        profile_data["schedulerName"]: profile_data["pluginConfig"]
+        for profile_data in effective_configuration(configuration)["profiles"]
     }
     for profile in configuration.profiles:
         lines += ["", f"profile {profile.scheduler_name}"]
-        lines += _aligned(list(_points(profile)), look.width)
-        lines += ["", *_aligned(list(_arguments(arguments[profile.scheduler_name])), look.width)]
+        lines += _align_rows(list(_extension_point_rows(profile)), display.width)
+        lines += ["", *_align_rows(list(_argument_rows(arguments[profile.scheduler_name])), display.width)]
     for extender in configuration.extenders:
         lines += ["", f"extender {extender.url_prefix}"]
-    return without_commands("\n".join(map(safe_text, lines)))
+    return escape_workflow_commands("\n".join(map(safe_text, lines)))
 
 
-def _points(profile: Profile) -> Iterator[tuple[str, str]]:
+def _extension_point_rows(profile: Profile) -> Iterator[tuple[str, str]]:
     for point in ExtensionPoint:
         names = profile.plugins(point)
         if point is ExtensionPoint.SCORE:
@@ -78,24 +79,28 @@ def _points(profile: Profile) -> Iterator[tuple[str, str]]:
             yield str(point), ", ".join(names)
 
 
-def _arguments(entries: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
+def _argument_rows(entries: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
     """Format each plugin's nonempty arguments."""
     for entry in entries:
         args = entry["args"]
         if isinstance(args, dict):
-            args = {key: value for key, value in args.items() if key not in _HEADS and value not in ([], "")}
+            args = {
+                key: value
+                for key, value in args.items()
+                if key not in _TYPE_META_KEYS and value not in ([], "")
+            }
         if args:
             yield entry["name"], json.dumps(args, ensure_ascii=False)
 
 
-def _aligned(rows: list[tuple[str, str]], width: int) -> Iterator[str]:
-    head = max((len(name) for name, _ in rows), default=0)
-    margin = " " * (head + 4)
+def _align_rows(rows: list[tuple[str, str]], width: int) -> Iterator[str]:
+    name_width = max((len(name) for name, _ in rows), default=0)
+    margin = " " * (name_width + 4)
     for name, text in rows:
         yield from textwrap.wrap(
             text,
             width,
-            initial_indent=f"  {name:{head}}  ",
+            initial_indent=f"  {name:{name_width}}  ",
             subsequent_indent=margin,
             break_long_words=False,
             break_on_hyphens=False,

@@ -27,7 +27,7 @@ class Format(StrEnum):
     GITHUB = "github"
 
 
-class Look(Struct, frozen=True):
+class DisplayOptions(Struct, frozen=True):
     """Display settings.
 
     Attributes:

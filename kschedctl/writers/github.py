@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from kschedctl.reports.document import CAVEAT
+from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.gate.sentences import headline
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import with_safe_text
-from kschedctl.writers.annotation import advice_text, annotated
-from kschedctl.writers.formats import Look
+from kschedctl.writers.ci_annotations import advice_text, finding_annotation
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.paths import relative_path
 
 
-def github_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
+def github_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[str]:
     """Yield one workflow command per line, and a notice if the gate passes."""
     root = Path.cwd()
     for report in map(with_safe_text, reports):
@@ -25,37 +25,40 @@ def github_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
 def _lines(report: Gate, root: Path) -> Iterator[str]:
     for scenario in report.scenarios:
         if scenario.error is not None:
-            yield _command(
+            yield _workflow_command(
                 "error", scenario.source, f"{scenario.name} could not be run", scenario.error, root
             )
         for blocker in scenario.blockers:
-            source, message = annotated(blocker, scenario)
-            yield _command("error", source, f"{scenario.name}: {blocker.summary}", message, root)
+            source, message = finding_annotation(blocker, scenario)
+            yield _workflow_command("error", source, f"{scenario.name}: {blocker.summary}", message, root)
         for expectation in scenario.expectations:
             title = f"{scenario.name}: not met: {expectation.title}"
             for finding in expectation.findings:
-                source, message = annotated(finding, expectation)
-                yield _command("error", source, title, message, root)
+                source, message = finding_annotation(finding, expectation)
+                yield _workflow_command("error", source, title, message, root)
         if advice := advice_text(scenario):
-            yield _command("notice", scenario.source, scenario.name, advice, root)
+            yield _workflow_command("notice", scenario.source, scenario.name, advice, root)
         for caveat in (caveat for caveat in scenario.caveats if not caveat.blocks):
             level = "warning" if caveat.may_change_answer else "notice"
-            yield _command(level, scenario.source, f"{scenario.name}: {CAVEAT}", caveat.message, root)
+            yield _workflow_command(
+                level, scenario.source, f"{scenario.name}: {CAVEAT_LABEL}", caveat.message, root
+            )
     if report.passed:
-        yield f"::notice title=kschedctl gate::{_data(headline(report).text)}"
+        yield f"::notice title=kschedctl gate::{_escape_data(headline(report).text)}"
 
 
-def _command(level: str, source: SourcePlace, title: str, message: str, root: Path) -> str:
+def _workflow_command(level: str, source: SourcePlace, title: str, message: str, root: Path) -> str:
     path = source.file or ""
     file = relative_path(path, root) or path
     return (
-        f"::{level} file={_property(file)},line={source.line or 1},title={_property(title)}::{_data(message)}"
+        f"::{level} file={_escape_property(file)},line={source.line or 1}"
+        f",title={_escape_property(title)}::{_escape_data(message)}"
     )
 
 
-def _data(text: str) -> str:
+def _escape_data(text: str) -> str:
     return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
 
 
-def _property(text: str) -> str:
-    return _data(text).replace(":", "%3A").replace(",", "%2C")
+def _escape_property(text: str) -> str:
+    return _escape_data(text).replace(":", "%3A").replace(",", "%2C")

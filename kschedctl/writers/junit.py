@@ -6,18 +6,18 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from xml.etree import ElementTree as Xml
 
-from kschedctl.reports.document import CAVEAT
+from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
-from kschedctl.reports.gate.sentences import where
+from kschedctl.reports.gate.sentences import source_location_text
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.safe_text import with_safe_text
-from kschedctl.writers.annotation import advice_text
-from kschedctl.writers.formats import Look
+from kschedctl.writers.ci_annotations import advice_text
+from kschedctl.writers.formats import DisplayOptions
 
-_NO_XML = re.compile("[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_INVALID_XML_CHARS = re.compile("[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
-def junit_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
+def junit_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[str]:
     """Render the reports as one document.
 
     A failed expectation or a blocker is a failure, and a scenario that could not run is an error. Caveats are the
@@ -27,7 +27,7 @@ def junit_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
     root = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            root.append(_suite(scenario, look.allowed_caveats))
+            root.append(_suite(scenario, display.allowed_caveats))
     for name in ("tests", "failures", "errors"):
         root.set(name, str(sum(int(suite.get(name, "0")) for suite in root)))
     Xml.indent(root)
@@ -35,33 +35,36 @@ def junit_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
 
 
 def _suite(scenario: ScenarioResult, allowed: Collection[str] | None) -> Xml.Element:
-    suite = Xml.Element("testsuite", name=_clean(scenario.name))
+    suite = Xml.Element("testsuite", name=_xml_safe(scenario.name))
     if scenario.source.file:
         suite.set("file", scenario.source.file)
     for expectation in scenario.expectations:
         suite.append(_case(scenario, expectation))
     if scenario.error is not None:
-        case = Xml.SubElement(suite, "testcase", name="runs", classname=_clean(scenario.name))
-        error = Xml.SubElement(case, "error", message=_clean(scenario.error), type="error")
-        error.text = _clean(scenario.error)
+        case = Xml.SubElement(suite, "testcase", name="runs", classname=_xml_safe(scenario.name))
+        error = Xml.SubElement(case, "error", message=_xml_safe(scenario.error), type="error")
+        error.text = _xml_safe(scenario.error)
     for caveat in scenario.caveats:
         if caveat.blocks:
             case = Xml.SubElement(
-                suite, "testcase", name=_clean(caveat.summary), classname=_clean(scenario.name)
+                suite, "testcase", name=_xml_safe(caveat.summary), classname=_xml_safe(scenario.name)
             )
-            text = _clean(f"{where(caveat.source or scenario.source)}: {caveat.message}")
-            Xml.SubElement(case, "failure", message=_clean(caveat.message), type=caveat.code).text = text
+            text = _xml_safe(f"{source_location_text(caveat.source or scenario.source)}: {caveat.message}")
+            Xml.SubElement(case, "failure", message=_xml_safe(caveat.message), type=caveat.code).text = text
         elif caveat.may_change_answer:
-            text = _clean(f"{CAVEAT}: {caveat.message}")
-            case = Xml.SubElement(suite, "testcase", name=text, classname=_clean(scenario.name))
+            text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
+            case = Xml.SubElement(suite, "testcase", name=text, classname=_xml_safe(scenario.name))
             accepted = (
                 caveat.accepted or allowed is None or caveat.code in (*allowed, *scenario.allowed_caveats)
             )
             Xml.SubElement(case, "skipped" if accepted else "error", message=text).text = text
     suite.set("tests", str(len(suite)))
-    lines = [advice_text(scenario), *(f"{CAVEAT}: {text}" for _, text in caveat_facts(scenario.caveats))]
+    lines = [
+        advice_text(scenario),
+        *(f"{CAVEAT_LABEL}: {text}" for _, text in caveat_facts(scenario.caveats)),
+    ]
     if any(lines):
-        Xml.SubElement(suite, "system-out").text = _clean("\n".join(filter(None, lines)))
+        Xml.SubElement(suite, "system-out").text = _xml_safe("\n".join(filter(None, lines)))
     suite.set("failures", str(len(suite.findall("testcase/failure"))))
     suite.set("errors", str(len(suite.findall("testcase/error"))))
     suite.set("skipped", str(len(suite.findall("testcase/skipped"))))
@@ -69,7 +72,7 @@ def _suite(scenario: ScenarioResult, allowed: Collection[str] | None) -> Xml.Ele
 
 
 def _case(scenario: ScenarioResult, expectation: Expectation) -> Xml.Element:
-    case = Xml.Element("testcase", name=_clean(expectation.title), classname=_clean(scenario.name))
+    case = Xml.Element("testcase", name=_xml_safe(expectation.title), classname=_xml_safe(scenario.name))
     if expectation.source.file:
         case.set("file", expectation.source.file)
     if expectation.source.line:
@@ -78,15 +81,16 @@ def _case(scenario: ScenarioResult, expectation: Expectation) -> Xml.Element:
         first = expectation.findings[0]
         more = len(expectation.findings) - 1
         message = first.message + (f" (and {more} more)" if more else "")
-        failure = Xml.SubElement(case, "failure", message=_clean(message), type=expectation.rule)
+        failure = Xml.SubElement(case, "failure", message=_xml_safe(message), type=expectation.rule)
         failure.text = "\n".join(
-            _clean(f"{where(finding.source)}: {finding.message}") for finding in expectation.findings
+            _xml_safe(f"{source_location_text(finding.source)}: {finding.message}")
+            for finding in expectation.findings
         )
         if advice := advice_text(scenario):
-            failure.text += _clean(f"\n{advice}")
+            failure.text += _xml_safe(f"\n{advice}")
     return case
 
 
-def _clean(text: str) -> str:
+def _xml_safe(text: str) -> str:
     """Replace the characters that XML forbids."""
-    return _NO_XML.sub("�", text)
+    return _INVALID_XML_CHARS.sub("�", text)

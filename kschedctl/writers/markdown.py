@@ -14,37 +14,37 @@ from kschedctl.reports.document import (
     FactList,
     HeatCell,
     HeatMap,
-    Reasons,
+    ReasonsTable,
+    RenderableBlock,
     ReportDocument,
     Section,
-    Shown,
     TextLines,
-    wanted,
+    blocks_for_medium,
 )
-from kschedctl.reports.medium import Medium
+from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Cell, CellKind, NodeNames, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.safe_text import safe_text
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import sentence_case
-from kschedctl.writers.short_nodes import with_short_node_names
+from kschedctl.writers.short_node_names import with_short_node_names
 
-_MOST_NODES: Final = 20
-_MOST_REASONS: Final = 20
+_MAX_NODES: Final = 20
+_MAX_REASONS: Final = 20
 _SPECIAL: Final = re.compile(r"([\\`*_\[\]<>|~$])")
 _NEWLINES: Final = re.compile(r"[\r\n]+")
 _MENTION: Final = re.compile(r"(?<!\w)([@#])(?=\w)")
 _MARKS: Final = MappingProxyType({Tone.YES: "✅ ", Tone.NO: "❌ ", Tone.MIXED: "⚠️ ", Tone.PLAIN: ""})
 
 
-def markdown_pieces(documents: Iterable[ReportDocument], look: Look) -> Iterator[str]:
+def markdown_pieces(documents: Iterable[ReportDocument], display: DisplayOptions) -> Iterator[str]:
     """Render the documents in order."""
-    between = ""
+    separator = ""
     for document in documents:
-        if look.quiet and document.about_all:
+        if display.quiet and document.is_summary:
             continue
-        yield between + "\n\n".join(_blocks(document, look)) + "\n"
-        between = "\n"
+        yield separator + "\n\n".join(_blocks(document, display)) + "\n"
+        separator = "\n"
 
 
 def _on_one_line(text: str) -> str:
@@ -55,71 +55,73 @@ def _on_one_line(text: str) -> str:
     return " ".join([first.rstrip(), *(part.strip() for part in between), last.lstrip()])
 
 
-def escaped(text: str) -> str:
+def escape_markdown(text: str) -> str:
     """Put text on one line, escape Markdown syntax, and disable mentions and issue links."""
-    harmless = _SPECIAL.sub(r"\\\1", safe_text(_on_one_line(text)))
-    return _MENTION.sub(r"\1<!-- -->", harmless)
+    escaped_text = _SPECIAL.sub(r"\\\1", safe_text(_on_one_line(text)))
+    return _MENTION.sub(r"\1<!-- -->", escaped_text)
 
 
-def _blocks(document: ReportDocument, look: Look) -> Iterator[str]:
-    if not look.quiet:
-        document = with_short_node_names(document, Medium.MARKDOWN)
-    found = document.verdict
-    level = "" if document.about_all and found.tone is Tone.PLAIN else "## " if document.about_all else "### "
-    text = found.short if look.quiet and found.short else found.text
-    yield f"{level}{_MARKS[found.mark]}{escaped(text)}"
-    if look.quiet:
+def _blocks(document: ReportDocument, display: DisplayOptions) -> Iterator[str]:
+    if not display.quiet:
+        document = with_short_node_names(document, OutputMedium.MARKDOWN)
+    verdict = document.verdict
+    level = (
+        "" if document.is_summary and verdict.tone is Tone.PLAIN else "## " if document.is_summary else "### "
+    )
+    text = verdict.short_text if display.quiet and verdict.short_text else verdict.text
+    yield f"{level}{_MARKS[verdict.display_tone]}{escape_markdown(text)}"
+    if display.quiet:
         return
-    yield from map(escaped, document.lead)
+    yield from map(escape_markdown, document.lead_lines)
     if document.changes:
-        yield f"After {escaped('; '.join(document.changes))}."
-    for facts in document.about:
+        yield f"After {escape_markdown('; '.join(document.changes))}."
+    for facts in document.subject_facts:
         yield from _block(facts)
-    for block in wanted(document.blocks, Medium.MARKDOWN):
+    for block in blocks_for_medium(document.blocks, OutputMedium.MARKDOWN):
         yield from _block(block)
-    if document.head:
+    if document.header_line:
         omitted = f"; node names omit {document.node_suffix}" if document.node_suffix else ""
-        yield f"_{escaped(document.head + omitted)}_"
+        yield f"_{escape_markdown(document.header_line + omitted)}_"
 
 
-def _block(block: Shown) -> Iterator[str]:
+def _block(block: RenderableBlock) -> Iterator[str]:
     match block:
         case Table():
             yield _table(block)
-            yield from map(escaped, block.notes)
-        case Reasons():
+            yield from map(escape_markdown, block.notes)
+        case ReasonsTable():
             yield _reasons(block)
         case FactList():
             if block.title:
-                yield f"{escaped(block.title)}:"
+                yield f"{escape_markdown(block.title)}:"
             yield "\n".join(map(_fact, block.facts))
         case TextLines():
-            if block.head:
-                yield escaped(block.head)
-            if block.whole:
+            if block.heading:
+                yield escape_markdown(block.heading)
+            if block.no_wrap:
                 yield "\n".join(
                     ["```shell", *(line.replace("```", "") for line in map(safe_text, block.lines)), "```"]
                 )
                 return
-            lines = list(map(escaped, block.lines[: block.limits.get(Medium.MARKDOWN)]))
+            lines = list(map(escape_markdown, block.lines[: block.limits.get(OutputMedium.MARKDOWN)]))
             yield from lines if block.dim else ["\n".join(f"- {line}" for line in lines)]
         case Checklist():
             yield from _checklist(block)
         case HeatMap():
             yield from _heat_map(block)
         case Section():
-            yield f"{escaped(block.title)}:"
-            for one in wanted(block.blocks, Medium.MARKDOWN):
-                yield from _block(one)
+            yield f"{escape_markdown(block.title)}:"
+            for child in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN):
+                yield from _block(child)
 
 
 def _checklist(block: Checklist) -> Iterator[str]:
     """Render only the failed expectations. The summary table covers the rest."""
-    lines = [f"**{escaped(block.answer.text)}**", ""]
+    lines = [f"**{escape_markdown(block.headline.text)}**", ""]
     for check in block.checks:
         if not check.passed:
-            lines.append(f"- {escaped(check.text)}")
-            lines += [f"  - {escaped(text)} ({_code(place)})" for text, place in check.findings]
+            lines.append(f"- {escape_markdown(check.text)}")
+            lines += [f"  - {escape_markdown(text)} ({_code(place)})" for text, place in check.findings]
     if len(lines) > 2:
         yield "\n".join(lines)
 
@@ -129,32 +131,35 @@ def _code(text: str) -> str:
 
 
 def _fact(fact: Fact) -> str:
-    label, texts = f"- **{escaped(sentence_case(fact.label))}**:", list(map(escaped, fact.texts))
+    label, texts = (
+        f"- **{escape_markdown(sentence_case(fact.label))}**:",
+        list(map(escape_markdown, fact.texts)),
+    )
     lines = [f"{label} {texts[0]}"] if len(texts) == 1 else [label, *(f"  - {text}" for text in texts)]
-    below = fact.below[: fact.limits.get(Medium.MARKDOWN)]
-    lines += [f"{'  ' * (depth + 1)}- {escaped(text)}" for depth, text in below]
-    if left := len(fact.below) - len(below):
-        lines.append(f"  - {plural(left, 'more line')}")
+    below = fact.nested_lines[: fact.limits.get(OutputMedium.MARKDOWN)]
+    lines += [f"{'  ' * (depth + 1)}- {escape_markdown(text)}" for depth, text in below]
+    if omitted_count := len(fact.nested_lines) - len(below):
+        lines.append(f"  - {plural(omitted_count, 'more line')}")
     return "\n".join(lines)
 
 
 def _table(table: Table) -> str:
-    rows = list(table.rows[: table.limits.get(Medium.MARKDOWN)])
-    shown = [
-        at
-        for at, column in enumerate(table.columns)
-        if not column.optional or any(row.cells[at] != 0 for row in rows)
+    rows = list(table.rows[: table.limits.get(OutputMedium.MARKDOWN)])
+    column_indexes = [
+        index
+        for index, column in enumerate(table.columns)
+        if not column.optional or any(row.cells[index] != 0 for row in rows)
     ]
-    columns = [table.columns[at] for at in shown]
+    columns = [table.columns[index] for index in column_indexes]
     cells = []
     for row in rows:
-        texts = [_cell(row.cells[at]) for at in shown]
-        cells.append([f"**{texts[0]}**", *texts[1:]] if row.chosen else texts)
-    if left := len(table.rows) - len(rows):
-        cells.append([f"+{left}", *("" for _ in columns[1:])])
-    return _drawn(
+        texts = [_cell(row.cells[index]) for index in column_indexes]
+        cells.append([f"**{texts[0]}**", *texts[1:]] if row.is_highlighted else texts)
+    if omitted_count := len(table.rows) - len(rows):
+        cells.append([f"+{omitted_count}", *("" for _ in columns[1:])])
+    return _render_table(
         [
-            (column.name if column.verbatim else sentence_case(column.name)) + column.suffix
+            (column.name if column.keep_title_case else sentence_case(column.name)) + column.suffix
             for column in columns
         ],
         cells,
@@ -169,46 +174,54 @@ def _cell(cell: Cell) -> str:
         case Tone():
             return _MARKS[cell].strip()
         case _:
-            return escaped(str(cell))
+            return escape_markdown(str(cell))
 
 
-def _heat_map(found: HeatMap) -> Iterator[str]:
-    rows = found.shown(Medium.MARKDOWN)
-    yield f"{escaped(found.title)}; columns: {escaped(found.column_title)}"
-    cells = [[escaped(found.rows[at]), *map(_heat, found.cells[at])] for at in rows]
-    yield _drawn([found.row_title, *found.columns], cells, [False, *(True for _ in found.columns)])
-    if left := len(found.rows) - len(rows):
-        yield f"{plural(left, 'more row')} not shown"
-    yield from map(escaped, found.notes)
+def _heat_map(heat_map: HeatMap) -> Iterator[str]:
+    rows = heat_map.visible_rows(OutputMedium.MARKDOWN)
+    yield f"{escape_markdown(heat_map.title)}; columns: {escape_markdown(heat_map.column_title)}"
+    cells = [
+        [escape_markdown(heat_map.rows[index]), *map(_heat_cell, heat_map.cells[index])] for index in rows
+    ]
+    yield _render_table(
+        [heat_map.row_title, *heat_map.columns], cells, [False, *(True for _ in heat_map.columns)]
+    )
+    if omitted_count := len(heat_map.rows) - len(rows):
+        yield f"{plural(omitted_count, 'more row')} not shown"
+    yield from map(escape_markdown, heat_map.notes)
 
 
-def _heat(cell: HeatCell | None) -> str:
-    return "" if cell is None else f"{'' if cell.tone is Tone.YES else _MARKS[cell.tone]}{escaped(cell.text)}"
+def _heat_cell(cell: HeatCell | None) -> str:
+    return (
+        ""
+        if cell is None
+        else f"{'' if cell.tone is Tone.YES else _MARKS[cell.tone]}{escape_markdown(cell.text)}"
+    )
 
 
 def _names(names: NodeNames) -> str:
-    shown = [escaped(name + suffix) for name, suffix in names.entries[:_MOST_NODES]]
-    left = len(names.entries) - len(shown)
-    return ", ".join(shown) + (f" +{left}" if left else "")
+    shown = [escape_markdown(name + suffix) for name, suffix in names.entries[:_MAX_NODES]]
+    omitted_count = len(names.entries) - len(shown)
+    return ", ".join(shown) + (f" +{omitted_count}" if omitted_count else "")
 
 
-def _reasons(reasons: Reasons) -> str:
+def _reasons(reasons: ReasonsTable) -> str:
     rows = []
     for group in reasons.groups:
-        if group.who:
-            rows.append([f"**{escaped(group.who)}**", "", ""])
+        if group.pods_text:
+            rows.append([f"**{escape_markdown(group.pods_text)}**", "", ""])
         if not group.reasons:
-            rows.append([escaped(group.message), "", ""])
+            rows.append([escape_markdown(group.message), "", ""])
         rows += [
-            [escaped(why.text), str(len(why.nodes)), _names(NodeNames.of(why.nodes))]
-            for why in group.reasons[:_MOST_REASONS]
+            [escape_markdown(reason.text), str(len(reason.nodes)), _names(NodeNames.from_names(reason.nodes))]
+            for reason in group.reasons[:_MAX_REASONS]
         ]
-        if (left := len(group.reasons) - _MOST_REASONS) > 0:
-            rows.append([f"+{left}", "", ""])
-    return _drawn([sentence_case(reasons.title), "Count", "Nodes"], rows, [False, True, False])
+        if (omitted_count := len(group.reasons) - _MAX_REASONS) > 0:
+            rows.append([f"+{omitted_count}", "", ""])
+    return _render_table([sentence_case(reasons.title), "Count", "Nodes"], rows, [False, True, False])
 
 
-def _drawn(titles: Sequence[str], rows: Sequence[Sequence[str]], numbers: Sequence[bool]) -> str:
+def _render_table(titles: Sequence[str], rows: Sequence[Sequence[str]], is_numeric: Sequence[bool]) -> str:
     """Render a table from cells that are already escaped."""
-    rules = ["---:" if number else "---" for number in numbers]
-    return "\n".join(f"| {' | '.join(line)} |" for line in (list(map(escaped, titles)), rules, *rows))
+    rules = ["---:" if number else "---" for number in is_numeric]
+    return "\n".join(f"| {' | '.join(line)} |" for line in (list(map(escape_markdown, titles)), rules, *rows))

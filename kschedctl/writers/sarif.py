@@ -11,13 +11,13 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from kschedctl.findings.registry import all_checks
-from kschedctl.reports.document import CAVEAT
+from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Gate, GateFinding, ScenarioResult
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import safe_json
 from kschedctl.whatif.scenarios.registry import expectation_types
-from kschedctl.writers.annotation import advice_text, annotated
-from kschedctl.writers.formats import Look
+from kschedctl.writers.ci_annotations import advice_text, finding_annotation
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.paths import relative_path
 
 SCHEMA: Final = "https://json.schemastore.org/sarif-2.1.0.json"
@@ -30,7 +30,7 @@ RULES: Final[Mapping[str, str]] = MappingProxyType(
 """Rule descriptions by ID."""
 
 
-def sarif_pieces(reports: Iterable[Gate], look: Look) -> Iterator[str]:
+def sarif_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[str]:
     """Render the reports as one log, with one run each."""
     root = Path.cwd()
     log = {"$schema": SCHEMA, "version": VERSION, "runs": [_run(report, root) for report in reports]}
@@ -73,7 +73,7 @@ def _invocation(report: Gate, root: Path) -> dict[str, Any]:
         _notification(
             "warning" if caveat.may_change_answer else "note",
             scenario,
-            f"{scenario.name}: {CAVEAT}: {caveat.message}",
+            f"{scenario.name}: {CAVEAT_LABEL}: {caveat.message}",
             root,
         )
         for scenario in report.scenarios
@@ -95,8 +95,12 @@ def _notification(level: str, scenario: ScenarioResult, text: str, root: Path) -
 
 def _results(scenario: ScenarioResult, indexes: Mapping[str, int], root: Path) -> Iterator[dict[str, Any]]:
     located: list[tuple[str, str, tuple[SourcePlace, str]]] = [
-        *((c.code, c.summary, annotated(c, scenario)) for c in scenario.blockers),
-        *((e.rule, _subject(e.rule, f), annotated(f, e)) for e in scenario.expectations for f in e.findings),
+        *((c.code, c.summary, finding_annotation(c, scenario)) for c in scenario.blockers),
+        *(
+            (e.rule, _subject(e.rule, f), finding_annotation(f, e))
+            for e in scenario.expectations
+            for f in e.findings
+        ),
     ]
     for rule, subject, (source, message) in located:
         fingerprint = hashlib.sha256(f"{scenario.name}\n{rule}\n{subject}".encode()).hexdigest()[:32]

@@ -9,52 +9,52 @@ import msgspec
 
 from kschedctl.reports.model import API_VERSION, ReportObject
 from kschedctl.safe_text import safe_json
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.yaml_text import yaml_text
 
 
-def json_pieces(reports: Iterable[ReportObject], look: Look) -> Iterator[str]:
+def json_pieces(reports: Iterable[ReportObject], display: DisplayOptions) -> Iterator[str]:
     """Stream the reports as indented JSON. `-q` omits per-node data."""
-    first, more = _first_and_more(_wanted(reports, look))
+    first, all_reports = _peek_reports(_brief_if_quiet(reports, display))
     if first is None:
         yield f'{{\n  "apiVersion": "{API_VERSION}",\n  "kind": "List",\n  "items": []\n}}\n'
         return
-    if more is None:
+    if all_reports is None:
         yield f"{_json(first)}\n"
         return
-    before = f'{{\n  "apiVersion": "{API_VERSION}",\n  "kind": "List",\n  "items": [\n    '
-    for report in more:
+    prefix = f'{{\n  "apiVersion": "{API_VERSION}",\n  "kind": "List",\n  "items": [\n    '
+    for report in all_reports:
         # JSON strings contain no raw newlines, so this only indents.
-        yield before + _json(report).replace("\n", "\n    ")
-        before = ",\n    "
+        yield prefix + _json(report).replace("\n", "\n    ")
+        prefix = ",\n    "
     yield "\n  ]\n}\n"
 
 
-def yaml_pieces(reports: Iterable[ReportObject], look: Look) -> Iterator[str]:
+def yaml_pieces(reports: Iterable[ReportObject], display: DisplayOptions) -> Iterator[str]:
     """Stream the reports as YAML."""
-    first, more = _first_and_more(_wanted(reports, look))
+    first, all_reports = _peek_reports(_brief_if_quiet(reports, display))
     if first is None:
         yield f"apiVersion: {API_VERSION}\nkind: List\nitems: []\n"
         return
-    if more is None:
+    if all_reports is None:
         yield yaml_text(msgspec.to_builtins(first))
         return
     yield f"apiVersion: {API_VERSION}\nkind: List\nitems:\n"
-    for report in more:
+    for report in all_reports:
         yield yaml_text([msgspec.to_builtins(report)])
 
 
-def _wanted(reports: Iterable[ReportObject], look: Look) -> Iterable[ReportObject]:
-    return (report.brief() for report in reports) if look.quiet else reports
+def _brief_if_quiet(reports: Iterable[ReportObject], display: DisplayOptions) -> Iterable[ReportObject]:
+    return (report.brief() for report in reports) if display.quiet else reports
 
 
-def _first_and_more(
+def _peek_reports(
     reports: Iterable[ReportObject],
 ) -> tuple[ReportObject | None, Iterator[ReportObject] | None]:
     """Return the first report, if any, and an iterator over all of them if there are several."""
-    left = iter(reports)
-    begun = list(islice(left, 2))
-    return (begun[0] if begun else None), chain(begun, left) if len(begun) > 1 else None
+    remaining = iter(reports)
+    first_two = list(islice(remaining, 2))
+    return (first_two[0] if first_two else None), chain(first_two, remaining) if len(first_two) > 1 else None
 
 
 def _json(report: ReportObject) -> str:

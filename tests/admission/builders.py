@@ -5,13 +5,13 @@ from typing import Any
 import msgspec
 from builders import admission_context
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
+from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.written import with_written
 
 CONTAINER = {"name": "c", "image": "img"}
 
@@ -25,12 +25,12 @@ def pod(
 ) -> Pod:
     """Build a pod that is valid by default. Spec fields are given in camelCase."""
     metadata = {"name": name, "namespace": namespace, "labels": labels or {}}
-    return written({"metadata": metadata, "spec": {"containers": [CONTAINER], **spec}})
+    return pod_from_manifest({"metadata": metadata, "spec": {"containers": [CONTAINER], **spec}})
 
 
-def written(manifest: dict[str, Any]) -> Pod:
+def pod_from_manifest(manifest: dict[str, Any]) -> Pod:
     """Convert a manifest to a pod that retains the original manifest."""
-    return with_written(msgspec.convert(manifest, Pod), manifest)
+    return with_manifest(msgspec.convert(manifest, Pod), manifest)
 
 
 def priority_class(name: str, value: int, **fields: Any) -> PriorityClass:
@@ -48,18 +48,18 @@ def limit_range(name: str, *limits: dict[str, Any], namespace: str = "default") 
 
 def admitted(candidate: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
     """Admit a new pod and assert that it is accepted."""
-    result = Admission(context or admission_context()).admit_candidate(candidate)
+    result = AdmissionChain(context or admission_context()).admit_candidate(candidate)
     assert isinstance(result, AdmittedPod), str(result)
     return result
 
 
-def refusal(candidate: Pod, context: AdmissionContext | None = None) -> list[str]:
+def rejection_errors(candidate: Pod, context: AdmissionContext | None = None) -> list[str]:
     """Assert that admission rejects a new pod, and return the errors."""
-    result = Admission(context or admission_context()).admit_candidate(candidate)
-    assert isinstance(result, Invalid)
+    result = AdmissionChain(context or admission_context()).admit_candidate(candidate)
+    assert isinstance(result, AdmissionRejection)
     return [str(error) for error in result.errors]
 
 
-def existing(there: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
+def existing(existing_pod: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
     """Admit a pod that already exists in the cluster."""
-    return Admission(context or admission_context()).admit_existing(there)
+    return AdmissionChain(context or admission_context()).admit_existing(existing_pod)

@@ -12,7 +12,7 @@ from kschedctl.objects.pod import PodSpec
 from .builders import admitted, container, pod
 
 
-def test_limits_become_requests_where_none_are_written() -> None:
+def test_missing_requests_default_to_limits() -> None:
     limits = {"cpu": "2", "memory": "1Gi"}
     made = admitted(
         pod(
@@ -24,14 +24,14 @@ def test_limits_become_requests_where_none_are_written() -> None:
     assert made.init_containers[0].resources.requests == limits
 
 
-def test_names_and_policies() -> None:
+def test_scheduler_name_and_restart_policy_are_defaulted() -> None:
     made = admitted(pod()).spec
     assert (made.scheduler_name, made.restart_policy) == ("default-scheduler", "Always")
     assert admitted(pod(schedulerName="other", restartPolicy="Never")).spec.scheduler_name == "other"
 
 
 @pytest.mark.parametrize(("host_network", "host_port"), [(True, 80), (False, 0)])
-def test_ports(host_network: bool, host_port: int) -> None:
+def test_port_defaults_to_tcp_and_host_network_sets_host_port(host_network: bool, host_port: int) -> None:
     ports = [{"containerPort": 80}, {"containerPort": 53, "protocol": "UDP", "hostPort": 53}]
     made = admitted(pod(containers=[container(ports=ports)], hostNetwork=host_network)).spec
     assert [(p.protocol, p.host_port) for p in made.containers[0].ports] == [("TCP", host_port), ("UDP", 53)]
@@ -47,7 +47,7 @@ def test_ports(host_network: bool, host_port: int) -> None:
     ],
     ids=["limits", "one-limit", "requests-only", "empty"],
 )  # fmt: skip
-def test_pod_level_resources_are_completed(
+def test_pod_level_requests_default_from_containers_and_limits(
     written: dict[str, Any], requests: dict[str, str], limits: dict[str, str]
 ) -> None:
     containers = [
@@ -85,7 +85,7 @@ def test_pod_level_resources_are_completed(
         pytest.param({"requests": {"cpu": "1"}}, [], ({"cpu": "1"}, {}), id="of a pod without containers"),
     ],
 )
-def test_pod_level_limits_follow_the_containers_since_1_37(
+def test_pod_level_limits_default_to_container_limits_since_1_37(
     written: dict[str, Any], limits: list[str | None], made: tuple[dict[str, str], dict[str, str]]
 ) -> None:
     containers = [
@@ -97,12 +97,12 @@ def test_pod_level_limits_follow_the_containers_since_1_37(
         for i, limit in enumerate(limits, start=1)
     ]
     spec = msgspec.convert({"containers": containers, "resources": written}, PodSpec)
-    found = default_pod_spec(spec, pod_level_limits=True)
-    assert found.resources == ResourceRequirements(requests=made[0], limits=made[1])
-    assert default_pod_spec(found, pod_level_limits=True) == found
+    result = default_pod_spec(spec, pod_level_limits=True)
+    assert result.resources == ResourceRequirements(requests=made[0], limits=made[1])
+    assert default_pod_spec(result, pod_level_limits=True) == result
 
 
-def test_pod_level_hugepages_follow_the_limits_of_the_containers() -> None:
+def test_pod_level_hugepages_default_to_container_limits() -> None:
     resources = {"limits": {"hugepages-2Mi": "4Mi", "cpu": "1"}}
     made = admitted(
         pod(containers=[container(resources=resources)], resources={"requests": {"cpu": "1"}})
@@ -120,14 +120,12 @@ def test_pod_level_hugepages_follow_the_limits_of_the_containers() -> None:
         ({}, {}),
     ],
 )
-def test_all_capacity_of_a_node_can_be_allocated_unless_it_says_otherwise(
-    status: dict[str, Any], cpu: dict[str, str]
-) -> None:
+def test_node_allocatable_defaults_to_capacity(status: dict[str, Any], cpu: dict[str, str]) -> None:
     node = msgspec.convert({"metadata": {"name": "n"}, "status": status}, Node)
     assert default_node(node).status.allocatable == cpu
 
 
-def test_a_namespace_carries_its_name_as_a_label() -> None:
+def test_namespace_gets_the_metadata_name_label() -> None:
     namespace = msgspec.convert({"metadata": {"name": "prod", "labels": {"team": "a"}}}, Namespace)
     labelled = default_namespace(namespace)
     assert labelled.metadata.labels == {"team": "a", "kubernetes.io/metadata.name": "prod"}

@@ -8,16 +8,16 @@ from typing import Any
 
 import msgspec
 import pytest
-from ratchet import REFUSED_AS_INVALID, TOLD_AS_INVALID, verdict
+from ratchet import KNOWN_MESSAGE_AGREEMENT, KNOWN_REJECTION_AGREEMENT, verdict
 
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.invalid import Invalid
-from kschedctl.framework.versions import feature_gates, parse_version, version_of
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.framework.versions import feature_gates, get_version, parse_version
 from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.written import with_written
 
 CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
 FILES = sorted(CORPUS.glob("**/*.jsonl.gz"))
@@ -39,16 +39,16 @@ def without_nulls(value: Any) -> Any:
     return [without_nulls(entry) for entry in value] if isinstance(value, list) else value
 
 
-def admission_of(scenario: dict[str, Any]) -> Admission:
+def admission_of(scenario: dict[str, Any]) -> AdmissionChain:
     """Build the admission used for golden decisions, which does not look up classes."""
     objects = without_nulls(scenario["objects"])
     classes = [msgspec.convert(o, PriorityClass) for o in objects if o["kind"] == "PriorityClass"]
     written = scenario.get("kubernetesVersion")
-    version = parse_version(written) if written else version_of("1.36")
+    version = parse_version(written) if written else get_version("1.36")
     gates = feature_gates(version, scenario.get("featureGates") or {})
-    return Admission(
+    return AdmissionChain(
         AdmissionContext.of(
-            AdmissionGates.of(gates.enabled, version.facts.admission),
+            AdmissionGates.from_gates(gates.enabled, version.facts.admission),
             priority_classes=classes,
             missing_classes_refuse=False,
         )
@@ -66,23 +66,23 @@ def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
                 continue
             admission = admission_of(scenario)
             for pod, result in zip(without_nulls(scenario["pods"]), expected["results"], strict=True):
-                candidate = with_written(msgspec.convert(pod, Pod), pod)
+                candidate = with_manifest(msgspec.convert(pod, Pod), pod)
                 yield scenario["name"], result, admission.admit_candidate(candidate)
 
 
-def test_exactly_the_invalid_candidates_are_refused_in_the_same_words(file: Path) -> None:
+def test_invalid_pods_are_rejected_with_the_api_server_messages(file: Path) -> None:
     same: list[bool] = []
-    told: list[bool] = []
+    same_messages: list[bool] = []
     wrong: list[str] = []
-    for name, expected, found in candidates(file):
-        same.append((expected["outcome"] == "Invalid") == isinstance(found, Invalid))
+    for name, expected, actual in candidates(file):
+        same.append((expected["outcome"] == "Invalid") == isinstance(actual, AdmissionRejection))
         wrong += [] if same[-1] else [name]
         if "fieldErrors" in expected:
             # The API server iterates over maps in random order.
-            words = sorted(map(str, found.errors)) if isinstance(found, Invalid) else []
-            told.append(words == sorted(expected["fieldErrors"]))
-            wrong += [] if told[-1] else [name]
-    for agreeing, table in ((same, REFUSED_AS_INVALID), (told, TOLD_AS_INVALID)):
+            messages = sorted(map(str, actual.errors)) if isinstance(actual, AdmissionRejection) else []
+            same_messages.append(messages == sorted(expected["fieldErrors"]))
+            wrong += [] if same_messages[-1] else [name]
+    for agreeing, table in ((same, KNOWN_REJECTION_AGREEMENT), (same_messages, KNOWN_MESSAGE_AGREEMENT)):
         if agreeing:
             failure = verdict(category(file), sum(agreeing), len(agreeing), table)
             assert not failure, f"{failure}: {wrong[:10]}"

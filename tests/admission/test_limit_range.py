@@ -3,8 +3,8 @@ from typing import Any
 import pytest
 from builders import admission_context
 
-from kschedctl.admission.chain import Admission
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.rejection import AdmissionRejection
 
 from .builders import admitted, container, existing, limit_range, pod
 
@@ -38,7 +38,7 @@ def item(kind: str = "Container", **fields: Any) -> dict[str, Any]:
         "first-wins",
     ],
 )
-def test_defaults_of_a_namespace(
+def test_limit_range_defaults_container_requests_and_limits(
     limits: list[dict[str, Any]],
     written: dict[str, Any],
     requests: dict[str, str],
@@ -53,7 +53,7 @@ def test_defaults_of_a_namespace(
         assert (each.resources.requests, each.resources.limits) == (requests, resulting_limits)
 
 
-def test_ranges_apply_by_name_and_to_their_namespace_only() -> None:
+def test_limit_ranges_apply_in_name_order_within_their_namespace() -> None:
     context = admission_context(
         limit_ranges=[
             limit_range("b", item(defaultRequest={"cpu": "2", "memory": "1Gi"})),
@@ -68,7 +68,7 @@ def test_ranges_apply_by_name_and_to_their_namespace_only() -> None:
     assert requests == [{"cpu": "1", "memory": "1Gi"}, {"cpu": "7"}, {}]
 
 
-def test_an_existing_pod_was_defaulted_when_it_was_made() -> None:
+def test_limit_range_defaults_are_not_applied_to_existing_pods() -> None:
     context = admission_context(limit_ranges=[limit_range("a", item(defaultRequest={"cpu": "1"}))])
     assert existing(pod(), context).spec.containers[0].resources.requests == {}
 
@@ -108,9 +108,11 @@ def test_an_existing_pod_was_defaulted_when_it_was_made() -> None:
         ),
     ],
 )
-def test_minima_and_maxima_refuse(limit: dict[str, Any], written: dict[str, Any], text: str) -> None:
+def test_pod_outside_limit_range_min_or_max_is_rejected(
+    limit: dict[str, Any], written: dict[str, Any], text: str
+) -> None:
     context = admission_context(limit_ranges=[limit_range("a", limit)])
     candidate = pod(containers=[container(name=name, resources=written) for name in ("a", "b")])
-    refused = Admission(context).admit_candidate(candidate)
-    assert isinstance(refused, Invalid)
+    refused = AdmissionChain(context).admit_candidate(candidate)
+    assert isinstance(refused, AdmissionRejection)
     assert str(refused) == text

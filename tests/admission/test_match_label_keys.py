@@ -25,7 +25,7 @@ def anti_affinity(spec: Any) -> LabelSelector | None:
     return spec.affinity.pod_anti_affinity.required[0].label_selector  # type: ignore[no-any-return]
 
 
-def test_keys_of_affinity_terms_become_requirements() -> None:
+def test_match_label_keys_are_merged_into_the_affinity_selector() -> None:
     fields = with_term(
         labelSelector={"matchLabels": {"app": "web"}},
         matchLabelKeys=["hash", "absent"],
@@ -36,7 +36,7 @@ def test_keys_of_affinity_terms_become_requirements() -> None:
     assert shown(anti_affinity(existing(pod(labels=LABELS, **fields)).spec)) == expected
 
 
-def test_preferred_terms_and_affinity_too() -> None:
+def test_match_label_keys_are_merged_into_preferred_affinity_terms() -> None:
     term = {"topologyKey": "zone", "labelSelector": {}, "matchLabelKeys": ["hash"]}
     preferred = [{"weight": 1, "podAffinityTerm": term}]
     fields = {"affinity": {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}}
@@ -48,7 +48,7 @@ def test_preferred_terms_and_affinity_too() -> None:
     ]
 
 
-def test_keys_of_spread_constraints_become_requirements() -> None:
+def test_match_label_keys_are_merged_into_the_spread_selector() -> None:
     constraint = {
         "maxSkew": 1,
         "topologyKey": "zone",
@@ -61,7 +61,7 @@ def test_keys_of_spread_constraints_become_requirements() -> None:
     assert made.topology_spread_constraints[0].match_label_keys == ("hash", "absent")
 
 
-def test_what_was_merged_when_a_pod_was_made_stays_even_if_its_label_was_changed() -> None:
+def test_existing_pod_keeps_merged_selector_after_label_change() -> None:
     merged = {"matchExpressions": [expression("hash", "In", "old"), expression("tenant", "NotIn", "old")]}
     fields = with_term(labelSelector=merged, matchLabelKeys=["hash"], mismatchLabelKeys=["tenant"])
     assert shown(anti_affinity(existing(pod(labels=LABELS, **fields)).spec)) == [
@@ -70,7 +70,7 @@ def test_what_was_merged_when_a_pod_was_made_stays_even_if_its_label_was_changed
     ]
 
 
-def test_a_mismatch_key_is_merged_beside_what_the_user_wrote_on_it() -> None:
+def test_mismatch_label_key_is_appended_to_expression_on_same_key() -> None:
     fields = with_term(
         labelSelector={"matchExpressions": [expression("tenant", "Exists")]}, mismatchLabelKeys=["tenant"]
     )
@@ -80,7 +80,7 @@ def test_a_mismatch_key_is_merged_beside_what_the_user_wrote_on_it() -> None:
     ]
 
 
-def test_pods_that_differ_in_a_label_that_counts_do_not_share_a_spec() -> None:
+def test_pods_differing_in_a_match_label_key_do_not_share_a_spec() -> None:
     fields = with_term(labelSelector={}, matchLabelKeys=["hash"])
     one, other = (admitted(pod(labels={"hash": value}, **fields)).spec for value in ("h1", "h2"))
     assert one != other

@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 from builders import admission_context
 
-from .builders import admitted, existing, pod, priority_class, refusal
+from .builders import admitted, existing, pod, priority_class, rejection_errors
 
 CLASSES = [
     priority_class("high", 1000),
@@ -38,7 +38,9 @@ PREEMPTS = "PreemptLowerPriority"
         "stated-policy",
     ],
 )
-def test_priority(written: dict[str, Any], priority: int, policy: str, name: str) -> None:
+def test_priority_and_preemption_policy_resolve_from_priority_class(
+    written: dict[str, Any], priority: int, policy: str, name: str
+) -> None:
     for made in (admitted(pod(**written), CONTEXT), existing(pod(**written), CONTEXT)):
         assert (made.priority, made.preemption_policy) == (priority, policy)
         assert made.spec.priority_class_name == name
@@ -68,8 +70,10 @@ def test_without_a_default_class_the_priority_is_zero() -> None:
         ),
     ],
 )
-def test_a_candidate_at_odds_with_its_class_is_refused(written: dict[str, Any], text: str) -> None:
-    assert refusal(pod(**written), CONTEXT) == [text]
+def test_new_pod_with_unknown_or_conflicting_priority_class_is_rejected(
+    written: dict[str, Any], text: str
+) -> None:
+    assert rejection_errors(pod(**written), CONTEXT) == [text]
 
 
 @pytest.mark.parametrize(
@@ -80,5 +84,7 @@ def test_a_candidate_at_odds_with_its_class_is_refused(written: dict[str, Any], 
         ({"priorityClassName": "high", "priority": 5}, 5),
     ],
 )
-def test_an_existing_pod_keeps_what_it_got_when_it_was_made(written: dict[str, Any], priority: int) -> None:
+def test_existing_pod_keeps_its_priority_regardless_of_its_class(
+    written: dict[str, Any], priority: int
+) -> None:
     assert existing(pod(**written), CONTEXT).priority == priority

@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 from builders import made, node, pod, session
 
-from kschedctl.admission.quota import counts, demanded, shortage, unseen_use, use_of_all
+from kschedctl.admission.quota import (
+    first_exceeded_entry,
+    matches_scopes,
+    missing_required_resources,
+    total_usage,
+    usage_outside_input,
+)
 
 
 def _quota(hard=None, used=None, **spec):
@@ -20,7 +26,7 @@ def _quota(hard=None, used=None, **spec):
 
 
 def _admitted(data):
-    return session(node("n1")).enter(made(data)).pod
+    return session(node("n1")).add_candidate(made(data)).pod
 
 
 def _scoped(name, operator, *values):
@@ -44,7 +50,7 @@ def _scoped(name, operator, *values):
         pytest.param({"scopes": ["Unheard"]}, False, False, id="unknown"),
     ],
 )
-def test_scopes(spec, plain, busy):
+def test_quota_scopes_select_which_pods_are_counted(spec, plain, busy):
     quota = _quota(**spec)
     urgent = {
         "apiVersion": "scheduling.k8s.io/v1",
@@ -54,8 +60,8 @@ def test_scopes(spec, plain, busy):
     }
     there = session(node("n1"), urgent)
     demanding = pod("b", cpu="1", priorityClassName="urgent", activeDeadlineSeconds=60)
-    busy_pod = there.enter(made(demanding)).pod
-    assert (counts(quota, _admitted(pod("a"))), counts(quota, busy_pod)) == (plain, busy)
+    busy_pod = there.add_candidate(made(demanding)).pod
+    assert (matches_scopes(quota, _admitted(pod("a"))), matches_scopes(quota, busy_pod)) == (plain, busy)
 
 
 @pytest.mark.parametrize(
@@ -69,15 +75,15 @@ def test_scopes(spec, plain, busy):
         ),
     ],
 )
-def test_what_every_container_has_to_state(hard, lacking):
-    assert list(demanded(_quota(hard), _admitted(pod("a", cpu="1")).spec)) == lacking
+def test_cpu_or_memory_quota_requires_containers_to_set_that_field(hard, lacking):
+    assert list(missing_required_resources(_quota(hard), _admitted(pod("a", cpu="1")).spec)) == lacking
 
 
-def test_room():
+def test_shortage_is_reported_only_if_requests_exceed_the_quota():
     quota = _quota({"requests.cpu": "4", "pods": "9"}, {"requests.cpu": "2"})
     pods = [_admitted(pod(name, cpu="1500m")) for name in ("a", "b")]
-    unseen, used = unseen_use(quota, pods[:1]), use_of_all(quota, pods)
+    unseen, used = usage_outside_input(quota, pods[:1]), total_usage(quota, pods)
     total = {name: unseen[name] + used[name] for name in used}
-    found = shortage(quota, total, use_of_all(quota, pods[:1]))
-    assert (found.name, found.texts) == ("requests.cpu", ("4", "3.5", "1.5"))
-    assert shortage(quota, used, use_of_all(quota, [_admitted(pod("c", cpu="1"))])) is None
+    result = first_exceeded_entry(quota, total, total_usage(quota, pods[:1]))
+    assert (result.name, result.formatted_amounts) == ("requests.cpu", ("4", "3.5", "1.5"))
+    assert first_exceeded_entry(quota, used, total_usage(quota, [_admitted(pod("c", cpu="1"))])) is None

@@ -4,7 +4,7 @@ from builders import admission_context
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.objects.core import RuntimeClass
 
-from .builders import admitted, existing, pod, refusal, runtime_class
+from .builders import admitted, existing, pod, rejection_errors, runtime_class
 
 OVERHEAD = {"podFixed": {"cpu": "250m"}}
 PLACED = {"nodeSelector": {"vm": "yes"}, "tolerations": [{"key": "vm", "operator": "Exists"}]}
@@ -14,7 +14,7 @@ def context(made: RuntimeClass) -> AdmissionContext:
     return admission_context(runtime_classes=[made])
 
 
-def test_overhead_and_placement() -> None:
+def test_runtime_class_adds_overhead_node_selector_and_tolerations() -> None:
     kata = context(runtime_class("kata", overhead=OVERHEAD, scheduling=PLACED))
     made = admitted(pod(runtimeClassName="kata", nodeSelector={"disk": "ssd"}), kata).spec
     assert made.overhead == {"cpu": "250m"}
@@ -22,14 +22,14 @@ def test_overhead_and_placement() -> None:
     assert "vm" in [toleration.key for toleration in made.tolerations]
 
 
-def test_stated_overhead_may_agree() -> None:
+def test_pod_overhead_equal_to_the_runtime_class_is_accepted() -> None:
     kata = context(runtime_class("kata", overhead=OVERHEAD))
     assert admitted(pod(runtimeClassName="kata", overhead={"cpu": "0.25"}), kata).spec.overhead == {
         "cpu": "250m"
     }
 
 
-def test_a_class_without_placement_adds_no_selector() -> None:
+def test_runtime_class_without_scheduling_adds_no_node_selector() -> None:
     assert admitted(pod(runtimeClassName="runc"), context(runtime_class("runc"))).spec.node_selector is None
 
 
@@ -64,11 +64,13 @@ def test_overhead_without_a_class_is_kept() -> None:
     ],
     ids=["unknown", "other-overhead", "no-overhead", "selector"],
 )
-def test_refusals(made: RuntimeClass, spec: dict[str, object], text: str) -> None:
-    assert refusal(pod(runtimeClassName="kata", **spec), context(made)) == [text]
+def test_pod_with_unknown_or_conflicting_runtime_class_is_rejected(
+    made: RuntimeClass, spec: dict[str, object], text: str
+) -> None:
+    assert rejection_errors(pod(runtimeClassName="kata", **spec), context(made)) == [text]
 
 
-def test_an_existing_pod_has_had_its_class_applied() -> None:
+def test_runtime_class_is_not_applied_to_existing_pods() -> None:
     kata = context(runtime_class("kata", overhead=OVERHEAD))
     assert existing(pod(runtimeClassName="kata"), kata).spec.overhead == {}
     assert existing(pod(runtimeClassName="gone"), kata).spec.runtime_class_name == "gone"

@@ -27,7 +27,9 @@ def toleration(key: str = "", **fields: Any) -> Toleration:
     ],
     ids=["none", "other", "any-value", "one", "other-effect", "all", "all-no-execute", "all-no-schedule"],
 )
-def test_default_tolerations(written: Toleration | None, added: list[str]) -> None:
+def test_not_ready_and_unreachable_tolerations_are_added_if_missing(
+    written: Toleration | None, added: list[str]
+) -> None:
     own = () if written is None else (written,)
     result = with_default_tolerations(own)
     assert result == own + tuple(

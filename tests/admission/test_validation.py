@@ -6,13 +6,13 @@ import msgspec
 import pytest
 from builders import admission_context, admission_gates
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.chain import Admission
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
 
-from .builders import CONTAINER, admitted, container, pod, refusal
+from .builders import CONTAINER, admitted, container, pod, rejection_errors
 
 NAME_SYNTAX = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric "
@@ -679,8 +679,8 @@ SPEC = [
         *SPEC,
     ],
 )
-def test_a_spec_that_the_api_server_refuses(spec: Spec, errors: list[str]) -> None:
-    assert refusal(pod(**spec)) == errors
+def test_invalid_pod_spec_is_rejected_with_the_api_server_errors(spec: Spec, errors: list[str]) -> None:
+    assert rejection_errors(pod(**spec)) == errors
 
 
 @pytest.mark.parametrize(
@@ -710,9 +710,12 @@ def test_a_spec_that_the_api_server_refuses(spec: Spec, errors: list[str]) -> No
     ],
     ids=["no-name", "name", "generate-name", "namespace", "labels", "annotations"],
 )
-def test_metadata_that_the_api_server_refuses(metadata: Spec, errors: list[str]) -> None:
+def test_invalid_pod_metadata_is_rejected_with_the_api_server_errors(
+    metadata: Spec, errors: list[str]
+) -> None:
     assert (
-        refusal(msgspec.convert({"metadata": metadata, "spec": {"containers": [CONTAINER]}}, Pod)) == errors
+        rejection_errors(msgspec.convert({"metadata": metadata, "spec": {"containers": [CONTAINER]}}, Pod))
+        == errors
     )
 
 
@@ -747,11 +750,11 @@ def test_metadata_that_the_api_server_refuses(metadata: Spec, errors: list[str])
         {"overhead": {"cpu": "1", "memory": "1Mi"}},
     ],
 )
-def test_what_the_api_server_takes(spec: Spec) -> None:
+def test_valid_edge_case_pod_specs_are_accepted(spec: Spec) -> None:
     assert admitted(pod(**spec)).name == "p"
 
 
-def test_a_pod_may_have_its_name_generated() -> None:
+def test_pod_with_only_generate_name_is_accepted() -> None:
     made = msgspec.convert({"metadata": {"generateName": "web-"}, "spec": {"containers": [CONTAINER]}}, Pod)
     assert admitted(made).metadata.generate_name == "web-"
 
@@ -768,10 +771,10 @@ def test_a_pod_may_have_its_name_generated() -> None:
     ],
     ids=["comparison", "user-namespaces", "pod-level"],
 )
-def test_gates_decide(spec: Spec, gates: AdmissionGates) -> None:
+def test_feature_gate_decides_whether_a_gated_field_is_valid(spec: Spec, gates: AdmissionGates) -> None:
     candidate = pod(**spec)
-    assert isinstance(Admission(admission_context()).admit_candidate(candidate), Invalid)
-    assert isinstance(Admission(admission_context(gates=gates)).admit_candidate(candidate), AdmittedPod)
+    assert isinstance(AdmissionChain(admission_context()).admit_candidate(candidate), AdmissionRejection)
+    assert isinstance(AdmissionChain(admission_context(gates=gates)).admit_candidate(candidate), AdmittedPod)
 
 
 @pytest.mark.parametrize(
@@ -792,17 +795,21 @@ def test_gates_decide(spec: Spec, gates: AdmissionGates) -> None:
         ),
     ],
 )
-def test_bind_mount_options(options: list[str], volume: Spec, errors: list[str]) -> None:
+def test_bind_mount_options_are_validated_only_if_the_gate_is_on(
+    options: list[str], volume: Spec, errors: list[str]
+) -> None:
     mount = {"name": "v", "mountPath": "/v", "bindMountOptions": options}
     spec = {"containers": [container(volumeMounts=[mount])], "volumes": [{"name": "v"} | volume]}
     assert admitted(pod(**spec)).spec.containers[0].volume_mounts == ()
     context = admission_context(gates=admission_gates(bind_mount_options=True))
     path = "spec.containers[0].volumeMounts[0].bindMountOptions"
-    assert refusal(pod(**spec), context) == [path + error for error in errors]
+    assert rejection_errors(pod(**spec), context) == [path + error for error in errors]
 
 
 @pytest.mark.parametrize("value", ["five", "+5", "05", "-0", "9223372036854775808", "99999999999999999999"])
-def test_ordered_tolerations_take_canonical_integers(value: str) -> None:
+def test_lt_toleration_rejects_non_canonical_integers(value: str) -> None:
     gates = admission_gates(toleration_comparison_operators=True)
-    errors = refusal(pod(**toleration(key="k", operator="Lt", value=value)), admission_context(gates=gates))
+    errors = rejection_errors(
+        pod(**toleration(key="k", operator="Lt", value=value)), admission_context(gates=gates)
+    )
     assert {error.partition(":")[0] for error in errors} == {"spec.tolerations[0].value"}

@@ -13,10 +13,10 @@ BY_SELECTOR = ["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"]
 UNMATCHED = 'Invalid value: {"app":"wbe"}: `selector` does not match template `labels`'
 
 
-def told(kind, spec):
+def validation_errors(kind, spec):
     """Return a workload's problems, each with its field path."""
-    found = msgspec.convert({"kind": kind, "metadata": {"name": "web"}, "spec": spec}, TYPES[kind])
-    return [f"{problem.path}: {problem.message}" for problem in workload_problems(found)]
+    workload_object = msgspec.convert({"kind": kind, "metadata": {"name": "web"}, "spec": spec}, TYPES[kind])
+    return [f"{problem.path}: {problem.message}" for problem in workload_problems(workload_object)]
 
 
 @pytest.mark.parametrize("kind", BY_SELECTOR)
@@ -33,38 +33,38 @@ def told(kind, spec):
         ),
     ],
 )
-def test_selectors(kind, spec, problems):
-    assert told(kind, spec) == problems
+def test_selector_is_required_and_must_match_template_labels(kind, spec, problems):
+    assert validation_errors(kind, spec) == problems
 
 
 @pytest.mark.parametrize(
     ("surge", "unavailable", "shown"),
     [pytest.param(0, 0, "0", id="numbers"), pytest.param(0, "0%", '"0%"', id="percentage")],
 )
-def test_a_rolling_update_that_never_begins(surge, unavailable, shown):
+def test_zero_max_surge_with_zero_max_unavailable_is_rejected(surge, unavailable, shown):
     rolling = {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
-    assert told("Deployment", {**SELECTED, "strategy": rolling}) == [
+    assert validation_errors("Deployment", {**SELECTED, "strategy": rolling}) == [
         f"spec.strategy.rollingUpdate.maxUnavailable: Invalid value: {shown}: may not be 0 when `maxSurge` is 0"
     ]
-    assert told("Deployment", {**SELECTED, "strategy": {"type": "Recreate", **rolling}}) == []
+    assert validation_errors("Deployment", {**SELECTED, "strategy": {"type": "Recreate", **rolling}}) == []
 
 
 @pytest.mark.parametrize(
     "rolling", [{"maxSurge": 0}, {"maxUnavailable": 0}, {"maxSurge": 0, "maxUnavailable": 1}, {}]
 )
-def test_a_rolling_update_that_begins(rolling):
-    assert told("Deployment", {**SELECTED, "strategy": {"rollingUpdate": rolling}}) == []
+def test_rolling_update_that_can_make_progress_is_accepted(rolling):
+    assert validation_errors("Deployment", {**SELECTED, "strategy": {"rollingUpdate": rolling}}) == []
 
 
-def test_an_empty_selector():
-    assert told("StatefulSet", {**SELECTED, "selector": {}}) == [
+def test_stateful_set_with_empty_selector_is_rejected():
+    assert validation_errors("StatefulSet", {**SELECTED, "selector": {}}) == [
         "spec.selector: Invalid value: {}: empty selector is invalid for statefulset"
     ]
 
 
-def test_a_selector_that_is_none():
+def test_selector_with_unknown_operator_is_rejected():
     unknown = {"matchExpressions": [{"key": "app", "operator": "Is", "values": ["web"]}]}
-    assert told("Deployment", {**SELECTED, "selector": unknown}) == [
+    assert validation_errors("Deployment", {**SELECTED, "selector": unknown}) == [
         'spec.selector: Invalid value: "": "Is" is not a valid label selector operator'
     ]
 
@@ -82,8 +82,8 @@ def test_a_selector_that_is_none():
         ),
     ],
 )
-def test_selectors_of_replication_controllers(spec, problems):
-    assert told("ReplicationController", spec) == problems
+def test_replication_controller_selector_defaults_to_or_matches_labels(spec, problems):
+    assert validation_errors("ReplicationController", spec) == problems
 
 
 @pytest.mark.parametrize(
@@ -109,5 +109,5 @@ def test_selectors_of_replication_controllers(spec, problems):
         ),
     ],
 )
-def test_numbers_below_zero(kind, spec, path):
-    assert told(kind, spec) == [f"{path}: Invalid value: -2: must be greater than or equal to 0"]
+def test_negative_replicas_parallelism_or_completions_are_rejected(kind, spec, path):
+    assert validation_errors(kind, spec) == [f"{path}: Invalid value: -2: must be greater than or equal to 0"]

@@ -3,7 +3,7 @@
 import ast
 from pathlib import Path
 
-from kschedctl.advice.risk import EFFECTS
+from kschedctl.advice.risk import RISK_BY_KIND
 
 ROOT = Path(__file__).parents[2]
 WITHOUT_COMMAND = {
@@ -16,12 +16,12 @@ def syntax_nodes(path, node_type):
     return [node for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, node_type)]
 
 
-def test_every_kind_with_a_command_is_named_in_an_end_to_end_test():
+def test_every_fix_kind_with_a_command_has_an_end_to_end_test():
     named = {node.value for node in syntax_nodes(ROOT / "tests/e2e/test_suggestions.py", ast.Constant)}
-    assert set(EFFECTS) - named <= WITHOUT_COMMAND
+    assert set(RISK_BY_KIND) - named <= WITHOUT_COMMAND
 
 
-def test_exempt_kinds_are_given_no_command():
+def test_fix_kinds_exempt_from_end_to_end_tests_have_no_command():
     with_command = {
         getattr(call.args[0], "value", None)
         for package in ("advice", "reports/scale_up", "reports/suggest")

@@ -9,10 +9,10 @@ import pytest
 from builders import node, pod
 
 from kschedctl import Cluster
-from kschedctl.advice.json_patch import patched
-from kschedctl.advice.limits import FULL
-from kschedctl.questions.ask import question_of_existing, questions_of_manifests
-from kschedctl.questions.explain import explain_question
+from kschedctl.advice.json_patch import apply_patch
+from kschedctl.advice.search_limits import FULL_LIMITS
+from kschedctl.questions.explain import explain_request
+from kschedctl.questions.pod_selection import request_for_existing, requests_from_manifests
 
 _SLICE = {
     "apiVersion": "resource.k8s.io/v1",
@@ -114,16 +114,16 @@ _WITH_CLAIMS = _workload(
         ),
     ],
 )
-def test_what_is_written_in_files_holds(tmp_path, cluster, asked, expected):
+def test_applying_suggested_edits_to_files_makes_the_pod_schedulable(tmp_path, cluster, asked, expected):
     files = {"cluster.json": cluster, "asked.json": asked}
-    found = _explained(tmp_path / "before", files)
-    assert expected in [one.text for one in found.suggestions]
-    for number, one in enumerate(found.suggestions):
-        answer = _explained(tmp_path / str(number), _made(files, one, tmp_path / "before"))
-        assert answer.selected_node == one.node, one.text
+    result = _explained(tmp_path / "before", files)
+    assert expected in [fix.text for fix in result.suggestions]
+    for number, fix in enumerate(result.suggestions):
+        answer = _explained(tmp_path / str(number), _apply_edits(files, fix, tmp_path / "before"))
+        assert answer.selected_node == fix.node, fix.text
 
 
-def test_a_pod_of_the_cluster_whose_claim_is_made_from_a_template(tmp_path):
+def test_fix_to_a_resource_claim_template_recreates_the_existing_pod(tmp_path):
     claim = {
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceClaim",
@@ -141,17 +141,19 @@ def test_a_pod_of_the_cluster_whose_claim_is_made_from_a_template(tmp_path):
     waiting["metadata"]["uid"] = "u"
     cluster = [node("n1"), _DEVICE_CLASS, _SLICE, _TEMPLATE, claim, waiting]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    found = _existing(Cluster.load(str(tmp_path / "cluster.json")), "new")
-    one = next(one for one in found.suggestions if "from 4 to 2" in one.text)
-    assert one.needs_new_pod
-    assert one.commands[-1].endswith(
+    result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "new")
+    fix = next(fix for fix in result.suggestions if "from 4 to 2" in fix.text)
+    assert fix.needs_new_pod
+    assert fix.commands[-1].endswith(
         'pod new -n default -o yaml > "$saved" && cat "$saved" | kubectl replace --force -f -'
     )
-    files = _made({"cluster.json": cluster[:-2], "asked.json": [pod("new", **_WITH_DEVICES)]}, one, tmp_path)
+    files = _apply_edits(
+        {"cluster.json": cluster[:-2], "asked.json": [pod("new", **_WITH_DEVICES)]}, fix, tmp_path
+    )
     assert _explained(tmp_path / "after", files).selected_node == "n1"
 
 
-def test_a_pod_of_a_workload_of_the_cluster_is_changed_in_its_template(tmp_path):
+def test_fix_for_a_replica_set_pod_patches_the_pod_template(tmp_path):
     """The API server added tolerations and a volume to the pod that are not in the template."""
     workload = _workload("ReplicaSet", pod={"tolerations": [{"key": "own", "operator": "Exists"}]})
     added = [{"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"}]
@@ -159,20 +161,20 @@ def test_a_pod_of_a_workload_of_the_cluster_is_changed_in_its_template(tmp_path)
     waiting = pod("web-x", owner=owner, tolerations=[*added, {"key": "own", "operator": "Exists"}])
     cluster = [node("n1", taints=["a:NoSchedule"]), workload, waiting]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    one = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions[0]
-    (edit,) = one.changes[0].edits
+    fix = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions[0]
+    (edit,) = fix.changes[0].edits
     assert (edit.target.kind, edit.patch[0]["path"]) == ("ReplicaSet", "/spec/template/spec/tolerations/-")
 
     del workload["spec"]["template"]["spec"]["tolerations"]
     del waiting["spec"]["tolerations"][1]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    one = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions[0]
-    (edit,) = one.changes[0].edits
+    fix = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions[0]
+    (edit,) = fix.changes[0].edits
     assert edit.patch[0]["path"] == "/spec/template/spec/tolerations"
     assert isinstance(edit.patch[0]["value"], list)
 
 
-def test_what_admission_fills_in_is_written_into_the_template_or_left_out_of_it(tmp_path):
+def test_template_patch_is_valid_for_fields_defaulted_by_admission(tmp_path):
     """The API server added a request, a priority and the scheduler name to the pod."""
     workload = _workload("ReplicaSet")
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
@@ -192,8 +194,8 @@ def test_what_admission_fills_in_is_written_into_the_template_or_left_out_of_it(
     }
     cluster = [node("n1", cpu="4"), urgent, defaults, workload, taker, waiting]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    found = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions
-    patches = {one.changes[0].kind: one.changes[0].edits[0].patch for one in found if len(one.changes) == 1}
+    result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions
+    patches = {fix.changes[0].kind: fix.changes[0].edits[0].patch for fix in result if len(fix.changes) == 1}
     assert patches["priority"] == [
         {"op": "add", "path": "/spec/template/spec/priorityClassName", "value": "urgent"}
     ]
@@ -202,12 +204,14 @@ def test_what_admission_fills_in_is_written_into_the_template_or_left_out_of_it(
     assert request["path"].startswith("/spec/template/spec/containers/0/resources")
 
 
-def test_files_with_several_objects_get_no_command(tmp_path):
+def test_multi_object_file_gets_an_edit_instead_of_a_command(tmp_path):
     objects = [_TEMPLATE, _workload("Deployment", pod=_WITH_DEVICES)]
-    found = _explained(tmp_path, {"cluster.json": [node("n1"), _DEVICE_CLASS, _SLICE], "asked.json": objects})
-    one = found.suggestions[0]
-    assert one.commands == []
-    (edit,) = one.changes[0].edits
+    result = _explained(
+        tmp_path, {"cluster.json": [node("n1"), _DEVICE_CLASS, _SLICE], "asked.json": objects}
+    )
+    fix = result.suggestions[0]
+    assert fix.commands == []
+    (edit,) = fix.changes[0].edits
     assert edit.file == str(tmp_path / "asked.json")
     assert edit.words == ["spec.spec.devices.requests[0].exactly.count: 2"]
 
@@ -220,30 +224,30 @@ def _explained(folder: Path, files):
     folder.mkdir(exist_ok=True)
     for name, objects in files.items():
         (folder / name).write_text(json.dumps(objects[0] if len(objects) == 1 else _listed(objects)))
-    (question,) = questions_of_manifests(
+    (question,) = requests_from_manifests(
         Cluster.load(str(folder / "cluster.json")), [str(folder / "asked.json")]
     )
-    return explain_question(question, FULL)
+    return explain_request(question, FULL_LIMITS)
 
 
 def _existing(cluster, name):
-    return explain_question(question_of_existing(cluster, name), FULL)
+    return explain_request(request_for_existing(cluster, name), FULL_LIMITS)
 
 
-def _made(files, suggestion, folder):
+def _apply_edits(files, suggestion, folder):
     """Apply a report's edits to the files."""
-    found = {name: json.loads(json.dumps(objects)) for name, objects in files.items()}
+    result = {name: json.loads(json.dumps(objects)) for name, objects in files.items()}
     for edit in (edit for change in suggestion.changes for edit in change.edits):
         name = Path(edit.file).name if edit.file else "cluster.json"
         assert edit.file in (None, str(folder / name))
-        at = [i for i, obj in enumerate(found[name]) if _is(obj, edit.target)]
+        at = [i for i, obj in enumerate(result[name]) if _is(obj, edit.target)]
         if edit.deleted:
-            del found[name][at[0]]
+            del result[name][at[0]]
         if edit.added is not None:
-            found[name].append(edit.added)
+            result[name].append(edit.added)
         if edit.patch:
-            found[name][at[0]] = patched(found[name][at[0]], edit.patch)
-    return found
+            result[name][at[0]] = apply_patch(result[name][at[0]], edit.patch)
+    return result
 
 
 def _is(obj, target):

@@ -8,22 +8,22 @@ from importlib.resources import files
 
 import msgspec
 import pytest
-from advice_scratch import holds, typed
+from advice_scratch import fix_works, typed
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.advice.limits import Limits
-from kschedctl.advice.search import suggestions
-from kschedctl.conformance.run import RECORDED_AT
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.search import suggest_fixes
+from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.conformance.replay import RECORDED_AT
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION
+from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.written import with_written
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _FILES = ("node", "resources", "topology", "affinity", "volumes", "limits", "dra")
 
@@ -41,33 +41,38 @@ def _session(scenario):
     configuration = load_configuration(scenario.get("config"), VERSION, gates, IN_TREE)
     options = SchedulingOptions(every_failure=True)
     objects = [typed(obj) for obj in scenario["objects"]]
-    return Session(objects, configuration, options, missing_classes_refuse=False, looked_at=RECORDED_AT)
+    return Session(objects, configuration, options, reject_missing_classes=False, snapshot_time=RECORDED_AT)
 
 
 @pytest.fixture(scope="module")
 def suggested():
     """Return `(scenario, pod, suggestions)` for every unschedulable pod, by file."""
-    found = {}
+    result = {}
     for name in _FILES:
-        found[name] = []
+        result[name] = []
         for scenario in _scenarios(name):
             session = _session(scenario)
             for data in scenario["pods"]:
-                pod = with_written(msgspec.convert(data, Pod), data)
-                with judging(session, pod) as decision:
-                    if not isinstance(decision, Invalid) and decision.outcome is Outcome.UNSCHEDULABLE:
-                        made = suggestions(session, pod, decision, limits=Limits(disruptive=True))
-                        found[name].append((scenario, data, session, made))
-    return found
+                pod = with_manifest(msgspec.convert(data, Pod), data)
+                with evaluate_pod(session, pod) as decision:
+                    if (
+                        not isinstance(decision, AdmissionRejection)
+                        and decision.outcome is Outcome.UNSCHEDULABLE
+                    ):
+                        made = suggest_fixes(
+                            session, pod, decision, limits=SearchLimits(allow_disruptive=True)
+                        )
+                        result[name].append((scenario, data, session, made))
+    return result
 
 
 @pytest.mark.parametrize("name", _FILES)
-def test_every_suggestion_holds_when_it_is_made_in_the_manifests(suggested, name):
+def test_applying_each_fix_makes_the_golden_pod_schedulable(suggested, name):
     broken = [
-        f"{scenario['name']} {pod['metadata']['name']}: {one.text}"
+        f"{scenario['name']} {pod['metadata']['name']}: {fix.text}"
         for scenario, pod, session, made in suggested[name]
-        for one in made
-        if not holds(scenario["objects"], pod, one, session)
+        for fix in made
+        if not fix_works(scenario["objects"], pod, fix, session)
     ]
     assert not broken
     assert any(made for *_, made in suggested[name])

@@ -9,7 +9,7 @@ from kschedctl import Cluster, explain_existing
 
 
 @pytest.mark.parametrize("only_node", [node("n1", cpu="1900m"), node("n1", taints=["team=a:NoSchedule"])])
-def test_template_change_has_a_note_and_no_command(tmp_path, only_node):
+def test_job_template_fix_warns_of_lost_progress_and_has_no_command(tmp_path, only_node):
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "report"}
     pending = pod("report-x", cpu="2", owner=owner, restartPolicy="Never")
     job = {

@@ -9,30 +9,30 @@ import msgspec
 import pytest
 from builders import Data, made, node, pod, session
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice import search
-from kschedctl.advice.costs import COSTS, cost_of
-from kschedctl.advice.json_patch import add, add_within, document_of, patched, remove
-from kschedctl.advice.limits import Limits
-from kschedctl.advice.measure import (
-    Departure,
-    Measure,
-    Measures,
+from kschedctl.advice.costs import COSTS, fix_cost
+from kschedctl.advice.fix_step import (
+    FixStep,
+    FixSteps,
     ObjectPatch,
+    PodEviction,
     PodPatch,
     Reference,
     pod_patches,
 )
-from kschedctl.advice.proof import Prover
+from kschedctl.advice.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.advice.risk import Risk
-from kschedctl.advice.search import suggestions
+from kschedctl.advice.search import suggest_fixes
+from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.advice.verifier import FixVerifier
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
-from kschedctl.objects.quantity import parse
-from kschedctl.plugins.spread_constraints import HARD
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _CLUSTERS = 300
 _CLUSTERS_FOR_PAIRS = 18
@@ -78,7 +78,7 @@ def _cluster(rng: random.Random) -> list[Data]:
                 **_shape(rng, app),
             )
         )
-    return nodes + running + [_priority_class(*one) for one in _CLASSES]
+    return nodes + running + [_priority_class(*item) for item in _CLASSES]
 
 
 def _priority_class(name: str, value: int) -> Data:
@@ -118,7 +118,7 @@ def _shape(rng: random.Random, app: str) -> Data:
                     {
                         "maxSkew": 1,
                         "topologyKey": rng.choice((_HOST, _ZONE, _RACK)),
-                        "whenUnsatisfiable": HARD,
+                        "whenUnsatisfiable": DO_NOT_SCHEDULE,
                         "labelSelector": selector,
                     }
                 ]
@@ -130,20 +130,21 @@ def _shape(rng: random.Random, app: str) -> Data:
     return {}
 
 
-def _single_changes(prover: Prover):
+def _single_changes(prover: FixVerifier):
     """Yield every single change with its minimum cost."""
-    cluster, document = prover.session.cluster, document_of(prover.pod)
-    for row, found in enumerate(cluster.nodes.objects):
-        target = Reference("Node", "", found.name)
-        if found.spec.unschedulable:
-            places = [at for at, t in enumerate(found.spec.taints) if t.key == _CORDON]
+    cluster, document = prover.session.cluster, to_document(prover.pod)
+    for row, item in enumerate(cluster.nodes.objects):
+        target = Reference("Node", "", item.name)
+        if item.spec.unschedulable:
+            places = [at for at, t in enumerate(item.spec.taints) if t.key == _CORDON]
             edit = ObjectPatch(
-                target, (remove("spec", "unschedulable"), *(remove("spec", "taints", at) for at in places))
+                target,
+                (remove_op("spec", "unschedulable"), *(remove_op("spec", "taints", at) for at in places)),
             )
-            yield Measure("uncordon", found.name, (edit,))
-        for at in range(len(found.spec.taints)):
-            yield Measure(
-                "taint", f"{found.name} {at}", (ObjectPatch(target, (remove("spec", "taints", at),)),)
+            yield FixStep("uncordon", item.name, (edit,))
+        for at in range(len(item.spec.taints)):
+            yield FixStep(
+                "taint", f"{item.name} {at}", (ObjectPatch(target, (remove_op("spec", "taints", at),)),)
             )
         for p in cluster.usage.pods[row]:
             record = cluster.pods.records[p]
@@ -151,33 +152,35 @@ def _single_changes(prover: Prover):
             reference = Reference("Pod", record.namespace, record.name)
             kind = "wait" if ending else "move" if record.pod.metadata.controller else "evict"
             back = kind == "move"
-            yield Measure(kind, record.name, (Departure(p, reference, back),))
+            yield FixStep(kind, record.name, (PodEviction(p, reference, back),))
     for taint in cluster.nodes.taints:
         made_of = Toleration(key=taint.key, operator="Equal", value=taint.value, effect=taint.effect)
-        operation = add_within(document, msgspec.to_builtins(made_of), "spec", "tolerations", "-")
-        yield Measure("toleration", str(taint), (PodPatch((operation,)),))
-    yield from _of_labels(prover)
-    yield from _of_requests(prover)
+        operation = add_with_parents(document, msgspec.to_builtins(made_of), "spec", "tolerations", "-")
+        yield FixStep("toleration", str(taint), (PodPatch((operation,)),))
+    yield from _label_changes(prover)
+    yield from _request_changes(prover)
     spec = document["spec"]
     for c, container in enumerate(spec.get("initContainers", ())):
         for p, port in enumerate(container.get("ports", ())):
-            patch = PodPatch((remove("spec", "initContainers", c, "ports", p, "hostPort"),))
-            yield Measure("host-port", str(port["hostPort"]), (patch,))
+            patch = PodPatch((remove_op("spec", "initContainers", c, "ports", p, "hostPort"),))
+            yield FixStep("host-port", str(port["hostPort"]), (patch,))
     for name, _ in _CLASSES:
-        operations = [add_within(document, name, "spec", "priorityClassName")]
-        operations += [remove("spec", "priority")] if "priority" in spec else []
-        yield Measure("priority", name, (PodPatch(tuple(operations)),))
+        operations = [add_with_parents(document, name, "spec", "priorityClassName")]
+        operations += [remove_op("spec", "priority")] if "priority" in spec else []
+        yield FixStep("priority", name, (PodPatch(tuple(operations)),))
     for key in spec.get("nodeSelector", {}):
-        yield Measure("selector-drop", key, (PodPatch((remove("spec", "nodeSelector", key),)),))
-    for key, found in spec.get("affinity", {}).items():
-        patch = PodPatch((remove("spec", "affinity", key),))
-        yield Measure("affinity-drop", key, (patch,), size=_conditions(found[_REQUIRED]))
+        yield FixStep("selector-drop", key, (PodPatch((remove_op("spec", "nodeSelector", key),)),))
+    for key, item in spec.get("affinity", {}).items():
+        patch = PodPatch((remove_op("spec", "affinity", key),))
+        yield FixStep("affinity-drop", key, (patch,), cost_factor=_conditions(item[_REQUIRED]))
     for at in range(len(spec.get("topologySpreadConstraints", ()))):
-        yield Measure("spread-drop", str(at), (PodPatch((remove("spec", "topologySpreadConstraints", at),)),))
+        yield FixStep(
+            "spread-drop", str(at), (PodPatch((remove_op("spec", "topologySpreadConstraints", at),)),)
+        )
         for skew in (2, 3):
-            operation = add_within(document, skew, "spec", "topologySpreadConstraints", at, "maxSkew")
+            operation = add_with_parents(document, skew, "spec", "topologySpreadConstraints", at, "maxSkew")
             size = 1 + 0.1 * (skew - 1)
-            yield Measure("spread-relax", f"{at} {skew}", (PodPatch((operation,)),), size=size)
+            yield FixStep("spread-relax", f"{at} {skew}", (PodPatch((operation,)),), cost_factor=size)
 
 
 def _conditions(required: Data | list[Data]) -> int:
@@ -186,72 +189,76 @@ def _conditions(required: Data | list[Data]) -> int:
     return sum(len(term.get("matchExpressions", "1")) for term in terms)
 
 
-def _of_labels(prover: Prover):
+def _label_changes(prover: FixVerifier):
     """Yield node label and node affinity changes."""
-    cluster, spec = prover.session.cluster, document_of(prover.pod)["spec"]
+    cluster, spec = prover.session.cluster, to_document(prover.pod)["spec"]
     wanted = {(_RACK, "x"), (_RACK, "y"), *spec.get("nodeSelector", {}).items()}
     required = spec.get("affinity", {}).get("nodeAffinity", {}).get(_REQUIRED, {"nodeSelectorTerms": []})
     expressions = [e for term in required["nodeSelectorTerms"] for e in term["matchExpressions"]]
     wanted |= {
         (e["key"], value) for e in expressions for value in e.get("values", ()) if e["operator"] == "In"
     }
-    for found in cluster.nodes.objects:
+    for item in cluster.nodes.objects:
         for key, value in sorted(wanted):
-            if key not in found.metadata.labels or key != _RACK:
+            if key not in item.metadata.labels or key != _RACK:
                 patch = ObjectPatch(
-                    Reference("Node", "", found.name), (add(value, "metadata", "labels", key),)
+                    Reference("Node", "", item.name), (add_op(value, "metadata", "labels", key),)
                 )
-                yield Measure("label-node", f"{found.name} {key}={value}", (patch,))
+                yield FixStep("label-node", f"{item.name} {key}={value}", (patch,))
     where = ("spec", "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms", 0, "matchExpressions")
     for at, expression in enumerate(expressions):
         kind = "selector-drop"
         patch = PodPatch(
-            (remove(*where, at),) if expressions[1:] else (remove("spec", "affinity", "nodeAffinity"),)
+            (remove_op(*where, at),) if expressions[1:] else (remove_op("spec", "affinity", "nodeAffinity"),)
         )
-        yield Measure(kind, expression["key"], (patch,))
+        yield FixStep(kind, expression["key"], (patch,))
         if expression["operator"] == "In":
             for value in ("ssd", "hdd"):
-                patch = PodPatch((add(value, *where, at, "values", "-"),))
-                yield Measure("selector-relax", f"{expression['key']} {value}", (patch,))
+                patch = PodPatch((add_op(value, *where, at, "values", "-"),))
+                yield FixStep("selector-relax", f"{expression['key']} {value}", (patch,))
 
 
-def _of_requests(prover: Prover):
+def _request_changes(prover: FixVerifier):
     """Lower each request to every multiple of the cluster's request granularity."""
-    asked = document_of(prover.pod)["spec"]["containers"][0]["resources"]["requests"]
+    asked = to_document(prover.pod)["spec"]["containers"][0]["resources"]["requests"]
     for name, text in asked.items():
-        need = to_resource_units(name, parse(text))
+        need = to_resource_units(name, parse_quantity(text))
         step = _STEP[name]
         for amount in range(step, need, step):
             written = f"{amount}m" if name == "cpu" else str(amount)
-            patch = PodPatch((add(written, "spec", "containers", 0, "resources", "requests", name),))
+            patch = PodPatch((add_op(written, "spec", "containers", 0, "resources", "requests", name),))
             size = round(0.5 + 1.5 * (1 - amount / need), 2)
-            yield Measure("request", f"{name} {written}", (patch,), size=size, topic=name)
+            yield FixStep("request", f"{name} {written}", (patch,), cost_factor=size, dedup_key=name)
 
 
-def _prove(prover: Prover, changes: Measures, **options):
+def _prove(prover: FixVerifier, changes: FixSteps, **options):
     """Verify changes. A lowered request counts only on a node of which it takes at most 90%."""
-    proof, cuts = prover.prove(changes, **options), tuple(c for c in changes if c.kind == "request")
+    proof, cuts = prover.verify(changes, **options), tuple(c for c in changes if c.kind == "request")
     if proof is None or not cuts:
         return proof
-    document = patched(document_of(prover.pod), [op for patch in pod_patches(cuts) for op in patch])
+    document = apply_patch(to_document(prover.pod), [op for patch in pod_patches(cuts) for op in patch])
     requests = pod_requests(msgspec.convert(document, Pod).spec)
     sizes = [n.status.allocatable for n in prover.session.cluster.nodes.objects if n.name in proof.nodes]
 
     def leaves_a_tenth(size, name):
-        return 10 * to_resource_units(name, requests[name]) <= 9 * to_resource_units(name, parse(size[name]))
+        return 10 * to_resource_units(name, requests[name]) <= 9 * to_resource_units(
+            name, parse_quantity(size[name])
+        )
 
-    return proof if any(all(leaves_a_tenth(size, cut.topic) for cut in cuts) for size in sizes) else None
+    return proof if any(all(leaves_a_tenth(size, cut.dedup_key) for cut in cuts) for size in sizes) else None
 
 
-def _cheapest(prover: Prover) -> tuple[float, str] | None:
-    found = []
+def _cheapest(prover: FixVerifier) -> tuple[float, str] | None:
+    result = []
     for change in _single_changes(prover):
-        proof = _prove(prover, (change,), preempting=change.kind == "priority")
+        proof = _prove(prover, (change,), allow_preemption=change.kind == "priority")
         if proof is not None:
-            lost = sum(move.target is None for move in proof.moves) if change.kind == "move" else 0
-            cost = cost_of((change,)) + 3 * lost + 0.5 * len(proof.victims)
-            found.append((round(cost, 2), f"{change.kind} {change.text}"))
-    return min(found, default=None)
+            lost = (
+                sum(move.target_node is None for move in proof.evicted_pods) if change.kind == "move" else 0
+            )
+            cost = fix_cost((change,)) + 3 * lost + 0.5 * len(proof.victims)
+            result.append((round(cost, 2), f"{change.kind} {change.text}"))
+    return min(result, default=None)
 
 
 @pytest.fixture(autouse=True)
@@ -260,33 +267,33 @@ def _rank_by_cost_alone(monkeypatch):
     # A cheap new node would win nearly every comparison.
     monkeypatch.setitem(COSTS, "new-node", 5)
     monkeypatch.setitem(COSTS, "request", 2)
-    monkeypatch.setattr(search, "risk_of", lambda changes: Risk.SAFE)
-    monkeypatch.setattr(search.WorkloadProver, "verify", lambda self, changes, proof: (changes, proof))
+    monkeypatch.setattr(search, "highest_risk", lambda changes: Risk.SAFE)
+    monkeypatch.setattr(search.WorkloadVerifier, "verify", lambda self, changes, proof: (changes, proof))
     monkeypatch.setattr(search, "_rank", lambda fix: (False, fix.cost))
 
 
 def _by_cost(loaded, candidate, decision):
-    return suggestions(loaded, candidate, decision, limits=Limits(enough=1, disruptive=True))
+    return suggest_fixes(loaded, candidate, decision, limits=SearchLimits(max_fixes=1, allow_disruptive=True))
 
 
-def _undecided(seeds):
+def _unschedulable_cases(seeds):
     """Yield the seed, session, pod and decision of random clusters with an unschedulable pod."""
     for seed in seeds:
         rng = random.Random(seed)
         loaded = session(_cluster(rng), every_failure=True)
         candidate = made(_candidate(rng))
-        with judging(loaded, candidate) as decision:
-            if not isinstance(decision, Invalid) and decision.outcome is Outcome.UNSCHEDULABLE:
+        with evaluate_pod(loaded, candidate) as decision:
+            if not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.UNSCHEDULABLE:
                 yield seed, loaded, candidate, decision
 
 
 @pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(6))
-def test_no_single_change_is_cheaper(part):
+def test_no_single_change_is_cheaper_than_the_suggested_fix(part):
     asked = 0
-    for seed, loaded, candidate, decision in _undecided(range(part, _CLUSTERS, 6)):
+    for seed, loaded, candidate, decision in _unschedulable_cases(range(part, _CLUSTERS, 6)):
         asked += 1
-        best = _cheapest(Prover(loaded, candidate))
+        best = _cheapest(FixVerifier(loaded, candidate))
         ours = _by_cost(loaded, candidate, decision)
         if best is not None:
             assert ours, f"seed {seed}: nothing, but {best}"
@@ -296,23 +303,23 @@ def test_no_single_change_is_cheaper(part):
 
 @pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(3))
-def test_no_pair_of_changes_is_cheaper(part):
+def test_no_pair_of_changes_is_cheaper_than_the_suggested_fix(part):
     tried = 0
-    for seed, loaded, candidate, decision in _undecided(range(part, _CLUSTERS_FOR_PAIRS, 3)):
-        prover = Prover(loaded, candidate)
+    for seed, loaded, candidate, decision in _unschedulable_cases(range(part, _CLUSTERS_FOR_PAIRS, 3)):
+        prover = FixVerifier(loaded, candidate)
         # Without a suggestion, no pair that is cheaper than deleting a pod may work.
         best = min((fix.cost for fix in _by_cost(loaded, candidate, decision)), default=COSTS["evict"])
         singles = [change for change in _single_changes(prover) if change.kind != "priority"]
         for pair in combinations(singles, 2):
-            if cost_of(pair) < best - 1e-6 and not _of_the_same(*pair):
+            if fix_cost(pair) < best - 1e-6 and not _patches_overlap(*pair):
                 tried += 1
                 proof = _prove(prover, pair)
-                lost = 0 if proof is None else sum(move.target is None for move in proof.moves)
-                assert proof is None or cost_of(pair) + 3 * lost >= best - 1e-6, f"seed {seed}: {pair}"
+                lost = 0 if proof is None else sum(move.target_node is None for move in proof.evicted_pods)
+                assert proof is None or fix_cost(pair) + 3 * lost >= best - 1e-6, f"seed {seed}: {pair}"
     assert tried > 500
 
 
-def _of_the_same(*pair: Measure) -> bool:
+def _patches_overlap(*pair: FixStep) -> bool:
     """Return whether two changes patch overlapping paths."""
     paths = [
         {str(o["path"]) for e in change.edits if isinstance(e, PodPatch) for o in e.operations}
@@ -323,25 +330,25 @@ def _of_the_same(*pair: Measure) -> bool:
 
 @pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(3))
-def test_a_request_is_as_large_as_fits(part, monkeypatch):
+def test_lowered_request_is_the_largest_that_fits(part, monkeypatch):
     """With one more millicore or Mi, the pod is unschedulable or takes over 90% of its node."""
     monkeypatch.setitem(COSTS, "request", 0.1)
     asked = 0
-    for seed, loaded, candidate, decision in _undecided(range(part, _CLUSTERS, 3)):
-        prover = Prover(loaded, candidate)
-        for one in _by_cost(loaded, candidate, decision):
-            if [change.kind for change in one.changes] != ["request"]:
+    for seed, loaded, candidate, decision in _unschedulable_cases(range(part, _CLUSTERS, 3)):
+        prover = FixVerifier(loaded, candidate)
+        for item in _by_cost(loaded, candidate, decision):
+            if [change.kind for change in item.changes] != ["request"]:
                 continue
             asked += 1
-            assert _prove(prover, _one_more(one.changes[0])) is None, f"seed {seed}: {one.text}"
+            assert _prove(prover, _one_more(item.changes[0])) is None, f"seed {seed}: {item.text}"
     assert asked > 10
 
 
-def _one_more(change: Measure) -> Measures:
+def _one_more(change: FixStep) -> FixSteps:
     """Raise a request by one rounding step."""
     ((patch,),) = (change.edits,)
     (operation,) = patch.operations
-    name = change.topic
-    units = to_resource_units(name, parse(operation["value"])) + (1 if name == "cpu" else 2**20)
+    name = change.dedup_key
+    units = to_resource_units(name, parse_quantity(operation["value"])) + (1 if name == "cpu" else 2**20)
     more = dict(operation) | {"value": f"{units}m" if name == "cpu" else str(units)}
-    return (Measure(change.kind, change.text, (PodPatch((more,)),), topic=name),)
+    return (FixStep(change.kind, change.text, (PodPatch((more,)),), dedup_key=name),)

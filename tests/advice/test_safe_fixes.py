@@ -10,11 +10,11 @@ from builders import node, pod
 from kschedctl import Cluster, explain
 from kschedctl.advice import kubectl
 from kschedctl.advice.costs import COSTS
-from kschedctl.advice.measure import Reference
-from kschedctl.advice.risk import EFFECTS
-from kschedctl.advice.typos import intended
-from kschedctl.framework.cause import CauseCode
-from kschedctl.reports.suggest import unverified
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.risk import RISK_BY_KIND
+from kschedctl.advice.typos import closest_name
+from kschedctl.framework.rejection_cause import CauseCode
+from kschedctl.reports.suggest import general_advice
 from tests.consistency import cli
 from tests.consistency import manifests as m
 
@@ -57,8 +57,8 @@ def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
     return [workload, *pods]
 
 
-def test_every_kind_has_a_cost_and_a_risk():
-    assert set(COSTS) - {"device-drop"} == set(EFFECTS)
+def test_every_fix_kind_has_a_cost_and_a_risk():
+    assert set(COSTS) - {"device-drop"} == set(RISK_BY_KIND)
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_every_kind_has_a_cost_and_a_risk():
         "dedicated=db",
     ],
 )
-def test_disruptive_fixes_need_suggest_and_come_last(fixes, taint):
+def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
     cluster = [
         node("n1", cpu="4"),
         node("n2", taints=[f"{taint}:NoSchedule"]),
@@ -113,7 +113,7 @@ def test_disruptive_fixes_need_suggest_and_come_last(fixes, taint):
         ([node("a", memory="7291996Ki")], pod("p", memory="7Gi"), "Lower the memory request to 6408Mi"),
     ],
 )
-def test_fix_addresses_the_cause(fixes, cluster, candidate, expected):
+def test_default_fix_addresses_the_cause_of_unschedulability(fixes, cluster, candidate, expected):
     assert texts(fixes("explain", cluster, candidate)) == [expected]
 
 
@@ -129,8 +129,8 @@ def test_fix_addresses_the_cause(fixes, cluster, candidate, expected):
         ("eu-west-1a", "eu-west-1b"),
     ],
 )
-def test_different_name_is_not_a_typo(name, other):
-    assert intended(name, [other]) is None
+def test_similar_but_distinct_label_value_is_not_treated_as_a_typo(name, other):
+    assert closest_name(name, [other]) is None
 
 
 @pytest.mark.parametrize(
@@ -143,7 +143,7 @@ def test_different_name_is_not_a_typo(name, other):
         m.ZONE,
     ],
 )
-def test_managed_label_is_never_edited(fixes, key):
+def test_provider_managed_node_label_is_never_edited(fixes, key):
     assert texts(fixes("explain --suggest", [m.node("a")], pod("p", nodeSelector={key: "x"}))) == [
         f"Remove nodeSelector {key}=x"
     ]
@@ -151,7 +151,7 @@ def test_managed_label_is_never_edited(fixes, key):
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
-def test_node_count_covers_all_replicas(fixes, command, build):
+def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
     (fix,) = fixes(command, [m.node("a"), *deployed("busy", 4000, "a")], build("web", 9, m.pod_spec(2000)))
     assert (fix["text"], fix["remaining"]) == ("Add 5 nodes to pool general", 0)
 
@@ -175,7 +175,7 @@ def test_request_that_fits_only_one_replica_is_not_suggested(fixes):
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])
-def test_stuck_rollout_gets_a_strategy(fixes, command):
+def test_stuck_rollout_suggests_zero_max_surge_or_a_new_node(fixes, command):
     cluster = [m.node("a"), *deployed("web", 2000, "a", "a")]
     release = m.deployment("web", 2, m.pod_spec(2000, image="app:2"))
     assert texts(fixes(command, cluster, release)) == [
@@ -228,7 +228,7 @@ def test_no_fix_violates_a_pdb(fixes, minimum, offered):
         ),
     ],
 )
-def test_fix_names_the_owner(fixes, metadata, place, commands):
+def test_fix_names_the_helm_release_argo_app_or_operator_to_change(fixes, metadata, place, commands):
     (fix,) = fixes(
         "explain pod/db-0 -n shop", [m.node("a"), *deployed("db", 4200, "", kind="StatefulSet", **metadata)]
     )
@@ -244,7 +244,7 @@ def test_fix_names_the_owner(fixes, metadata, place, commands):
         ("ab", {"minAvailable": 1, "selector": {"matchLabels": {"role": "primary"}}}, []),
     ],
 )
-def test_drain_blocked_by_a_pdb(fixes, nodes, rule, expected):
+def test_pdb_blocked_drain_suggests_scaling_up_or_relaxing_the_pdb(fixes, nodes, rule, expected):
     web = deployed("web", 500, *nodes)
     web[1]["metadata"]["labels"]["role"] = "primary"
     assert texts(fixes("drain a", [m.node("a"), m.node("b"), *web, m.pdb("web", **rule)])) == expected
@@ -272,12 +272,12 @@ def test_piped_manifest_gets_an_edit_instead_of_a_command(tmp_path):
     assert fix.changes[0].edits[0].words == ['spec.containers[0].resources.requests.cpu: "3600m"']
 
 
-def test_names_are_quoted():
+def test_object_names_are_shell_quoted_in_kubectl_commands():
     name = "a b'; $(c)"
     assert shlex.split(kubectl.patch(Reference("Pod", name, name), []))[3:6] == [name, "-n", name]
 
 
-def test_misspelled_priority_class(tmp_path):
+def test_misspelled_priority_class_suggests_the_correct_name(tmp_path):
     (tmp_path / "c.json").write_text(json.dumps(m.as_list([m.node("a"), m.priority_class("urgent", 9)])))
     stdin = io.BytesIO(json.dumps(pod("p", priorityClassName="urgnt")).encode())
     (fix,) = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
@@ -328,17 +328,17 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
         ([node("a", taints=["karpenter.sh/disrupted:NoSchedule"])], m.pod_spec(100), "out of service"),
     ],
 )
-def test_next_step_replaces_a_reckless_fix(shown, command, cluster, spec, step):
+def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster, spec, step):
     output = shown(command, cluster, m.pod("p", spec))
     assert "verified" not in output
     assert step in output.partition("Next step:")[2]
 
 
-def test_every_cause_has_a_next_step():
-    assert set(unverified._ADVICE_BY_CAUSE) == set(CauseCode)
+def test_every_rejection_cause_has_next_step_advice():
+    assert set(general_advice._ADVICE_BY_CAUSE) == set(CauseCode)
 
 
-def test_gpu_node_is_not_the_first_choice(shown):
+def test_freeing_a_gpu_is_suggested_before_adding_a_gpu_node(shown):
     cluster = [with_gpu(m.node("a")), pod("busy", "a", more={GPU: "1"})]
     output = shown("explain", cluster, pod("p", more={GPU: "1"}))
     assert f"to free {GPU} If that is not an option, add 1 node to pool general (verified by" in output
@@ -373,17 +373,17 @@ def test_pdb_without_a_fix_has_a_next_step(shown, pdbs, step):
         ("simulate", [pod(name, cpu="4") for name in "xyz"]),
     ],
 )
-def test_fix_that_covers_one_pod_says_so(shown, command, manifests):
+def test_fix_verified_for_only_one_pod_says_so(shown, command, manifests):
     assert "verified for one pod only" in shown(command, [m.node("a"), pod("busy", "a", cpu="4")], *manifests)
 
 
-def test_free_range_covers_only_eligible_nodes(shown):
+def test_free_cpu_range_covers_only_eligible_nodes_unless_wide(shown):
     cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
     assert "requests 4, 1 free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
     assert "requests 4, 1 to 3 free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
 
 
-def test_drain_of_many_workloads_is_summed_up(shown):
+def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
     cluster = [m.node("a"), m.node("b", cpu=50)]
     for index in range(8):
         cluster += [*deployed(f"web{index}", 100 + index, "a", "a"), m.pdb(f"web{index}", minAvailable=1)]

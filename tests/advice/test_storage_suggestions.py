@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from advice_scratch import holds
+from advice_scratch import fix_works
 from builders import ZONE, made, node, pod, session
 
-from kschedctl.advice.commands import PodHome, commands_of
-from kschedctl.advice.limits import FULL
-from kschedctl.advice.measure import Reference
-from kschedctl.advice.search import suggestions
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.advice.fix_commands import PatchTarget, fix_commands
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.search import suggest_fixes
+from kschedctl.advice.search_limits import FULL_LIMITS
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _BOUND = {"pv.kubernetes.io/bind-completed": "yes"}
 
@@ -82,10 +82,10 @@ def _in_zone(*zones):
 
 def _suggested(objects, candidate):
     loaded = session(objects, every_failure=True)
-    with judging(loaded, made(candidate)) as decision:
-        found = suggestions(loaded, made(candidate), decision, limits=FULL)
-    assert all(holds(objects, candidate, one, loaded) for one in found)
-    return found
+    with evaluate_pod(loaded, made(candidate)) as decision:
+        result = suggest_fixes(loaded, made(candidate), decision, limits=FULL_LIMITS)
+    assert all(fix_works(objects, candidate, fix, loaded) for fix in result)
+    return result
 
 
 @pytest.mark.parametrize(
@@ -173,11 +173,11 @@ def _suggested(objects, candidate):
         ),
     ],
 )
-def test_claims(objects, candidate, expected):
-    assert expected in [one.text for one in _suggested([node("n1", "here"), *objects], candidate)]
+def test_each_pvc_problem_gets_the_matching_fix(objects, candidate, expected):
+    assert expected in [fix.text for fix in _suggested([node("n1", "here"), *objects], candidate)]
 
 
-def test_every_claim_that_stops_the_pod_is_mended():
+def test_one_fix_covers_every_pvc_that_blocks_the_pod():
     objects = [node("n1"), _class(), _claim("lost", volume="gone", status={"phase": "Lost"})]
     (first, *_) = _suggested(objects, _mounting("lost", "missing", volumes=[_ephemeral()]))
     assert {change.text for change in first.changes} == {
@@ -187,7 +187,7 @@ def test_every_claim_that_stops_the_pod_is_mended():
     }
 
 
-def test_two_claims_whose_volumes_are_elsewhere():
+def test_suggests_replacing_both_pvcs_bound_in_other_zones():
     objects = [node("n1", "here"), _class()]
     for name in ("a", "b"):
         objects += [
@@ -201,24 +201,24 @@ def test_two_claims_whose_volumes_are_elsewhere():
     )
 
 
-def test_a_limit_is_as_high_as_the_pod_needs_it():
+def test_attach_limit_is_raised_only_as_far_as_the_pod_needs():
     csi = {"csi": {"driver": "ebs", "volumeHandle": "h"}}
     objects = [node("n1"), _class(provisioner="ebs"), _csi_node("n1", ebs=1)]
     for name in ("a", "b", "c"):
         own = {"csi": csi["csi"] | {"volumeHandle": name}}
         objects += [_claim(name, volume=f"pv-{name}"), _volume(f"pv-{name}", phase="Bound", **own)]
-    texts = [one.text for one in _suggested(objects, _mounting("a", "b", "c"))]
+    texts = [fix.text for fix in _suggested(objects, _mounting("a", "b", "c"))]
     assert "Raise the ebs attach limit on n1 from 1 to 3" in texts
     assert not any("to 4" in text for text in texts)
 
 
-def test_what_holds_the_attachment_moves():
+def test_suggests_evicting_the_pod_that_uses_up_the_attach_limit():
     objects = [node("n1"), _class(provisioner="ebs"), _csi_node("n1", ebs=1)]
     for name in ("a", "b"):
         own = {"csi": {"driver": "ebs", "volumeHandle": name}}
         objects += [_claim(name, volume=f"pv-{name}"), _volume(f"pv-{name}", phase="Bound", **own)]
     holder = pod("holder", "n1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "a"}}])
-    texts = [one.text for one in _suggested([*objects, holder], _mounting("b"))]
+    texts = [fix.text for fix in _suggested([*objects, holder], _mounting("b"))]
     assert "Evict default/holder from n1" in texts
 
 
@@ -238,13 +238,13 @@ def test_what_holds_the_attachment_moves():
         ),
     ],
 )
-def test_commands(objects, expected):
+def test_pvc_fixes_print_create_delete_or_patch_commands(objects, expected):
     (first, *_) = _suggested([node("n1"), *objects], _mounting("data"))
-    (command,) = commands_of(first, PodHome(Reference("Pod", "default", "new")))
+    (command,) = fix_commands(first, PatchTarget(Reference("Pod", "default", "new")))
     assert expected in command
 
 
-def _member(*volumes_in: str, **more):
+def _replica(*volumes_in: str, **more):
     """Build StatefulSet replica 1 with a bound PVC in each zone."""
     names = [f"data{i}-db-1" for i in range(len(volumes_in))]
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"}
@@ -256,7 +256,7 @@ def _member(*volumes_in: str, **more):
     return pod("db-1", volumes=mounted, owner=owner, **more), objects
 
 
-def _set(template):
+def _stateful_set(template):
     return {
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
@@ -273,8 +273,8 @@ def _set(template):
     }
 
 
-def test_a_member_whose_volume_is_elsewhere_gets_a_node_there_or_gives_up_its_data():
-    member, objects = _member("far")
+def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
+    member, objects = _replica("far")
     first, last = _suggested([node("n1", "here"), *objects], member)
 
     assert first.text == "Add 1 node like n1 in far"
@@ -288,26 +288,26 @@ def test_a_member_whose_volume_is_elsewhere_gets_a_node_there_or_gives_up_its_da
     assert loss.command.count('> "$saved" && kubectl delete') == 2
 
 
-def test_of_equal_nodes_that_one_is_wanted_more_that_the_volume_reaches():
-    member, objects = _member("far", cpu="3")
+def test_new_node_copies_a_node_in_the_zone_of_the_volume():
+    member, objects = _replica("far", cpu="3")
     full = [node("n1", "here"), node("n2", "far"), pod("hog", "n2", cpu="2", priority=2000001000)]
-    texts = [one.text for one in _suggested([*full, *objects], member)]
+    texts = [fix.text for fix in _suggested([*full, *objects], member)]
 
     assert "Add 1 node like n2 in far" in texts
     assert not any("like n1" in text for text in texts)
 
 
-def test_no_node_is_where_two_volumes_are():
-    member, objects = _member("far", "farther")
-    texts = [one.text for one in _suggested([node("n1", "here"), *objects], member)]
+def test_volumes_in_different_zones_suggest_only_deleting_the_pvcs():
+    member, objects = _replica("far", "farther")
+    texts = [fix.text for fix in _suggested([node("n1", "here"), *objects], member)]
 
     assert texts == ["Delete PVC data0-db-1 and its data and delete PVC data1-db-1 and its data"]
 
 
-def test_a_claim_that_another_pod_uses_stays():
-    member, objects = _member("far")
+def test_never_suggests_deleting_a_pvc_that_another_pod_uses():
+    member, objects = _replica("far")
     user = pod("backup", "n1", volumes=member["spec"]["volumes"])
-    texts = [one.text for one in _suggested([node("n1", "here"), user, *objects], member)]
+    texts = [fix.text for fix in _suggested([node("n1", "here"), user, *objects], member)]
 
     assert not any("Delete" in text for text in texts)
 
@@ -319,13 +319,13 @@ def test_a_claim_that_another_pod_uses_stays():
         pytest.param("local", False, id="a class without provisioner"),
     ],
 )
-def test_the_claim_is_made_by_the_template_of_the_set(storage_class, helps):
-    member, objects = _member("far")
+def test_pvc_deletion_is_suggested_only_if_the_template_can_provision(storage_class, helps):
+    member, objects = _replica("far")
     template = _claim("data0", storage_class)
     local = _class("local", "kubernetes.io/no-provisioner")
-    found = _suggested([node("n1", "here"), local, _set(template), *objects], member)
+    result = _suggested([node("n1", "here"), local, _stateful_set(template), *objects], member)
 
-    assert any("and its data" in one.text for one in found) is helps
+    assert any("and its data" in fix.text for fix in result) is helps
 
 
 @pytest.mark.parametrize(
@@ -337,10 +337,10 @@ def test_the_claim_is_made_by_the_template_of_the_set(storage_class, helps):
         ),
     ],
 )
-def test_a_claim_of_a_member_that_is_missing_is_made(set_is_there, expected):
-    member, _ = _member("far")
-    there = [_set(_claim("data0"))] if set_is_there else []
-    found = _suggested([node("n1", "here"), _class(), _claim("free"), *there], member)
+def test_missing_replica_pvc_suggests_waiting_or_creating_it(set_is_there, expected):
+    member, _ = _replica("far")
+    there = [_stateful_set(_claim("data0"))] if set_is_there else []
+    result = _suggested([node("n1", "here"), _class(), _claim("free"), *there], member)
 
-    assert found[0].text == expected
-    assert not any("free" in one.text or "emptyDir" in one.text for one in found)
+    assert result[0].text == expected
+    assert not any("free" in fix.text or "emptyDir" in fix.text for fix in result)

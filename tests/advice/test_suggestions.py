@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import pytest
-from advice_scratch import holds
+from advice_scratch import fix_works
 from builders import ZONE, made, node, pod, session
 
-from kschedctl.advice.commands import PodHome, commands_of
-from kschedctl.advice.costs import costs_of
-from kschedctl.advice.limits import FULL
-from kschedctl.advice.measure import Reference
-from kschedctl.advice.search import suggestions
+from kschedctl.advice.costs import parse_costs
+from kschedctl.advice.fix_commands import PatchTarget, fix_commands
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.search import suggest_fixes
+from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import UnsupportedError, UsageError
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.options import TieBreak
-from kschedctl.whatif.evaluation.explain import judging
+from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _REPLICA_SET = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -28,14 +28,14 @@ _SPREAD = {
 
 def _suggested(objects, candidate, **more):
     loaded = session(objects, every_failure=True)
-    with judging(loaded, made(candidate)) as decision:
-        found = suggestions(loaded, made(candidate), decision, **{"limits": FULL} | more)
-    assert all(holds(objects, candidate, one, loaded) for one in found)
-    return found
+    with evaluate_pod(loaded, made(candidate)) as decision:
+        result = suggest_fixes(loaded, made(candidate), decision, **{"limits": FULL_LIMITS} | more)
+    assert all(fix_works(objects, candidate, fix, loaded) for fix in result)
+    return result
 
 
 def _texts(objects, candidate):
-    return [one.text for one in _suggested(objects, candidate, limits=FULL)]
+    return [fix.text for fix in _suggested(objects, candidate, limits=FULL_LIMITS)]
 
 
 @pytest.mark.parametrize(
@@ -117,16 +117,16 @@ def _texts(objects, candidate):
         ),
     ],
 )
-def test_single_changes(objects, candidate, expected):
+def test_each_single_scheduling_obstacle_gets_the_matching_fix(objects, candidate, expected):
     assert expected in _texts(objects, candidate)
 
 
-def test_a_pod_that_names_its_node_is_not_taken_to_another_one():
+def test_pod_with_node_name_suggests_uncordon_before_removing_node_name():
     objects = [node("n1", cordoned=True), node("n2")]
     assert _texts(objects, pod("new", "n1"))[:2] == ["Uncordon n1", "Remove nodeName: n1"]
 
 
-def test_of_equal_nodes_that_one_is_told_that_is_taken_when_it_is_asked_anew():
+def test_fix_reports_the_node_that_a_fresh_scheduling_run_would_pick():
     """The pod's own search evaluated one node, so the next search would start at the second node."""
     fields = [{"key": "metadata.name", "operator": "In", "values": ["n3"]}]
     terms = [{"matchFields": fields, "matchExpressions": [{"key": "disk", "operator": "Exists"}]}]
@@ -135,23 +135,25 @@ def test_of_equal_nodes_that_one_is_told_that_is_taken_when_it_is_asked_anew():
     objects = [node("n1", labels=disk), node("n2", labels=disk), node("n3", labels=disk, cordoned=True)]
     candidate = made(pod("new", affinity=required))
     loaded = session(objects, every_failure=True, tie_break=TieBreak.UPSTREAM)
-    with judging(loaded, candidate) as decision:
-        found = suggestions(loaded, candidate, decision, limits=FULL)
-    assert {one.text: one.proof.node for one in found}["Remove node affinity metadata.name In [n3]"] == "n1"
+    with evaluate_pod(loaded, candidate) as decision:
+        result = suggest_fixes(loaded, candidate, decision, limits=FULL_LIMITS)
+    assert {fix.text: fix.verification.node for fix in result}[
+        "Remove node affinity metadata.name In [n3]"
+    ] == "n1"
 
 
-def test_a_change_of_which_the_outcome_is_not_evaluated_is_no_proof(monkeypatch):
+def test_fix_that_cannot_be_simulated_is_not_suggested(monkeypatch):
     def panics(*_, **__):
         raise UnsupportedError("kube-scheduler of this version ends in a panic here")
 
     loaded = session([node("n1", cordoned=True)], every_failure=True)
     candidate = made(pod("new"))
-    with judging(loaded, candidate) as decision:
+    with evaluate_pod(loaded, candidate) as decision:
         monkeypatch.setattr(Scheduler, "decide", panics)
-        assert suggestions(loaded, candidate, decision) == []
+        assert suggest_fixes(loaded, candidate, decision) == []
 
 
-def test_runtime_class_is_kept_and_host_network_is_removed_at_its_source():
+def test_fixes_keep_runtime_class_and_remove_conflicting_host_network():
     runtime = {
         "apiVersion": "node.k8s.io/v1",
         "kind": "RuntimeClass",
@@ -159,14 +161,14 @@ def test_runtime_class_is_kept_and_host_network_is_removed_at_its_source():
         "handler": "x",
         "scheduling": {"nodeSelector": {"box": "yes"}},
     }
-    found = _texts([node("n1"), runtime], pod("new", runtimeClassName="boxed", nodeSelector={"disk": "ssd"}))
-    assert found == ["Label n1 with disk=ssd and box=yes"]
+    result = _texts([node("n1"), runtime], pod("new", runtimeClassName="boxed", nodeSelector={"disk": "ssd"}))
+    assert result == ["Label n1 with disk=ssd and box=yes"]
 
     container = {"name": "main", "image": "x", "ports": [{"containerPort": 80}]}
     taken = {"name": "main", "image": "x", "ports": [{"containerPort": 80, "hostPort": 80}]}
     objects = [node("n1"), pod("p", "n1", containers=[taken])]
-    found = _texts(objects, pod("new", hostNetwork=True, containers=[container]))
-    assert "Remove hostNetwork (port 80/TCP)" in found
+    result = _texts(objects, pod("new", hostNetwork=True, containers=[container]))
+    assert "Remove hostNetwork (port 80/TCP)" in result
 
 
 def _term(key, operator, *values):
@@ -188,35 +190,35 @@ def _term(key, operator, *values):
         ),
     ],
 )
-def test_node_affinity(terms, expected):
+def test_unsatisfiable_node_affinity_is_relaxed_or_removed(terms, expected):
     required = {
         "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
     }
     assert expected in _texts([node("n1", labels={"gen": "3"})], pod("new", affinity=required))
 
 
-def test_terms_of_both_kinds_of_pod_affinity_go_together():
+def test_one_fix_covers_both_pod_affinity_and_anti_affinity():
     def term(app):
         selector = {"matchLabels": {"app": app}}
         return {_REQUIRED: [{"topologyKey": ZONE, "labelSelector": selector, "namespaces": ["other"]}]}
 
     objects = [node("n1", "a"), pod("p", "n1", labels={"app": "db"}, namespace="other")]
-    found = _texts(objects, pod("new", affinity={"podAffinity": term("web"), "podAntiAffinity": term("db")}))
-    assert any("affinity to app=web" in text and "anti-affinity to app=db" in text for text in found)
+    result = _texts(objects, pod("new", affinity={"podAffinity": term("web"), "podAntiAffinity": term("db")}))
+    assert any("affinity to app=web" in text and "anti-affinity to app=db" in text for text in result)
 
 
-def test_a_fault_is_not_to_be_tolerated():
-    found = _texts([node("n1", taints=["node.kubernetes.io/not-ready:NoSchedule"])], pod("new"))
-    assert found == ["Repair NotReady node n1", "Add 1 node like n1"]
+def test_not_ready_taint_suggests_repair_instead_of_a_toleration():
+    result = _texts([node("n1", taints=["node.kubernetes.io/not-ready:NoSchedule"])], pod("new"))
+    assert result == ["Repair NotReady node n1", "Add 1 node like n1"]
 
 
-def test_two_changes_where_one_is_not_enough():
-    found = _suggested([node("n1", cpu="2", cordoned=True)], pod("new", cpu="3"))
-    assert found[0].text == "Lower the cpu request to 1800m and uncordon n1"
-    assert found[0].proof.node == "n1"
+def test_two_changes_are_combined_if_one_is_not_enough():
+    result = _suggested([node("n1", cpu="2", cordoned=True)], pod("new", cpu="3"))
+    assert result[0].text == "Lower the cpu request to 1800m and uncordon n1"
+    assert result[0].verification.node == "n1"
 
 
-def test_no_change_that_is_not_needed():
+def test_fixes_contain_no_unnecessary_change():
     objects = [node("n1", cpu="2", cordoned=True), node("n2", cpu="1")]
     assert _texts(objects, pod("new", cpu="3")) == [
         "Lower the cpu request to 900m",
@@ -224,13 +226,15 @@ def test_no_change_that_is_not_needed():
     ]
 
 
-def test_a_pod_that_moves_is_told_with_its_place():
+def test_eviction_fix_reports_where_the_evicted_pod_moves():
     objects = [node("n1", cpu="2"), node("n2", cpu="1500m"), pod("p", "n1", cpu="1500m", owner=_REPLICA_SET)]
-    found = next(
-        one for one in _suggested(objects, pod("new", cpu="2"), limits=FULL) if one.text.endswith("from n1")
+    result = next(
+        fix
+        for fix in _suggested(objects, pod("new", cpu="2"), limits=FULL_LIMITS)
+        if fix.text.endswith("from n1")
     )
-    (move,) = found.proof.moves
-    assert (move.pod, move.source, move.target) == ("default/p", "n1", "n2")
+    (move,) = result.verification.evicted_pods
+    assert (move.pod, move.source, move.target_node) == ("default/p", "n1", "n2")
 
 
 @pytest.mark.parametrize(
@@ -263,10 +267,10 @@ def test_a_pod_that_moves_is_told_with_its_place():
         ),
     ],
 )
-def test_who_gives_up_the_request(spec, expected):
+def test_request_fix_accounts_for_init_containers_and_sidecars(spec, expected):
     objects = [node("n1", cpu="1"), pod("p", "n1", cpu="500m")]
-    found = _suggested(objects, pod("new", cpu="2", **spec))
-    request = next(fix.changes[0] for fix in found if fix.changes[0].kind == "request")
+    result = _suggested(objects, pod("new", cpu="2", **spec))
+    request = next(fix.changes[0] for fix in result if fix.changes[0].kind == "request")
     operations = {o["path"]: o["value"] for o in request.edits[0].operations}
     assert operations == {f"/spec/{where}/resources/requests/cpu": to for where, to in expected.items()}
 
@@ -275,48 +279,52 @@ def test_who_gives_up_the_request(spec, expected):
     ("home", "begin"),
     [
         pytest.param(
-            PodHome(Reference("Pod", "x", "p"), "pod.yaml"), "kubectl patch --local -f pod.yaml", id="file"
+            PatchTarget(Reference("Pod", "x", "p"), "pod.yaml"),
+            "kubectl patch --local -f pod.yaml",
+            id="file",
         ),
         pytest.param(
-            PodHome(Reference("Deployment", "x", "web")), "kubectl patch deployment web -n x", id="workload"
+            PatchTarget(Reference("Deployment", "x", "web")),
+            "kubectl patch deployment web -n x",
+            id="workload",
         ),
         pytest.param(
-            PodHome(Reference("Pod", "x", "p")), "kubectl patch pod p -n x", id="tolerations may be added"
+            PatchTarget(Reference("Pod", "x", "p")), "kubectl patch pod p -n x", id="tolerations may be added"
         ),
     ],
 )
-def test_commands(home, begin):
-    (found, *_) = _suggested([node("n1", taints=["a:NoSchedule"])], pod("new"))
-    (command,) = commands_of(found, home)
+def test_toleration_fix_patches_the_file_workload_or_live_pod(home, begin):
+    (result, *_) = _suggested([node("n1", taints=["a:NoSchedule"])], pod("new"))
+    (command,) = fix_commands(result, home)
     assert command.startswith(begin)
-    assert not home.needs_new_pod(found)
+    assert not home.needs_new_pod(result)
 
 
-def test_other_fields_of_a_pod_that_is_there_need_a_new_pod():
-    found = _suggested([node("n1", "a")], pod("new", nodeSelector={ZONE: "b"}))
-    home = PodHome(Reference("Pod", "default", "new"))
-    assert home.needs_new_pod(found[0])
-    assert "kubectl replace --force" in commands_of(found[0], home)[0]
+def test_node_selector_fix_for_an_existing_pod_uses_replace_force():
+    result = _suggested([node("n1", "a")], pod("new", nodeSelector={ZONE: "b"}))
+    home = PatchTarget(Reference("Pod", "default", "new"))
+    assert home.needs_new_pod(result[0])
+    assert "kubectl replace --force" in fix_commands(result[0], home)[0]
 
 
-def test_a_pod_that_fits_gets_none():
+def test_schedulable_pod_gets_no_suggestions():
     assert not _suggested([node("n1")], pod("new"))
 
 
 def test_costs_change_the_order_but_disruptive_fixes_stay_last():
     objects = [node("n1", cpu="2"), pod("p", "n1", cpu="200m")]
-    costs = costs_of({"request": 0.2, "evict": 0, "device-drop": 1}, "costs.yaml")
+    costs = parse_costs({"request": 0.2, "evict": 0, "device-drop": 1}, "costs.yaml")
     fixes = _suggested(objects, pod("new", cpu="2"), costs=costs)
     assert [fix.changes[0].kind for fix in fixes] == ["request", "new-node", "evict"]
 
 
 @pytest.mark.parametrize("data", [["taint"], {"tant": 1}, {"taint": "much"}, {"taint": -1}, {"taint": True}])
-def test_costs_that_are_none(data):
+def test_invalid_costs_file_is_a_usage_error(data):
     with pytest.raises(UsageError):
-        costs_of(data, "costs.yaml")
+        parse_costs(data, "costs.yaml")
 
 
-def test_device_request_is_never_dropped():
+def test_gpu_request_is_never_lowered_to_zero():
     gpu = "nvidia.com/gpu"
     objects = [
         node("gpu-1", taints=[f"{gpu}=true:NoSchedule"], more={gpu: "4"}),
@@ -329,7 +337,7 @@ def test_device_request_is_never_dropped():
     assert not any("to 0" in text for text in texts)
 
 
-def test_of_a_claim_for_more_devices_than_a_claim_gets_only_what_it_can_get_is_tried():
+def test_huge_device_count_is_lowered_to_the_available_devices():
     asked = {"name": "r", "exactly": {"deviceClassName": "any", "count": 2**31 - 1}}
     offered = {
         "driver": "d.example",

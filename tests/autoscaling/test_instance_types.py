@@ -7,9 +7,9 @@ import msgspec
 import pytest
 
 from kschedctl.autoscaling.instance_types.aws import AwsNodeClass
-from kschedctl.autoscaling.instance_types.aws_labels import PREFIX, of_name
-from kschedctl.autoscaling.instance_types.files import load_instance_types
-from kschedctl.autoscaling.instance_types.from_nodes import instance_types_of
+from kschedctl.autoscaling.instance_types.aws_labels import PREFIX, labels_from_name
+from kschedctl.autoscaling.instance_types.from_nodes import instance_types_from_nodes
+from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.instance_types.model import (
     ARCH,
@@ -22,7 +22,7 @@ from kschedctl.autoscaling.instance_types.model import (
 from kschedctl.autoscaling.instance_types.new_node import build_csi_node, build_node
 from kschedctl.errors import KschedError
 from kschedctl.objects.node import Node
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import REGION, ZONE
 
 EBS_ZONE, ZONE_ID = "topology.ebs.csi.aws.com/zone", "topology.k8s.aws/zone-id"
@@ -64,7 +64,7 @@ def load(tmp_path):
 
 def amounts(instance_type):
     allocatable = instance_type.allocatable()
-    return [parse(allocatable[name]) for name in ("cpu", "memory", "pods", "ephemeral-storage")]
+    return [parse_quantity(allocatable[name]) for name in ("cpu", "memory", "pods", "ephemeral-storage")]
 
 
 @pytest.mark.parametrize(
@@ -77,9 +77,9 @@ def amounts(instance_type):
         (ec2("p4d.24xlarge", 96, 1179648, 15, 50), "95690m 1082712Mi 737 17Gi"),
     ],
 )
-def test_allocatable_matches_the_providers_reference(load, entry, expected):
+def test_allocatable_matches_the_aws_provider_reference_values(load, entry, expected):
     (instance_type,) = load(InstanceTypes=[entry]).resolve([]).types
-    assert amounts(instance_type) == list(map(parse, expected.split()))
+    assert amounts(instance_type) == list(map(parse_quantity, expected.split()))
 
 
 @pytest.mark.parametrize(
@@ -93,28 +93,28 @@ def test_allocatable_matches_the_providers_reference(load, entry, expected):
         ({"eviction_hard": {"memory.available": "100%", "nodefs.available": "4Gi"}}, "1930m 7003Mi 29 15Gi"),
     ],
 )
-def test_node_class_overrides(load, settings, expected):
+def test_node_class_kubelet_settings_override_allocatable(load, settings, expected):
     (instance_type,) = load(InstanceTypes=[ec2()]).resolve([], (), AwsNodeClass(**settings)).types
-    assert amounts(instance_type) == list(map(parse, expected.split()))
+    assert amounts(instance_type) == list(map(parse_quantity, expected.split()))
 
 
-def test_ec2_labels_devices_and_offerings(load):
+def test_ec2_description_yields_labels_gpus_and_offerings(load):
     gpus = {"Gpus": [{"Name": "Radeon Pro V520", "Manufacturer": "AMD", "Count": 2}]}
     entries = [ec2(), ec2("g4ad.8xlarge", GpuInfo=gpus), ec2("mac1.metal", arch="x86_64_mac")]
     types = load(InstanceTypes=entries, NextToken="more").resolve([node("n1", "a")])
 
     gpu, plain = types.types
-    assert (types.partial, types.priced) == (True, False)
+    assert (types.partial, types.has_prices) == (True, False)
     assert (gpu.labels[f"{PREFIX}gpu-name"], gpu.capacity["amd.com/gpu"]) == ("radeon-pro-v520", "2")
     assert (f"{PREFIX}gpu-name", "DoesNotExist") in [(r.key, r.operator) for r in plain.requirements]
     assert plain.offerings == (Offering("a"), Offering("a", "spot"))
     assert plain.capacity["memory"] == STATUS["capacity"]["memory"]
 
 
-def test_labels_from_the_name():
-    assert list(of_name("m7i-flex.large").values()) == ["m7i-flex", "m", "7", "large"]
-    assert list(of_name("u-6tb1.metal").values()) == ["u-6tb1", "u", "1", "metal"]
-    assert of_name("n2-standard-4") == {}
+def test_family_generation_and_size_labels_are_parsed_from_the_name():
+    assert list(labels_from_name("m7i-flex.large").values()) == ["m7i-flex", "m", "7", "large"]
+    assert list(labels_from_name("u-6tb1.metal").values()) == ["u-6tb1", "u", "1", "metal"]
+    assert labels_from_name("n2-standard-4") == {}
 
 
 @pytest.mark.parametrize(
@@ -131,10 +131,10 @@ def test_ec2_errors_name_line_and_field(load, entries, message):
         load(InstanceTypes=entries)
 
 
-def test_nodes_reveal_their_type_without_their_pool():
+def test_instance_type_is_inferred_from_nodes_without_pool_labels():
     nodes = [node("n1", "a", {"pool": "db"}), node("n2", "b", {CAPACITY_TYPE: "spot"})]
     csi_node = build_csi_node(InstanceType("any", volume_limits={"ebs": 25}), "n1")
-    types = instance_types_of(nodes, [csi_node])
+    types = instance_types_from_nodes(nodes, [csi_node])
 
     (instance_type,) = types.types
     assert types.partial
@@ -146,7 +146,7 @@ def test_nodes_reveal_their_type_without_their_pool():
     assert new.metadata.labels.items() >= {OS: "linux", ARCH: "amd64", ZONE_ID: "id-b"}.items()
 
 
-def test_a_pool_replaces_the_labels_of_a_catalogue_template(load):
+def test_node_pool_labels_replace_those_of_the_catalogue_template(load):
     shapes = [{"name": "db", "like": "pool=db", "pricePerHour": 2, "zones": ["b"]}]
     file = load(apiVersion="kschedctl.dev/v1alpha1", kind="Catalogue", shapes=shapes)
     nodes = [node("n1", "a", {"pool": "db"})]
@@ -163,10 +163,10 @@ def test_a_pool_replaces_the_labels_of_a_catalogue_template(load):
 @pytest.mark.parametrize(
     ("zone", "zone_id"), [("a", {ZONE_ID: "id-a"}), ("b", {ZONE_ID: "id-b"}), ("new", {})]
 )
-def test_all_zone_labels_follow_the_zone(zone, zone_id):
+def test_moving_a_node_to_a_zone_updates_all_its_zone_labels(zone, zone_id):
     pool = {"pool": "a", "security-zone": "dmz", INSTANCE_TYPE: "m5.large"}
     nodes = [node("a1", "a", pool), node("a2", "a"), node("b1", "b")]
     expected = {ZONE: zone, EBS_ZONE: zone, REGION: "eu"} | zone_id
 
-    assert ClusterLabels(nodes).in_zone(nodes[0].metadata.labels, zone) == expected | pool
-    assert ClusterLabels(nodes).in_zone({}, zone) == expected
+    assert ClusterLabels(nodes).labels_in_zone(nodes[0].metadata.labels, zone) == expected | pool
+    assert ClusterLabels(nodes).labels_in_zone({}, zone) == expected

@@ -16,15 +16,15 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import DEFAULT, feature_gates
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import place
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.sources.snapshot import Header, Snapshot
@@ -40,7 +40,7 @@ Measured = dict[str, Any]
 def typed(items: Iterable[Data]) -> Iterator[TopLevel]:
     """Convert manifests to typed objects."""
     for item in items:
-        yield msgspec.convert(item, BY_GVK[item["apiVersion"], item["kind"]].type)
+        yield msgspec.convert(item, KIND_BY_GVK[item["apiVersion"], item["kind"]].type)
 
 
 def session(objects: Iterable[Data], **options: Any) -> Session:
@@ -54,7 +54,7 @@ def enter(loaded: Session, data: Data) -> PodRecord:
     """Add a pending pod to the cluster."""
     (pod,) = typed([data])
     assert isinstance(pod, Pod)
-    record = loaded.enter(pod)
+    record = loaded.add_candidate(pod)
     assert isinstance(record, PodRecord), record
     return record
 
@@ -67,7 +67,7 @@ def simulate(nodes: int, pods: int, shape: str) -> Measured:
     placed = 0
     for record in records:
         decision = loaded.scheduler.decide(record, loaded.cluster)
-        if decision.outcome is Outcome.SCHEDULED and place(decision) is None:
+        if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
             placed += 1
     seconds = perf_counter() - start
     return {"seconds": seconds, "placed": placed, "rate": len(records) / seconds}
@@ -82,7 +82,7 @@ def schedule(cluster: str, pods: str) -> Measured:
     placed = 0
     for record in records:
         decision = loaded.scheduler.decide(record, loaded.cluster)
-        if decision.outcome is Outcome.SCHEDULED and place(decision) is None:
+        if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
             placed += 1
     return {"seconds": process_time() - start, "placed": placed}
 
@@ -152,7 +152,7 @@ def _drain(loaded: Session, row: int) -> int:
     for record in records:
         homeless = PodRecord(record.id, replace(record.pod, node_name=""), record.pod_class)
         decision = loaded.scheduler.decide(homeless, cluster)
-        moved += decision.outcome is Outcome.SCHEDULED and place(decision) is None
+        moved += decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None
     cluster.undo_to(mark)
     cluster.next_start = start
     return moved

@@ -22,10 +22,10 @@ from kschedctl.plugins.registry import IN_TREE
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.sources.load import load
-from kschedctl.whatif.fleet.catalogue import Shape
-from kschedctl.whatif.fleet.mix import cheapest_fleet
-from kschedctl.whatif.fleet.wish import Fleet, Wish
-from kschedctl.whatif.simulate import Plan, simulate
+from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType
+from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
+from kschedctl.whatif.simulate import SimulationSpec, simulate
 
 _ZONE = "topology.kubernetes.io/zone"
 _HOST = "kubernetes.io/hostname"
@@ -47,7 +47,7 @@ class Problem(Struct, frozen=True):
 
     cluster: list[TopLevel]
     release: list[TopLevel]
-    shapes: list[Shape]
+    shapes: list[NodeType]
 
 
 class Solved(Struct, frozen=True):
@@ -92,7 +92,7 @@ def problem(seed: int, *, large_pods: bool = False) -> Problem:
         (template,) = _objects([_node("x", cores, memory)])
         price = round(cores * (0.03 + 0.005 * memory) * rng.uniform(0.8, 1.25), 4)
         sold = zones if shapes == [] else tuple(sorted(rng.sample(zones, rng.randint(1, len(zones)))))
-        shapes.append(Shape(f"s{cores}-{memory}", template=template, price=price, zones=sold))
+        shapes.append(NodeType(f"s{cores}-{memory}", template=template, price=price, zones=sold))
     return Problem(_objects(cluster), _objects(release), shapes)
 
 
@@ -102,27 +102,29 @@ def solved(seed: int, trials: int, *, large_pods: bool) -> Solved:
     configuration = load_configuration(None, DEFAULT, feature_gates(DEFAULT), IN_TREE)
     began = time.process_time()
     session = Session(asked.cluster, configuration)
-    fleet = cheapest_fleet(session, _OPTIONS, Wish(Plan(asked.release), asked.shapes, most_trials=trials))
+    fleet = find_cheapest_mix(
+        session, _OPTIONS, PlanRequirements(SimulationSpec(asked.release), asked.shapes, max_trials=trials)
+    )
     took = time.process_time() - began
     return Solved(
         seed=seed,
         shapes=len(asked.shapes),
-        pods=len(fleet.found.tasks),
+        pods=len(fleet.simulation.tasks),
         cost=fleet.cost,
-        bound=fleet.bound or float("nan"),
+        bound=fleet.lower_bound or float("nan"),
         trials=fleet.trials,
         seconds=took,
-        proved=fleet.possible and _is_proved(asked, fleet, Session(asked.cluster, configuration)),
+        proved=fleet.meets_requirements and _is_proved(asked, fleet, Session(asked.cluster, configuration)),
     )
 
 
-def _is_proved(asked: Problem, fleet: Fleet, session: Session) -> bool:
+def _is_proved(asked: Problem, fleet: NodePlanResult, session: Session) -> bool:
     added = [
-        asked.shapes[column.shape].bought(column.zone, count)
+        asked.shapes[column.node_type_index].add_nodes_change(column.zone, count)
         for column, count in zip(fleet.columns, fleet.mix, strict=True)
         if count
     ]
-    found = simulate(session, SchedulingOptions(), Plan(asked.release, changes=added))
+    found = simulate(session, SchedulingOptions(), SimulationSpec(asked.release, changes=added))
     return all(task.placed for task in found.tasks)
 
 

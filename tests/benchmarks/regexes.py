@@ -28,7 +28,9 @@ def patterns() -> Iterator[tuple[str, re.Pattern, bool]]:
         for part in pkgutil.walk_packages(root.__path__, f"{root.__name__}."):
             if part.name.endswith("__main__") or part.name.startswith("kschedctl.commands"):
                 continue
-            if part.name.endswith(".on_ray") and not importlib.util.find_spec("ray"):  # an optional extra
+            if part.name.endswith(".ray_backend") and not importlib.util.find_spec(
+                "ray"
+            ):  # an optional extra
                 continue
             module = importlib.import_module(part.name)
             for name, value in vars(module).items():

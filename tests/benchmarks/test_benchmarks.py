@@ -15,22 +15,22 @@ from .table import comparison_table, figure_table
 
 
 @pytest.mark.parametrize("shape", clusters.SHAPES)
-def test_every_shape_is_simulated(shape: str) -> None:
+def test_simulate_benchmark_schedules_every_pod_type(shape: str) -> None:
     assert engine.simulate(nodes=60, pods=20, shape=shape)["placed"] == 20
 
 
-def test_every_shape_is_decided() -> None:
+def test_decision_benchmark_times_every_pod_type() -> None:
     measured = engine.decide(nodes=9, per_node=2)
 
     assert list(measured) == list(clusters.SHAPES)
     assert all(times["warm"] > 0 for times in measured.values())
 
 
-def test_a_preemptor_finds_victims_on_every_node() -> None:
+def test_preempt_benchmark_finds_victims_on_every_node() -> None:
     assert engine.preempt(nodes=6, per_node=20)["candidates"] == 6
 
 
-def test_drains_move_every_pod_and_leave_nothing_behind() -> None:
+def test_drain_benchmark_moves_every_pod_and_restores_state() -> None:
     assert engine.drains(nodes=6, per_node=3, count=7) | {"milliseconds": 0, "total": 0} == {
         "milliseconds": 0,
         "total": 0,
@@ -39,12 +39,12 @@ def test_drains_move_every_pod_and_leave_nothing_behind() -> None:
     }
 
 
-def test_trials_place_every_pod_and_leave_nothing_behind() -> None:
+def test_trial_benchmark_schedules_every_pod_and_restores_state() -> None:
     measured = engine.trials(nodes=6, per_node=3, count=4)
     assert (measured["placed"], measured["clean"]) == (4 + 4 + 4 + 4 * 3, True)
 
 
-def test_a_run_is_measured_kept_and_compared(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_benchmark_run_can_be_saved_and_compared(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     now = tmp_path / "now.json"
     tiny = ["--nodes", "4", "--pods-per-node", "2", "--share", "0.001", "--repeat", "1"]
 
@@ -54,9 +54,9 @@ def test_a_run_is_measured_kept_and_compared(tmp_path: Path, capsys: pytest.Capt
     names = [figure.benchmark for figure in load(now)]
     assert "explain from snapshot, process" in names
     assert names[-1] == "drain and undo"
-    told = capsys.readouterr().out
-    assert "| explain from list, memory" in told
-    assert "1.00x" in told
+    output = capsys.readouterr().out
+    assert "| explain from list, memory" in output
+    assert "1.00x" in output
 
 
 FIGURES = [
@@ -67,13 +67,13 @@ FIGURES = [
 ]
 
 
-def test_figures_are_kept(tmp_path: Path) -> None:
+def test_results_round_trip_through_json(tmp_path: Path) -> None:
     save(tmp_path / "run.json", FIGURES)
 
     assert load(tmp_path / "run.json") == FIGURES
 
 
-def test_better_means_less_time_and_more_pods() -> None:
+def test_speedup_is_lower_time_or_higher_throughput() -> None:
     earlier = [
         Figure("load", 100, 1.0, "s"),
         Figure("simulate", 100, 4000.0, "pods/s"),
@@ -87,7 +87,7 @@ def test_better_means_less_time_and_more_pods() -> None:
     assert "2.00x" in comparison_table(FIGURES, earlier)
 
 
-def test_sizes_stand_side_by_side() -> None:
+def test_result_table_has_one_column_per_cluster_size() -> None:
     lines = figure_table(FIGURES).splitlines()
 
     assert [cell.strip() for cell in lines[0].split("|")[1:-1]] == [
@@ -100,22 +100,22 @@ def test_sizes_stand_side_by_side() -> None:
     assert [cell.strip() for cell in lines[3].split("|")[1:-1]] == ["load", "s", "", "0.50", "9.00"]
 
 
-def test_the_plot_has_a_line_for_what_was_measured_twice() -> None:
+def test_plot_draws_lines_only_for_benchmarks_with_several_sizes() -> None:
     root = ElementTree.fromstring(growth_plot(FIGURES, "s", "Seconds"))
 
     lines = root.findall(".//{http://www.w3.org/2000/svg}polyline")
     assert [len(line.attrib["points"].split()) for line in lines] == [2]
 
 
-def test_the_curve_of_a_trace() -> None:
+def test_gpu_allocation_curve_is_computed_from_trace() -> None:
     """The cluster has four GPUs. Four pods request one each, and the second is unschedulable."""
     pods = [{"name": name, "num_gpu": "1", "gpu_milli": "1000"} for name in "abcd"]
     report = {"pods": [{"name": name, "node": None if name == "b" else "n"} for name in "abcd"]}
     nodes = [{"gpu": "4"}, {"gpu": ""}]
 
-    found = dict(zip((*openb.POINTS, "end"), openb.curve(report, pods, nodes, "whole"), strict=True))
+    result = dict(zip((*openb.POINTS, "end"), openb.curve(report, pods, nodes, "whole"), strict=True))
 
-    assert [found[point] for point in (20, 30, 50, 80, 100, "end")] == [
+    assert [result[point] for point in (20, 30, 50, 80, 100, "end")] == [
         "0.0",
         "25.0",
         "25.0",
@@ -125,7 +125,7 @@ def test_the_curve_of_a_trace() -> None:
     ]
 
 
-def test_a_big_cluster_is_what_was_asked_for() -> None:
+def test_generated_cluster_has_requested_object_counts() -> None:
     cluster = BigCluster(30, 400, 20, 12)
     objects = list(cluster.objects())
     kinds = [item["kind"] for item in objects]
@@ -144,18 +144,18 @@ def test_a_big_cluster_is_what_was_asked_for() -> None:
     assert (session.cluster.usage.requested[:, 0] <= session.cluster.nodes.allocatable[:, 0]).all()
 
 
-def test_every_question_about_a_large_cluster_is_asked(capsys: pytest.CaptureFixture[str]) -> None:
+def test_scale_benchmark_runs_the_selected_cases(capsys: pytest.CaptureFixture[str]) -> None:
     scale.main(["--share", "0.004", "--only", "drain of a node", "gate", "300,000 pods: preempt"])
 
-    told = capsys.readouterr().out
-    assert [line.split("|")[1].strip() for line in told.splitlines()[2:]] == [
+    output = capsys.readouterr().out
+    assert [line.split("|")[1].strip() for line in output.splitlines()[2:]] == [
         "drain of a node",
         "gate, survives any node",
         "300,000 pods: preempt",
     ]
 
 
-def test_loops_beside_another_program(
+def test_throughput_benchmark_subtracts_upstream_startup_time(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The other program takes half a second more for all pods than for one."""
@@ -183,17 +183,17 @@ def test_loops_beside_another_program(
         pytest.param([(2, 4), (4, 16), (8, 64)], 2, id="by the square"),
     ],
 )
-def test_the_exponent_of_growth(points: list[tuple[float, float]], slope: float) -> None:
+def test_growth_exponent_is_fitted_from_measurements(points: list[tuple[float, float]], slope: float) -> None:
     assert growth.exponent(points) == pytest.approx(slope)
 
 
-def test_growth_is_a_table_and_a_picture(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_growth_benchmark_writes_table_and_svg(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     now = tmp_path / "growth.json"
     save(now, [Figure("drain, pods", 10, 1, "s"), Figure("drain, pods", 100, 10, "s")])
 
     growth.main(["--show", str(now), "--plots", str(tmp_path)])
 
-    told = capsys.readouterr().out
-    assert "| drain   | pods      | s    | 10: 1.00 | 100: 10.0 | 1.00     |" in told
+    output = capsys.readouterr().out
+    assert "| drain   | pods      | s    | 10: 1.00 | 100: 10.0 | 1.00     |" in output
     root = ElementTree.parse(tmp_path / "scale-s.svg").getroot()
     assert len(root.findall(".//{http://www.w3.org/2000/svg}polyline")) == 1

@@ -28,14 +28,14 @@ def test_generated_manifests_and_scenarios_are_accepted(row, tmp_path):
     assert ended.value.code in (0, 1)
 
 
-def test_failed_side_gets_no_ratio(capsys):
+def test_failed_baseline_run_gets_no_speedup_ratio(capsys):
     assert main(["--rows", "displaced", "--nodes", "6", "--baseline", "false"]) == 1
     log, table = capsys.readouterr().out.rsplit("\n\n", 1)
     assert "pods scheduled" in log
     assert cells(table)[1][5:] == ["1", "", ""]
 
 
-def test_ratio_and_exponent():
+def test_summary_shows_speedup_ratio_and_growth_exponent():
     sides = [(60, "current", 2), (60, "baseline", 9), (600, "current", 200)]
     table = summary([Measurement("drain", nodes, side, Run(0, cpu, 50, "ok")) for nodes, side, cpu in sides])
     assert [line[-2:] for line in cells(table)] == [["", ""], ["4.5x", ""], ["", "2.00"]]

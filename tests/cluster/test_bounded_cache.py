@@ -17,7 +17,7 @@ def kept(cache: BoundedCache[str, int | None]) -> str:
     return "".join(key for key in "abcd" if key in cache)
 
 
-def test_the_least_recently_used_goes_first():
+def test_least_recently_used_entry_is_evicted_first():
     cache = BoundedCache[str, int | None](40 * KB)
     for key in "abc":
         cache.put(key, 1, 10 * KB)
@@ -29,14 +29,14 @@ def test_the_least_recently_used_goes_first():
     assert cache.nbytes <= 40 * KB
 
 
-def test_the_last_one_stays_however_large():
+def test_newest_entry_is_kept_even_if_it_exceeds_the_limit():
     cache = BoundedCache[str, int | None](40 * KB)
     cache.put("a", 1, KB)
     cache.put("b", 2, 100 * KB)
     assert (kept(cache), cache.get("b"), cache.get("a")) == ("b", 2, None)
 
 
-def test_another_value_takes_the_place_of_the_first():
+def test_put_replaces_the_value_of_an_existing_key():
     cache = BoundedCache[str, int | None](40 * KB)
     cache.put("a", 1, 30 * KB)
     cache.put("b", 1, 0)
@@ -44,7 +44,7 @@ def test_another_value_takes_the_place_of_the_first():
     assert (kept(cache), cache.get("a")) == ("ab", 2)
 
 
-def test_nothing_can_be_kept_too():
+def test_none_can_be_cached_and_clear_empties_the_cache():
     cache = BoundedCache[str, int | None](40 * KB)
     cache.put("a", None, 0)
     assert "a" in cache
@@ -76,11 +76,11 @@ ARRAY = np.zeros(8, np.int64)
         pytest.param(None, 0, id="none"),
     ],
 )
-def test_bytes_of_arrays(value: Any, expected: int):
+def test_array_bytes_counts_each_nested_array_once(value: Any, expected: int):
     assert array_bytes(value) == expected
 
 
-def test_bytes_of_values_that_hold_themselves():
+def test_array_bytes_handles_reference_cycles():
     state = State([ARRAY])
     state.columns.append(state)
     assert array_bytes(state) == 64

@@ -2,51 +2,51 @@
 
 from builders import admission_context
 
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.cluster.build import build_cluster
-from kschedctl.cluster.change_log import Follower, PodMove, pod_moves
+from kschedctl.cluster.change_log import LogCursor, PodMove, new_pod_move_log
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 
 NODES = 20
 BOUND = 2 * 4 * NODES
-(POD,) = build_cluster([Pod(metadata=ObjectMeta(name="p"))], Admission(admission_context())).pods.records
+(POD,) = build_cluster([Pod(metadata=ObjectMeta(name="p"))], AdmissionChain(admission_context())).pods.records
 
 
 def change(number: int) -> PodMove:
     return PodMove(row=number % NODES, pod=POD, sign=1)
 
 
-def test_followers_read_on_from_where_they_stopped():
-    log = pod_moves(NODES)
+def test_reader_resumes_where_it_stopped():
+    log = new_pod_move_log(NODES)
     log.append(change(0))
-    follower = log.follow()
+    follower = log.cursor()
     log.append(change(1))
     log.append(change(2))
 
-    assert follower.news() == [change(1), change(2)]
-    assert follower.news() == []
+    assert follower.read_new() == [change(1), change(2)]
+    assert follower.read_new() == []
     log.append(change(3))
-    assert follower.news() == [change(3)]
+    assert follower.read_new() == [change(3)]
 
 
-def test_who_is_too_far_behind_starts_anew():
-    log = pod_moves(NODES)
-    follower = log.follow()
+def test_reader_too_far_behind_restarts_at_the_end_of_the_log():
+    log = new_pod_move_log(NODES)
+    follower = log.cursor()
     for number in range(1000):
         log.append(change(number))
 
-    assert follower.news() is None
+    assert follower.read_new() is None
     log.append(change(1000))
-    assert follower.news() == [change(1000)]
-    followed = [seen for seen in range(log.end) if Follower(log, seen).news() is not None]
+    assert follower.read_new() == [change(1000)]
+    followed = [seen for seen in range(log.end) if LogCursor(log, seen).read_new() is not None]
     assert BOUND // 2 <= len(followed) <= BOUND
 
 
-def test_many_changes_at_once_count_like_one_by_one():
-    log = pod_moves(NODES)
+def test_extend_counts_each_change_and_drops_old_entries():
+    log = new_pod_move_log(NODES)
     log.extend(change(number) for number in range(1000))
 
     assert log.end == 1000
-    assert Follower(log, 998).news() == [change(998), change(999)]
-    assert Follower(log, 0).news() is None
+    assert LogCursor(log, 998).read_new() == [change(998), change(999)]
+    assert LogCursor(log, 0).read_new() is None

@@ -5,14 +5,14 @@ import numpy as np
 from builders import node, pod, session
 from hypothesis import given
 
-from kschedctl.cluster.rows import HypotheticalRows, Rows
+from kschedctl.cluster.node_rows import HypotheticalRows, Rows
 
 GPU = "example.com/gpu"
 HTTP, DNS = ("0.0.0.0", "TCP", 80), ("127.0.0.1", "UDP", 53)
 NODES, PODS = 3, 9
 
 
-def world():
+def sample_cluster():
     """Build three nodes with three pods each, with requests and host ports. One port is held twice on n1."""
     ports = {
         HTTP: {"containerPort": 80, "hostPort": 80},
@@ -44,9 +44,9 @@ STEPS = st.lists(st.tuples(st.integers(0, NODES - 1), st.integers(0, PODS - 1)),
 
 
 @given(STEPS)
-def test_a_world_is_the_cluster_after_the_same_changes(steps):
+def test_hypothetical_node_matches_real_cluster_after_same_changes(steps):
     """Each step removes the pod from the row if it is there, and adds it otherwise."""
-    cluster = world()
+    cluster = sample_cluster()
     rows = HypotheticalRows(cluster, np.arange(NODES))
     there = {row: {p for p in range(PODS) if cluster.pods.node[p] == row} for row in range(NODES)}
     mine = {row: [] for row in range(NODES)}
@@ -71,13 +71,13 @@ def after(cluster, row, changes):
             if cluster.pods.node[moved] >= 0:
                 cluster.remove(moved)
             cluster.assume(moved, row)
-    found = read(Rows(cluster), row)
+    result = read(Rows(cluster), row)
     cluster.undo_to(mark)
-    return found
+    return result
 
 
-def test_equal_pods_are_added_at_once():
-    cluster = world()
+def test_adding_copies_of_a_pod_at_once_equals_adding_one_by_one():
+    cluster = sample_cluster()
     at_once, one_by_one = (HypotheticalRows(cluster, np.arange(NODES)) for _ in range(2))
     at_once.change(np.array([4, -1, 8]), 3)
     for _ in range(3):
@@ -85,8 +85,8 @@ def test_equal_pods_are_added_at_once():
     assert [read(at_once, row) for row in range(NODES)] == [read(one_by_one, row) for row in range(NODES)]
 
 
-def test_worlds_are_independent():
-    cluster = world()
+def test_changing_one_hypothetical_node_does_not_affect_others():
+    cluster = sample_cluster()
     rows = HypotheticalRows(cluster, np.array([0, 0, 1]))
     before = read(Rows(cluster), 0)
     rows.change(np.array([0, -1, -1]), -1)
@@ -94,8 +94,8 @@ def test_worlds_are_independent():
     assert read(rows, 0)["pod_count"] == before["pod_count"] - 1
 
 
-def test_a_copy_of_some_worlds_goes_its_own_way():
-    cluster = world()
+def test_changing_a_copy_does_not_affect_the_original_rows():
+    cluster = sample_cluster()
     rows = HypotheticalRows(cluster, np.arange(NODES))
     rows.change(np.array([0, 3, -1]), -1)
     twin = rows.take(np.array([1]))

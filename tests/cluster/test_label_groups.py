@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from kschedctl.cluster.label_groups import LabelledGroups
-from kschedctl.cluster.labels import NodeLabels
+from kschedctl.cluster.label_groups import LabelGroups
+from kschedctl.cluster.node_labels import NodeLabels
 from kschedctl.objects.selectors import EVERYTHING, NOTHING, NodeTerm, Requirement, Selector
 
 KEYS = ("app", "tier", "absent")
@@ -25,14 +25,14 @@ def random_requirement(rng: random.Random, *operators: str) -> Requirement:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_masks_grow_with_the_groups(seed: int) -> None:
+def test_cached_selector_matches_cover_label_sets_added_later(seed: int) -> None:
     rng = random.Random(seed)
     operators = ("In", "NotIn", "Exists", "DoesNotExist")
     selectors = [
         Selector(tuple(random_requirement(rng, *operators) for _ in range(rng.randint(1, 2))))
         for _ in range(8)
     ]
-    groups, entered = LabelledGroups(), []
+    groups, entered = LabelGroups(), []
     for _ in range(4):
         for _ in range(5):
             entered.append((rng.choice(("x", "y", "z")), random_labels(rng)))
@@ -47,15 +47,15 @@ def test_masks_grow_with_the_groups(seed: int) -> None:
     assert [groups.labels(group) for group in range(len(groups))] == [labels for _, labels in entered]
 
 
-def test_no_groups() -> None:
-    groups = LabelledGroups()
+def test_empty_index_matches_nothing() -> None:
+    groups = LabelGroups()
 
     assert not len(groups.matching(EVERYTHING))
     assert not len(groups.in_namespaces(bool))
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_node_labels(seed: int) -> None:
+def test_vectorized_node_label_match_equals_per_node_match(seed: int) -> None:
     rng = random.Random(seed)
     labels = [random_labels(rng) for _ in range(12)]
     names = [f"n{i}" for i in range(12)]
@@ -66,6 +66,6 @@ def test_node_labels(seed: int) -> None:
         expected = [
             NodeTerm((requirement,)).matches(own, name) for own, name in zip(labels, names, strict=True)
         ]
-        assert columns.mask(requirement).tolist() == expected, requirement
+        assert columns.match_requirement(requirement).tolist() == expected, requirement
         pairs = random_labels(rng)
-        assert columns.mask_of_equalities(pairs).tolist() == [pairs.items() <= own.items() for own in labels]
+        assert columns.match_labels(pairs).tolist() == [pairs.items() <= own.items() for own in labels]

@@ -26,11 +26,11 @@ REGION = "topology.kubernetes.io/region"
         pytest.param([{ZONE: "1"}, {ZONE: "1"}, {ZONE: "1", BETA_ZONE: ""}], "acb", id="it wins even empty"),
     ],
 )
-def test_snapshot_order(labels, order):
+def test_nodes_are_ordered_round_robin_across_zones(labels, order):
     assert "".join("abcdef"[position] for position in snapshot_order(labels)) == order
 
 
-def test_nodes_enter_by_name():
+def test_nodes_are_added_to_their_zones_in_name_order():
     nodes = [node(name, zone) for name, zone in [("e", "3"), ("d", "1"), ("c", "2"), ("b", "1"), ("a", "1")]]
     assert session(nodes).cluster.nodes.names == ["a", "c", "e", "b", "d"]
 
@@ -40,24 +40,24 @@ def tree(*zones):
     return NodeTree((name, {ZONE: zone}) for name, zone in zip("abcdef", zones, strict=False))
 
 
-def test_a_tree_begins_with_the_same_order():
+def test_new_node_tree_has_round_robin_zone_order():
     assert "".join(tree("1", "1", "2", "1", "3").order) == "acebd"
 
 
-def test_a_zone_keeps_its_place_when_its_first_node_goes():
+def test_zone_keeps_its_position_when_its_first_node_is_removed():
     nodes = tree("1", "2", "1")
     nodes.remove("a")
     assert "".join(nodes.order) == "cb"
 
 
-def test_a_zone_that_was_empty_comes_last():
+def test_emptied_and_refilled_zone_comes_last():
     nodes = tree("1", "2", "3")
     nodes.remove("a")
     nodes.add("a", {ZONE: "1"})
     assert "".join(nodes.order) == "bca"
 
 
-def test_a_node_that_moves_is_seen_at_its_new_place_once_nodes_come_or_go():
+def test_zone_change_reorders_nodes_only_after_a_node_is_added():
     nodes = tree("1", "2", "1")
     nodes.update("a", {ZONE: "2"})
     before = "".join(nodes.order)
@@ -65,7 +65,7 @@ def test_a_node_that_moves_is_seen_at_its_new_place_once_nodes_come_or_go():
     assert (before, "".join(nodes.order)) == ("abc", "cbda")
 
 
-def test_other_labels_move_nothing():
+def test_changing_a_non_zone_label_keeps_the_node_order():
     nodes = tree("1", "1")
     nodes.update("a", {ZONE: "1", "x": "y"})
     nodes.remove("b")

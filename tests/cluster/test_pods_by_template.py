@@ -8,7 +8,7 @@ from builders import made, pod, session
 
 from kschedctl.cluster import pods_by_template
 from kschedctl.cluster.pod_classes import PodClasses
-from kschedctl.cluster.pods import PodRecord, PodTable
+from kschedctl.cluster.pod_table import PodRecord, PodTable
 
 NODES = 3
 KINDS = [
@@ -29,9 +29,9 @@ def naive(table, weights):
 
 @pytest.mark.parametrize(("late", "many"), [(0, 64), (5, 64), (50, 64), (5, 1)])
 @pytest.mark.parametrize("seed", range(3))
-def test_sums_are_those_over_all_pods(seed, late, many, monkeypatch):
-    monkeypatch.setattr(pods_by_template, "_MOST_LATE", late)
-    monkeypatch.setattr(pods_by_template, "_MANY", many)
+def test_indexed_per_node_sums_match_a_full_scan_of_pods(seed, late, many, monkeypatch):
+    monkeypatch.setattr(pods_by_template, "_MAX_UNSORTED_PODS", late)
+    monkeypatch.setattr(pods_by_template, "_FULL_SCAN_THRESHOLD", many)
     draw = random.Random(seed)
     classes = PodClasses()
     table = PodTable(classes, [draw.choice(KINDS) for _ in range(20)])
@@ -45,7 +45,7 @@ def test_sums_are_those_over_all_pods(seed, late, many, monkeypatch):
             table.drop_last(count)
         elif what < 0.8:
             number, version = draw.randrange(last + 1), draw.choice(KINDS)
-            table.exchange(PodRecord(number, version, classes.of(version)))
+            table.replace_record(PodRecord(number, version, classes.classify(version)))
         else:
             table.node[draw.randrange(last + 1)] = draw.randrange(-1, NODES)
         weights = np.array([draw.choice([0, 0, 1, 3]) for _ in range(len(classes))], np.int64)

@@ -8,9 +8,9 @@ import pytest
 from builders import admission_context
 from msgspec.structs import replace
 
-from kschedctl.admission.chain import Admission
+from kschedctl.admission.chain import AdmissionChain
 from kschedctl.cluster.build import build_cluster
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.containers import Container, ContainerPort, ResourceRequirements
 from kschedctl.objects.meta import ObjectMeta
@@ -34,10 +34,10 @@ def _pod(name: str, node: str = "", cpu: str = "1", port: int = 0) -> Pod:
 def _cluster() -> ClusterState:
     nodes = [_node("n1", "a"), _node("n2", "b"), _node("n3", "a")]
     pods = [_pod("p1", "n1"), _pod("p2", "n1", "2"), _pod("p3", "n2", port=8080), _pod("p4", "n3"), _pod("q")]
-    return build_cluster([*nodes, *pods], Admission(admission_context()))
+    return build_cluster([*nodes, *pods], AdmissionChain(admission_context()))
 
 
-def _print(cluster: ClusterState) -> dict[str, Any]:
+def _state_of(cluster: ClusterState) -> dict[str, Any]:
     """Return the node and pod state that a decision reads, by name."""
     names, records = cluster.nodes.names, cluster.pods.records
     return {
@@ -54,13 +54,13 @@ def _print(cluster: ClusterState) -> dict[str, Any]:
     }
 
 
-def test_pods_keep_their_nodes_by_name():
+def test_pods_stay_on_their_nodes_when_the_node_list_changes():
     cluster = _cluster()
     kept = [node for node in cluster.nodes_by_addition() if node.name != "n2"]
 
     cluster.set_nodes([*kept, _node("n0", "c")])
 
-    state = _print(cluster)
+    state = _state_of(cluster)
     assert state["order"] == ["n1", "n0", "n3"]
     assert state["pods"] == [["p1", "p2"], [], ["p4"]]
     assert cluster.usage.requested[:, 0].tolist() == [3000, 0, 1000]
@@ -69,7 +69,7 @@ def test_pods_keep_their_nodes_by_name():
     assert cluster.pods.node[gone.id] == -1
 
 
-def test_relabelling_a_node_can_change_the_order():
+def test_changing_a_zone_label_can_change_the_node_order():
     cluster = _cluster()
     assert cluster.nodes.names == ["n1", "n2", "n3"]
 
@@ -78,11 +78,11 @@ def test_relabelling_a_node_can_change_the_order():
     cluster.set_nodes([*cluster.nodes_by_addition(), _node("n4", "a")])
 
     assert cluster.nodes.names == ["n1", "n2", "n4", "n3"]
-    assert _print(cluster)["pods"] == [["p1", "p2"], ["p3"], [], ["p4"]]
+    assert _state_of(cluster)["pods"] == [["p1", "p2"], ["p3"], [], ["p4"]]
 
 
-def test_a_cluster_may_start_without_nodes():
-    cluster = build_cluster([_pod("q")], Admission(admission_context()))
+def test_node_can_be_added_to_an_empty_cluster():
+    cluster = build_cluster([_pod("q")], AdmissionChain(admission_context()))
     cluster.set_nodes([_node("n1")])
 
     cluster.assume(0, 0)
@@ -90,9 +90,9 @@ def test_a_cluster_may_start_without_nodes():
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_undo_restores_everything(seed: int):
+def test_undo_restores_state_after_random_node_and_pod_changes(seed: int):
     cluster, choose = _cluster(), random.Random(seed)
-    before, mark = _print(cluster), cluster.mark()
+    before, mark = _state_of(cluster), cluster.mark()
 
     for step in range(20):
         placed = np.flatnonzero(cluster.pods.node >= 0).tolist()
@@ -115,14 +115,14 @@ def test_undo_restores_everything(seed: int):
             case "advance":
                 cluster.advance_start(choose.randrange(5))
 
-    assert _print(cluster) != before
+    assert _state_of(cluster) != before
     cluster.undo_to(mark)
-    assert _print(cluster) == before
+    assert _state_of(cluster) == before
 
 
-def test_the_order_of_rows_can_be_given():
+def test_set_nodes_accepts_an_explicit_node_order():
     cluster = _cluster()
     cluster.set_nodes(cluster.nodes_by_addition(), ["n3", "n2", "n1"])
-    found = _print(cluster)
-    assert found["order"] == ["n3", "n2", "n1"]
-    assert found["pods"] == [["p4"], ["p3"], ["p1", "p2"]]
+    result = _state_of(cluster)
+    assert result["order"] == ["n3", "n2", "n1"]
+    assert result["pods"] == [["p4"], ["p3"], ["p1", "p2"]]

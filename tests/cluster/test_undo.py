@@ -9,14 +9,14 @@ import pytest
 from builders import made, node, pod, session
 from hypothesis import given, settings
 
-from kschedctl.cluster.group_members import GroupMembers, group_of
+from kschedctl.cluster.pod_group_members import GroupMembers, pod_group_key
 from kschedctl.cluster.start_times import StartTimes
 
 GPU = "example.com/gpu"
 PORTS = [{"containerPort": 80, "hostPort": 80}]
 
 
-def world():
+def sample_session():
     """Build three nodes, and pods with requests, host ports (one held twice) and nominations."""
     nodes = [node(name, more={GPU: "4"}) for name in ("n1", "n2", "n3")]
     ported = [{"name": "main", "image": "app", "ports": PORTS}]
@@ -73,8 +73,8 @@ def apply(cluster, steps):
 
 @settings(max_examples=150)
 @given(before=STEPS, after=STEPS)
-def test_undo_restores_every_column(before, after):
-    cluster = world().cluster
+def test_undo_restores_usage_ports_and_nominations(before, after):
+    cluster = sample_session().cluster
     apply(cluster, before)
     mark, expected = cluster.mark(), columns(cluster)
     apply(cluster, after)
@@ -84,9 +84,9 @@ def test_undo_restores_every_column(before, after):
 
 @settings(max_examples=75)
 @given(steps=STEPS)
-def test_sums_stay_those_of_a_fresh_cluster(steps):
+def test_node_usage_equals_the_sum_over_its_pods_after_any_changes(steps):
     """After any changes, the columns equal those of a cluster built directly in that state."""
-    cluster = world().cluster
+    cluster = sample_session().cluster
     apply(cluster, steps)
     table = cluster.pods
     for row in range(cluster.nodes.count):
@@ -100,9 +100,9 @@ def test_sums_stay_those_of_a_fresh_cluster(steps):
 
 @settings(max_examples=75)
 @given(steps=STEPS)
-def test_changes_replay_to_the_present(steps):
+def test_replaying_the_change_log_gives_current_pod_counts(steps):
     """Caches that follow `changes` end up matching the columns, even after undone steps."""
-    cluster = world().cluster
+    cluster = sample_session().cluster
     counts = cluster.usage.pod_count.tolist()
     seen = cluster.changes.end
     mark = cluster.mark()
@@ -114,9 +114,9 @@ def test_changes_replay_to_the_present(steps):
     assert counts == cluster.usage.pod_count.tolist()
 
 
-def test_a_state_that_comes_back_has_its_number_again():
+def test_undo_restores_the_revision_and_new_revisions_are_unique():
     """Revision numbers are never reused, so a cache entry for one state cannot be mistaken for another's."""
-    cluster = world().cluster
+    cluster = sample_session().cluster
     seen, start = {cluster.journal.revision}, cluster.journal.revision
     for row in (0, 1, 2):
         mark = cluster.mark()
@@ -141,16 +141,16 @@ def copies(cluster, pods, rounds):
     ],
 )
 @pytest.mark.parametrize("rounds", [0, 1, 100])
-def test_copies_at_once_are_what_they_are_one_by_one(pods, rounds):
-    at_once, one_by_one = world().cluster, world().cluster
+def test_assuming_pod_copies_in_bulk_equals_assuming_one_by_one(pods, rounds):
+    at_once, one_by_one = sample_session().cluster, sample_session().cluster
     before = columns(at_once)
-    mark, seen = at_once.mark(), at_once.changes.follow()
+    mark, seen = at_once.mark(), at_once.changes.cursor()
     at_once.assume_copies(pods, copies(at_once, pods, rounds))
     for copy in copies(one_by_one, pods, rounds):
         one_by_one.assume(one_by_one.add_pod(copy).id, int(one_by_one.pods.node[pods[0]]))
     assert columns(at_once) == columns(one_by_one)
     assert at_once.pods.pod_class.tolist() == one_by_one.pods.pod_class.tolist()
-    moves = seen.news()
+    moves = seen.read_new()
     assert moves is None or [(move.pod.id, move.row, move.sign) for move in moves] == [
         (record.id, at_once.pods.node[record.id], 1) for record in at_once.pods.records[9:]
     ]
@@ -159,12 +159,12 @@ def test_copies_at_once_are_what_they_are_one_by_one(pods, rounds):
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_rows_of_pods_that_were_entered_go_with_the_fork(seed):
+def test_undo_removes_added_pods_from_per_pod_caches(seed):
     """Per-row caches notice when a new pod reuses the row of a rolled-back pod."""
     choose = random.Random(seed)
-    asked = world()
+    asked = sample_session()
     cluster = asked.cluster
-    times, members = StartTimes(cluster), GroupMembers.of(cluster)
+    times, members = StartTimes(cluster), GroupMembers.for_cluster(cluster)
     before, marks = columns(cluster), [cluster.mark()]
     for step in range(40):
         match choose.choice(["enter", "enter", "mark", "undo", "restate", "place", "copies"]):
@@ -185,8 +185,10 @@ def test_rows_of_pods_that_were_entered_go_with_the_fork(seed):
                 cluster.assume_copies(liked, copies(cluster, liked, 2))
         if choose.random() < 0.5:
             assert times.column.tolist() == StartTimes(cluster).column.tolist()
-            assert members.scheduled(GROUP) == [
-                r.id for r in cluster.pods.records if group_of(r) == GROUP and cluster.pods.node[r.id] >= 0
+            assert members.scheduled_pod_ids(GROUP) == [
+                r.id
+                for r in cluster.pods.records
+                if pod_group_key(r) == GROUP and cluster.pods.node[r.id] >= 0
             ]
     cluster.undo_to(marks[0])
     assert columns(cluster) == before

@@ -26,7 +26,7 @@ def commands_in(name: str) -> list[str]:
         pytest.param("gitlab.yml", ["gate.xml"], id="GitLab"),
     ],
 )
-def test_the_gate_of_a_workflow(run, tmp_path, monkeypatch, name, files):
+def test_example_workflow_runs_gate_and_writes_report_files(run, tmp_path, monkeypatch, name, files):
     (tmp_path / "scenarios").mkdir()
     scenario = (ROOT / "fixtures/gate-release/room.yaml").read_text()
     scenario = scenario.replace("cluster: [../release-shop/cluster.yaml, csi-nodes.yaml]\n", "")
@@ -60,6 +60,6 @@ def test_the_gate_of_a_workflow(run, tmp_path, monkeypatch, name, files):
 
 
 @pytest.mark.parametrize("name", ["github.yml", "gitlab.yml"])
-def test_a_workflow_says_where_the_program_comes_from(name):
+def test_example_workflow_installs_kschedctl_from_git(name):
     assert commands_in(name)[0] == 'pip install "$KSCHEDCTL"'
     assert "KSCHEDCTL: git+https://" in (ROOT / "fixtures/ci" / name).read_text()

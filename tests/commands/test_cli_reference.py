@@ -7,9 +7,9 @@ from pathlib import Path
 
 import typer
 
-from commands.program import root
-from commands.spelling import GLOBAL_OPTIONS
-from commands.verb import HELP, VerbGroup
+from commands.base_command import HELP_SETTINGS, KubectlStyleGroup
+from commands.kubectl_syntax import GLOBAL_OPTIONS
+from commands.program import root_command
 
 PAGE = Path(__file__).parents[2] / "docs/reference/cli.md"
 INTRODUCTION = f"""# Command reference
@@ -25,14 +25,14 @@ def commands_of(group, prefix=""):
     context = typer.Context(group)
     for name in group.list_commands(context):
         command = group.get_command(context, name)
-        if isinstance(command, VerbGroup):
+        if isinstance(command, KubectlStyleGroup):
             yield from commands_of(command, f"{prefix}{name} ")
         else:
             yield prefix + name, command
 
 
 def entries_of(command):
-    sections = command.sections(typer.Context(command, **HELP))
+    sections = command.help_sections(typer.Context(command, **HELP_SETTINGS))
     return [(heading, row) for heading, rows in sections.items() for row in rows if "--help" not in row[0]]
 
 
@@ -60,7 +60,7 @@ def paragraphs_of(command):
 def command_section(name, command, shared):
     entries = entries_of(command)
     yield f"## {name}"
-    yield f"`kschedctl {name} {' '.join(command.collect_usage_pieces(typer.Context(command, **HELP)))}`"
+    yield f"`kschedctl {name} {' '.join(command.collect_usage_pieces(typer.Context(command, **HELP_SETTINGS)))}`"
     yield from paragraphs_of(command)
     yield f"```text\n{command.epilog.strip()}\n```"
     if own := [row for heading, row in entries if heading == "Arguments" or row not in shared]:
@@ -70,7 +70,7 @@ def command_section(name, command, shared):
 
 
 def reference():
-    commands = dict(commands_of(root()))
+    commands = dict(commands_of(root_command()))
     users, headings = defaultdict(list), {}
     for name, command in commands.items():
         for heading, row in entries_of(command):

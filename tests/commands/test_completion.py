@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.completion import VARIABLE, Shell, script
+from commands.completion import COMPLETION_VARIABLE, Shell, script
 
 FOLDER = Path(__file__).parents[2] / "completions"
 BIN = str(Path(sys.executable).parent)
@@ -24,40 +24,40 @@ SCRIPTS = {
 
 
 @pytest.mark.parametrize("shell", Shell)
-def test_generated_files_are_fresh(golden, shell):
+def test_checked_in_completion_scripts_are_up_to_date(golden, shell):
     golden(FOLDER / SCRIPTS[shell], f"{script(shell)}\n")
 
 
-def test_there_are_no_other_files():
+def test_completions_directory_has_no_extra_files():
     assert {file.name for file in FOLDER.iterdir()} == {*SCRIPTS.values(), KUBECTL}
 
 
-def test_kubectl_is_given_completions():
+def test_kubectl_completion_script_completes_command_prefix():
     if shutil.which("kschedctl", path=BIN) is None:
         pytest.skip("needs an installed kschedctl")
     environment = {**os.environ, "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
-    done = subprocess.run(
+    result = subprocess.run(
         [FOLDER / KUBECTL, "snap"], env=environment, capture_output=True, text=True, check=False
     )
-    first, *_, last = done.stdout.splitlines()
+    first, *_, last = result.stdout.splitlines()
     assert (first.split("\t")[0], last) == ("snapshot", ":0")
 
 
-def test_the_kubectl_script_can_be_run():
+def test_kubectl_completion_script_is_executable():
     assert (FOLDER / KUBECTL).stat().st_mode & 0o111
 
 
 @pytest.mark.parametrize("shell", Shell)
-def test_scripts_are_printed(run, shell):
-    done = run("completion", shell.value)
-    assert done.code == 0
-    assert VARIABLE in done.out
+def test_completion_command_prints_script_for_each_shell(run, shell):
+    result = run("completion", shell.value)
+    assert result.code == 0
+    assert COMPLETION_VARIABLE in result.out
 
 
-def test_unknown_shell(run):
-    done = run("completion", "csh")
-    assert done.code == 2
-    assert "csh" in done.err
+def test_unknown_shell_exits_2(run):
+    result = run("completion", "csh")
+    assert result.code == 2
+    assert "csh" in result.err
 
 
 @pytest.mark.parametrize(
@@ -73,16 +73,16 @@ def test_unknown_shell(run):
         pytest.param("kschedctl drain --kubernetes-version ", ["1.34", "1.36"], id="versions"),
     ],
 )
-def test_offered_completions(words, offered):
-    found = complete("zsh", words)
+def test_commands_flags_and_flag_values_are_completed(words, offered):
+    result = complete("zsh", words)
     for candidate in offered:
-        assert f'"{candidate}"' in found
+        assert f'"{candidate}"' in result
 
 
 def complete(shell, words):
     """Return the completions that a shell's script receives."""
     environment = {
-        VARIABLE: f"complete_{shell}",
+        COMPLETION_VARIABLE: f"complete_{shell}",
         "_TYPER_COMPLETE_ARGS": words,
         "_TYPER_COMPLETE_FISH_ACTION": "get-args",
     }
@@ -92,38 +92,38 @@ def complete(shell, words):
 
 
 @pytest.mark.parametrize("words", ["kschedctl explain -o ", "kschedctl preempt -o "])
-def test_formats_of_other_verbs_are_not_offered(words):
+def test_output_formats_of_other_commands_are_not_offered(words):
     assert "sarif" not in complete("zsh", words)
 
 
 @pytest.mark.parametrize(
     "words", ["kschedctl explain ", "kschedctl explain -c ", "kschedctl gate ", "kschedctl drain --patch "]
 )
-def test_files_are_left_to_the_shell(words):
+def test_file_arguments_fall_back_to_shell_completion(words):
     assert complete("zsh", words).strip() == "_files"
     assert complete("fish", words).strip() == ""
 
 
 @pytest.mark.parametrize("words", ["kschedctl ", "kschedctl simulate --", "kschedctl snapshot "])
-def test_a_completion_is_a_line(words):
+def test_each_fish_completion_is_one_line_with_description(words):
     lines = complete("fish", words).splitlines()
     described = [line.split("\t") for line in lines]
     assert len(described) > 4
     assert all(len(parts) == 2 and all(parts) and " " not in parts[0] for parts in described)
 
 
-def test_verbs_are_completed_without_importing_them():
+def test_commands_are_completed_without_importing_them():
     code = (
         "import sys; from commands.main import run\n"
         "try: run()\n"
         "except SystemExit: sys.exit('commands.explain' in sys.modules)"
     )
-    environment = {VARIABLE: "complete_zsh", "_TYPER_COMPLETE_ARGS": "kschedctl "}
-    done = subprocess.run(
+    environment = {COMPLETION_VARIABLE: "complete_zsh", "_TYPER_COMPLETE_ARGS": "kschedctl "}
+    result = subprocess.run(
         [sys.executable, "-c", code], cwd=FOLDER.parent, env=environment, capture_output=True, check=False
     )
-    assert done.returncode == 0
-    assert b"or why it is unschedulable" in done.stdout
+    assert result.returncode == 0
+    assert b"or why it is unschedulable" in result.stdout
 
 
 SHELL_RUNS = {
@@ -138,34 +138,34 @@ SHELL_RUNS = {
 
 
 @pytest.mark.parametrize("shell", SHELL_RUNS)
-def test_the_shell_itself_completes(shell):
+def test_completion_works_in_real_bash_and_fish(shell):
     if shutil.which(shell) is None or shutil.which("kschedctl", path=BIN) is None:
         pytest.skip(f"needs {shell} and an installed kschedctl")
     script = FOLDER / SCRIPTS[Shell(shell)]
     environment = {**os.environ, "SCRIPT": str(script), "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
-    done = subprocess.run(
+    result = subprocess.run(
         [shell, "-c", SHELL_RUNS[shell]], env=environment, capture_output=True, text=True, check=False
     )
-    assert done.stdout.split()[0] == "snapshot"
+    assert result.stdout.split()[0] == "snapshot"
 
 
-def test_a_shell_that_is_missing_is_told_in_one_line(run):
-    done = run("completion")
+def test_missing_shell_argument_lists_choices_on_one_line(run):
+    result = run("completion")
 
-    assert done.code == 2
-    assert "Choose from: bash, zsh, fish, powershell\n" in done.err
+    assert result.code == 2
+    assert "Choose from: bash, zsh, fish, powershell\n" in result.err
 
 
 def test_kubectl_completes_the_plugin():
     if shutil.which("kschedctl", path=BIN) is None:
         pytest.skip("needs an installed kschedctl")
     environment = {**os.environ, "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
-    done = subprocess.run(
+    result = subprocess.run(
         [FOLDER / "kubectl_complete-whatif", "snap"],
         env=environment,
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.stdout.splitlines()[0].split("\t")[0] == "snapshot"
-    assert done.stdout.splitlines()[-1] == ":0"
+    assert result.stdout.splitlines()[0].split("\t")[0] == "snapshot"
+    assert result.stdout.splitlines()[-1] == ":0"

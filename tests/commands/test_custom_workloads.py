@@ -6,7 +6,7 @@ import jsonschema
 import pytest
 import yaml
 
-from kschedctl.sources.custom_workloads import built_in, pod_templates_schema
+from kschedctl.sources.custom_workloads import built_in_rules, pod_templates_schema
 
 NODE = {
     "apiVersion": "v1",
@@ -14,7 +14,7 @@ NODE = {
     "metadata": {"name": "n1"},
     "status": {"allocatable": {"cpu": "8", "memory": "8Gi", "pods": "110"}},
 }
-THERE = {
+RUNNING_POD = {
     "apiVersion": "v1",
     "kind": "Pod",
     "metadata": {"name": "there"},
@@ -42,19 +42,19 @@ def simulated(run, tmp_path, monkeypatch):
     """Return a function that runs a command on a release and returns the parsed report."""
     monkeypatch.chdir(tmp_path)
 
-    def of(*release, cluster=(NODE, THERE), options=(), verb="simulate"):
+    def of(*release, cluster=(NODE, RUNNING_POD), options=(), verb="simulate"):
         (tmp_path / "cluster.yaml").write_text(yaml.safe_dump_all(cluster))
         (tmp_path / "release.yaml").write_text(yaml.safe_dump_all(release))
-        done = run(verb, "release.yaml", "-c", "cluster.yaml", "-o", "json", *options)
-        assert done.out, done.err
-        return json.loads(done.out)
+        result = run(verb, "release.yaml", "-c", "cluster.yaml", "-o", "json", *options)
+        assert result.out, result.err
+        return json.loads(result.out)
 
     return of
 
 
 def pods(report):
     """Map each workload to its number of scheduled pods."""
-    return {f"{one['kind']}/{one['name']}": one["placed"] for one in report["workloads"]}
+    return {f"{item['kind']}/{item['name']}": item["placed"] for item in report["workloads"]}
 
 
 def caveats(report):
@@ -132,17 +132,17 @@ CASES = [
 
 
 @pytest.mark.parametrize(("release", "count"), CASES)
-def test_kinds_that_are_known(simulated, release, count):
+def test_pods_are_derived_from_known_custom_resources(simulated, release, count):
     report = simulated(release)
 
     assert pods(report) == {f"{release['kind']}/web": count}
-    told = f"pods of 1 {release['kind']} ({release['apiVersion']}) are derived from the manifests"
-    assert caveats(report)["custom-pods"].startswith(told)
+    reported = f"pods of 1 {release['kind']} ({release['apiVersion']}) are derived from the manifests"
+    assert caveats(report)["custom-pods"].startswith(reported)
     assert "kinds-not-evaluated" not in caveats(report)
     assert "unknown-fields" not in caveats(report)
 
 
-def test_what_runs_of_it_is_replaced(simulated):
+def test_updated_custom_resource_replaces_its_running_pods(simulated):
     owner = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout", "name": "web", "controller": True}
     replica_set = {
         "apiVersion": "apps/v1",
@@ -156,8 +156,8 @@ def test_what_runs_of_it_is_replaced(simulated):
         | {"spec": template("3")["spec"] | {"nodeName": "n1"}, "status": {"phase": "Running"}}
         for i in range(2)
     ]
-    for one in running:
-        one["metadata"]["ownerReferences"] = [mine]
+    for item in running:
+        item["metadata"]["ownerReferences"] = [mine]
     report = simulated(
         ROLLOUT | {"spec": ROLLOUT["spec"] | {"template": template("2")}},
         cluster=[NODE, replica_set, *running],
@@ -168,7 +168,7 @@ def test_what_runs_of_it_is_replaced(simulated):
     assert cpu["after"]["requested"] == 6000
 
 
-def test_a_scenario_names_it_by_its_kind(run, simulated, tmp_path):
+def test_gate_scenario_refers_to_custom_resource_by_kind(run, simulated, tmp_path):
     big = custom(
         "batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}]
     )
@@ -188,7 +188,7 @@ def test_a_scenario_names_it_by_its_kind(run, simulated, tmp_path):
     assert finding["source"]["line"] == line
 
 
-def test_a_suggestion_is_a_patch_of_the_custom_resource(run, simulated):
+def test_suggested_fix_patches_the_custom_resource(run, simulated):
     big = custom(
         "batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}]
     )
@@ -199,7 +199,7 @@ def test_a_suggestion_is_a_patch_of_the_custom_resource(run, simulated):
     assert "/spec/tasks/0/template/spec/containers/0/resources/requests/cpu" in paths
 
 
-def test_commands_name_the_group_of_the_custom_resource(simulated):
+def test_suggested_kubectl_command_includes_api_group(simulated):
     big = custom(
         "batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}]
     )
@@ -252,16 +252,16 @@ def spark(kind="Scala", executor=None, **spec):
         ),
     ],
 )
-def test_what_spark_asks_for(simulated, application, count, cpu, mebibytes):
+def test_spark_pod_requests_include_memory_overhead(simulated, application, count, cpu, mebibytes):
     large = {**NODE, "status": {"allocatable": {"cpu": "99", "memory": "99Gi", "pods": "110"}}}
-    report = simulated(application, cluster=[large, THERE])
+    report = simulated(application, cluster=[large, RUNNING_POD])
     after = {load["resource"]: load["after"]["requested"] for load in report["load"]}
 
     assert pods(report) == {"SparkApplication/web": count}
     assert (after["cpu"], after["memory"]) == (cpu, mebibytes * 2**20)
 
 
-def test_where_spark_goes(simulated):
+def test_spark_executor_node_selector_is_applied(simulated):
     executor = {"instances": 1, "nodeSelector": {"disk": "ssd"}, "tolerations": [{"operator": "Exists"}]}
     (group,) = simulated(spark(executor=executor))["pending"]
 
@@ -275,16 +275,16 @@ def test_where_spark_goes(simulated):
     }  # it has no pod template to edit
 
 
-def test_memory_that_spark_does_not_know(run, simulated, tmp_path):
+def test_invalid_spark_memory_size_is_rejected(run, simulated, tmp_path):
     simulated(ROLLOUT)
     (tmp_path / "release.yaml").write_text(yaml.safe_dump(spark(executor={"memory": "1Gi"})))
-    done = run("simulate", "release.yaml", "-c", "cluster.yaml")
+    result = run("simulate", "release.yaml", "-c", "cluster.yaml")
 
-    assert done.code == 2
-    assert "spec.executor.memory: expected a Spark memory size, such as 512m or 4g, got '1Gi'" in done.err
+    assert result.code == 2
+    assert "spec.executor.memory: expected a Spark memory size, such as 512m or 4g, got '1Gi'" in result.err
 
 
-OWN = {
+USER_TEMPLATES = {
     "apiVersion": "kschedctl.dev/v1alpha1",
     "kind": "PodTemplates",
     "kinds": [
@@ -302,14 +302,14 @@ OWN = {
 def own(tmp_path):
     """Return a function that writes a `--pod-templates` file with user-defined kinds."""
 
-    def write(data=OWN):
+    def write(data=USER_TEMPLATES):
         (tmp_path / "templates.yaml").write_text(yaml.safe_dump(data))
         return ("--pod-templates", "templates.yaml")
 
     return write
 
 
-def test_kinds_of_ones_own(simulated, own):
+def test_pod_templates_flag_adds_user_defined_kinds(simulated, own):
     shop = custom("example.com/v1", "Shop", count=2, pods=template())
     sign = custom("example.com/v1", "Sign")
     report = simulated(shop, sign, ROLLOUT, options=own())
@@ -334,12 +334,12 @@ def test_kinds_of_ones_own(simulated, own):
         pytest.param({"kinds": [{"group": "a", "kind": "B"}]}, "kinds[0].pods: missing", id="no pods"),
     ],
 )
-def test_a_file_that_is_none(run, simulated, own, change, message):
+def test_invalid_pod_templates_file_is_rejected(run, simulated, own, change, message):
     simulated(ROLLOUT)
-    done = run("simulate", "release.yaml", "-c", "cluster.yaml", *own(OWN | change))
+    result = run("simulate", "release.yaml", "-c", "cluster.yaml", *own(USER_TEMPLATES | change))
 
-    assert done.code == 2
-    assert message in done.err
+    assert result.code == 2
+    assert message in result.err
 
 
 @pytest.mark.parametrize(
@@ -378,13 +378,13 @@ def test_a_file_that_is_none(run, simulated, own, change, message):
         ),
     ],
 )
-def test_what_is_wrong_is_told_where_it_stands(run, simulated, tmp_path, release, message):
+def test_invalid_custom_resource_error_names_the_field(run, simulated, tmp_path, release, message):
     simulated(ROLLOUT)
     (tmp_path / "release.yaml").write_text(yaml.safe_dump(release))
-    done = run("simulate", "release.yaml", "-c", "cluster.yaml")
+    result = run("simulate", "release.yaml", "-c", "cluster.yaml")
 
-    assert done.code == 2
-    assert message in done.err
+    assert result.code == 2
+    assert message in result.err
 
 
 @pytest.mark.parametrize(
@@ -397,9 +397,10 @@ def test_what_is_wrong_is_told_where_it_stands(run, simulated, tmp_path, release
         pytest.param("example.com/v1", "Anything", True, id="unknown"),
     ],
 )
-def test_only_what_may_make_pods_counts_for_strict_caveats(run, simulated, api_version, kind, counts):
+def test_only_kinds_that_may_create_pods_fail_strict_caveats(run, simulated, api_version, kind, counts):
     report = simulated(
-        custom(api_version, kind), {**THERE, "metadata": {"name": "waiting"}, "spec": template()["spec"]}
+        custom(api_version, kind),
+        {**RUNNING_POD, "metadata": {"name": "waiting"}, "spec": template()["spec"]},
     )
     code = run("simulate", "release.yaml", "-c", "cluster.yaml", "--strict-caveats").code
 
@@ -407,9 +408,9 @@ def test_only_what_may_make_pods_counts_for_strict_caveats(run, simulated, api_v
     assert code == (2 if counts else 0)
 
 
-def test_the_kinds_that_are_known_follow_the_schema():
+def test_built_in_custom_workload_definitions_match_schema():
     from importlib.resources import files
 
     data = json.loads(files("kschedctl.sources").joinpath("custom_workloads.json").read_text())
     jsonschema.Draft202012Validator(pod_templates_schema()).validate(data)
-    assert ("argoproj.io", "Rollout") in built_in()
+    assert ("argoproj.io", "Rollout") in built_in_rules()

@@ -35,7 +35,7 @@ def release(tmp_path, monkeypatch):
     return "release"
 
 
-def asked(run, verb, *arguments):
+def run_json(run, verb, *arguments):
     """Run a command and return its parsed JSON output."""
     return json.loads(run(verb, *arguments, "-c", "cluster.yaml", "-o", "json").out)
 
@@ -45,11 +45,11 @@ def caveats(report):
 
 
 @pytest.mark.parametrize("verb", ["explain", "simulate", "capacity"])
-def test_directories_below_are_left_out_as_kubectl_does_and_told(run, release, verb):
-    found = caveats(asked(run, verb, "-f", release))
+def test_subdirectories_are_skipped_with_caveat_by_default(run, release, verb):
+    result = caveats(run_json(run, verb, "-f", release))
 
     assert (
-        found["directories-left-out"]
+        result["directories-left-out"]
         == "subdirectories were not read: release/addons (use -R to include them)"
     )
 
@@ -62,38 +62,38 @@ def test_directories_below_are_left_out_as_kubectl_does_and_told(run, release, v
         pytest.param(("release/**",), id="path"),
     ],
 )
-def test_everything_below_is_read_where_that_is_asked_for(run, release, arguments):
-    report = asked(run, "simulate", *arguments)
+def test_recursive_flag_or_glob_reads_subdirectories(run, release, arguments):
+    report = run_json(run, "simulate", *arguments)
 
     assert [workload["name"] for workload in report["workloads"]] == ["cache", "proxy", "web"]
     assert "directories-left-out" not in caveats(report)
 
 
-def test_a_file_stays_a_file(run, release):
-    report = asked(run, "simulate", "-R", "-f", "release/web.yaml")
+def test_recursive_flag_with_a_file_reads_only_that_file(run, release):
+    report = run_json(run, "simulate", "-R", "-f", "release/web.yaml")
 
     assert [workload["name"] for workload in report["workloads"]] == ["web"]
 
 
-def test_a_directory_with_directories_alone(run, release, tmp_path):
+def test_directory_with_only_subdirectories_suggests_recursive_flag(run, release, tmp_path):
     (tmp_path / "release/web.yaml").unlink()
-    done = run("simulate", "-f", release, "-c", "cluster.yaml")
+    result = run("simulate", "-f", release, "-c", "cluster.yaml")
 
-    assert done.code == 2
-    assert "release: the directory holds no *.yaml, *.yml or *.json file" in done.err
-    assert "pass 'release/**' or -R" in done.err
+    assert result.code == 2
+    assert "release: the directory holds no *.yaml, *.yml or *.json file" in result.err
+    assert "pass 'release/**' or -R" in result.err
 
 
-def test_links_are_not_followed(run, release, tmp_path):
+def test_symlinked_directories_are_not_followed(run, release, tmp_path):
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / "elsewhere/other.yaml").write_text(pod("other"))
     (tmp_path / "release/linked").symlink_to(tmp_path / "elsewhere")
-    report = asked(run, "simulate", "-R", "-f", release)
+    report = run_json(run, "simulate", "-R", "-f", release)
 
     assert report["placed"] == 3
 
 
-def test_a_cluster_in_a_directory(run, release, tmp_path):
+def test_cluster_subdirectories_are_read_only_with_glob(run, release, tmp_path):
     (tmp_path / "cluster/more").mkdir(parents=True)
     (tmp_path / "cluster.yaml").rename(tmp_path / "cluster/nodes.yaml")
     (tmp_path / "cluster/more/pods.yaml").write_text(pod("there"))
@@ -105,13 +105,13 @@ def test_a_cluster_in_a_directory(run, release, tmp_path):
     assert (report["wanted"], whole["wanted"]) == (3, 4)
 
 
-def test_a_gate(run, release, tmp_path):
+def test_gate_reads_manifests_recursively(run, release, tmp_path):
     data = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": "one"}}
     data |= {"cluster": "cluster.yaml", "expectations": {"maxPending": 0}}
     (tmp_path / "one.yaml").write_text(yaml.safe_dump(data))
-    done = run("gate", "one.yaml", "-R", "-f", release, "-q")
+    result = run("gate", "one.yaml", "-R", "-f", release, "-q")
 
-    assert done.code == 0
+    assert result.code == 0
     assert (
         json.loads(run("gate", "one.yaml", "-R", "-f", release, "-o", "json").out)["scenarios"][0][
             "simulation"

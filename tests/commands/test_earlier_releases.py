@@ -24,8 +24,10 @@ def record(name):
 
 def test_flags_are_accepted(run):
     for command, flags in record("flags.json").items():
-        done = run(*f"{command} --help {' '.join(flags)}".split())  # flags are parsed before help is printed
-        assert done.code == 0, f"{command}: {done.err}"
+        result = run(
+            *f"{command} --help {' '.join(flags)}".split()
+        )  # flags are parsed before help is printed
+        assert result.code == 0, f"{command}: {result.err}"
 
 
 def test_commands_read_stored_files(run):
@@ -39,13 +41,13 @@ def test_saved_reports_open(run, output):
     assert paths
     for path in paths:
         if output in ("json", "table") or not path.name.startswith(("validate", "conformance")):
-            done = run("view", str(path), "-o", output)
-            assert done.code == 0, f"{path}: {done.err}"
+            result = run("view", str(path), "-o", output)
+            assert result.code == 0, f"{path}: {result.err}"
 
 
 def test_documented_program_runs():
-    done = subprocess.run([sys.executable, "library.py"], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run([sys.executable, "library.py"], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
 
 
 def check_calls(function, old_parameters):

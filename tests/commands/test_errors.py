@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from commands.errors import guarded
+from commands.errors import run_guarded
 from kschedctl.errors import InputError, InputErrors, Place
 
 ROOT = Path(__file__).parents[2]
@@ -56,20 +56,20 @@ PLACE = Place("pod.yaml", 2, 14, "spec.nodeName")
         ),
     ],
 )
-def test_errors_are_told_on_stderr(capsys, error, code, text):
-    assert guarded(raising(error), []) == code
+def test_errors_are_printed_to_stderr_with_exit_code(capsys, error, code, text):
+    assert run_guarded(raising(error), []) == code
     read = capsys.readouterr()
     assert (read.out, read.err) == ("", text)
 
 
-def test_the_traceback_is_there_when_asked_for(capsys):
-    assert guarded(raising(ZeroDivisionError("x")), ["explain", "--debug"]) == 2
+def test_debug_flag_prints_traceback(capsys):
+    assert run_guarded(raising(ZeroDivisionError("x")), ["explain", "--debug"]) == 2
     assert "Traceback" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("result", [None, 0, 1, 2])
-def test_what_a_command_returns_is_the_exit_code(result):
-    assert guarded(lambda: result, []) == (result or 0)
+def test_command_return_value_becomes_exit_code(result):
+    assert run_guarded(lambda: result, []) == (result or 0)
 
 
 TIE = [
@@ -79,8 +79,8 @@ TIE = [
 
 
 @pytest.mark.parametrize("output", ["table", "markdown", "json"])
-def test_a_terminal_without_unicode_is_no_error(output):
+def test_output_works_on_ascii_only_terminal(output):
     environment = {**os.environ, "PYTHONIOENCODING": "ascii"}
-    done = subprocess.run([*TIE, "-o", output], capture_output=True, cwd=ROOT, env=environment, check=False)
-    assert (done.returncode, done.stderr) == (0, b"")
-    assert done.stdout.decode().isascii() == (output != "markdown")  # a file format, so always UTF-8
+    result = subprocess.run([*TIE, "-o", output], capture_output=True, cwd=ROOT, env=environment, check=False)
+    assert (result.returncode, result.stderr) == (0, b"")
+    assert result.stdout.decode().isascii() == (output != "markdown")  # a file format, so always UTF-8

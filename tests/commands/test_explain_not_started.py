@@ -26,17 +26,17 @@ def cluster(*pods):
 
 @pytest.mark.parametrize("target", [[], ["pod/web"], ["-l", "app=web"]])
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
-def test_waiting_reason_is_reported(run, target, output):
-    done = run("explain", *target, "-c", cluster(stuck()), "-o", output)
+def test_container_waiting_reason_is_reported(run, target, output):
+    result = run("explain", *target, "-c", cluster(stuck()), "-o", output)
 
-    assert done.code == 0
-    assert "default/web is bound to n1 but has not started" in done.out
-    assert "ImagePullBackOff (container main)" in done.out
-    assert "No pending pods" not in done.out
+    assert result.code == 0
+    assert "default/web is bound to n1 but has not started" in result.out
+    assert "ImagePullBackOff (container main)" in result.out
+    assert "No pending pods" not in result.out
 
 
 @pytest.mark.parametrize("options", [[], ["--redact", "names"]])
-def test_snapshot_keeps_the_reason_but_not_the_message(run, options):
+def test_snapshot_keeps_waiting_reason_but_not_message(run, options):
     assert run("snapshot", "convert", cluster(stuck()), "-o", "snapshot.json", *options).code == 0
 
     assert "ImagePullBackOff" in run("explain", "-c", "snapshot.json").out
@@ -56,8 +56,8 @@ def test_failing_init_container_is_named(run):
     ]
 
 
-def test_several_are_listed_after_the_unschedulable_pods(run):
-    done = run("explain", "-c", cluster(stuck("a"), stuck("b"), stuck("c", "Running"), pod("d")))
+def test_bound_pending_pods_are_listed_after_unschedulable_pods(run):
+    result = run("explain", "-c", cluster(stuck("a"), stuck("b"), stuck("c", "Running"), pod("d")))
 
-    assert done.code == 1
-    assert done.out.index("default/d is unschedulable") < done.out.index("2 Pending pods are bound")
+    assert result.code == 1
+    assert result.out.index("default/d is unschedulable") < result.out.index("2 Pending pods are bound")

@@ -61,9 +61,9 @@ def write(name, *objects):
 
 
 def predecessors(run, target, *pods):
-    done = run("explain", target, "-c", write("cluster.json", *BASE, *pods), "-o", "json")
-    assert done.code == 1
-    return json.loads(done.out)["predecessors"]
+    result = run("explain", target, "-c", write("cluster.json", *BASE, *pods), "-o", "json")
+    assert result.code == 1
+    return json.loads(result.out)["predecessors"]
 
 
 @pytest.mark.parametrize("spec", CONFLICTS.values(), ids=CONFLICTS)
@@ -90,7 +90,7 @@ def test_other_causes_are_not_blamed_on_a_rollout(run, other, cpu):
     assert predecessors(run, "pod/new", other, replica("new", 2, cpu=cpu)) is None
 
 
-def test_only_the_pods_that_must_go_are_listed(run):
+def test_only_old_pods_that_block_the_new_pod_are_listed(run):
     old = [replica(name, 1, "n1", cpu="2") for name in "ab"]
 
     assert predecessors(run, "pod/new", *old, replica("new", 2, cpu="2"))["pods"] == ["a"]
@@ -104,18 +104,18 @@ def test_only_the_pods_that_must_go_are_listed(run):
         ("Recreate", False, "may remove 1 of 1 replicas first"),
     ],
 )
-def test_advice_follows_the_strategy(run, strategy, terminating, advice):
+def test_suggested_fix_depends_on_deployment_strategy(run, strategy, terminating, advice):
     cluster = write("cluster.json", *BASE, replica("old", 1, "n1", cpu="3", terminating=terminating))
     manifest = write("web.json", deployment({"cpu": "3"}, strategy={"type": strategy}))
 
     assert advice in " ".join(run("explain", manifest, "-c", cluster).out.split())
 
 
-def test_several_pods_point_at_a_simulate_command_that_runs(run):
+def test_several_pods_get_a_runnable_simulate_command_hint(run):
     pods = write("pods.json", pod("a", cpu="3"), pod("b", cpu="3"))
 
-    done = run("explain", pods, "-c", write("cluster.json", *BASE))
-    *_, note, command = done.out.splitlines()
+    result = run("explain", pods, "-c", write("cluster.json", *BASE))
+    *_, note, command = result.out.splitlines()
 
     assert "evaluated alone" in note
-    assert (done.code, run(*command.split()[1:]).code) == (0, 1)
+    assert (result.code, run(*command.split()[1:]).code) == (0, 1)

@@ -42,61 +42,61 @@ def caveats(done):
     return [caveat["code"] for caveat in json.loads(done.out)["cluster"]["caveats"]]
 
 
-def test_nobody_is_asked_without_the_flag(explain, server):
-    done = explain("-o", "json")
+def test_extenders_are_not_called_without_allow_extenders(explain, server):
+    result = explain("-o", "json")
     assert server.requests == []
-    assert "extenders-not-called" in caveats(done)
+    assert "extenders-not-called" in caveats(result)
 
 
-def test_a_pod_that_goes_to_a_node_that_is_made_up_goes_nowhere(explain, server):
+def test_unknown_node_returned_by_extender_exits_1(explain, server):
     server.answers["filter"] = {"Nodes": {"items": [{"metadata": {"name": "n9"}}]}}
-    done = explain("--allow-extenders")
-    assert done.code == 1
-    assert done.out.startswith("✗ The selected node is not in the cluster\n")
-    assert "returned unknown node n9" in done.out
+    result = explain("--allow-extenders")
+    assert result.code == 1
+    assert result.out.startswith("✗ The selected node is not in the cluster\n")
+    assert "returned unknown node n9" in result.out
 
 
-def test_the_flag_says_whom_it_asks(explain, server):
-    done = explain("--allow-extenders", "-o", "json")
-    assert done.err == f"sending pods and nodes to extenders at {server.host}\n"
-    answer = json.loads(done.out)
-    assert (done.code, answer["selectedNode"]) == (0, "n2")
+def test_allow_extenders_prints_host_and_calls_filter_but_not_bind(explain, server):
+    result = explain("--allow-extenders", "-o", "json")
+    assert result.err == f"sending pods and nodes to extenders at {server.host}\n"
+    answer = json.loads(result.out)
+    assert (result.code, answer["selectedNode"]) == (0, "n2")
     assert [verb for verb, _ in server.requests] == ["filter"]
-    assert "extender-bind-not-called" in caveats(done)
-    assert "extenders-not-called" not in caveats(done)
+    assert "extender-bind-not-called" in caveats(result)
+    assert "extenders-not-called" not in caveats(result)
 
 
-def test_an_extender_is_a_reason(explain, server):
+def test_extender_rejections_are_listed_as_reasons(explain, server):
     answer = json.loads(explain("--allow-extenders", "-o", "json").out)
     reasons = [(reason["plugin"], reason["text"], reason["nodes"]) for reason in answer["reasons"]]
     assert reasons == [
         (server.url, "no license", ["n1"]),
         (server.url, "filtered out, no reason given", ["n3"]),
     ]
-    statuses = {one["name"]: one["status"] for one in answer["nodes"]}
+    statuses = {item["name"]: item["status"] for item in answer["nodes"]}
     assert statuses["n1"] == {"plugin": "", "code": "Unschedulable", "reasons": ["no license"]}
     assert statuses["n3"] is None
 
 
-def test_an_extender_is_a_column_of_scores(explain, server):
+def test_extender_scores_are_listed_per_node(explain, server):
     server.answers = {"filter": names("n1", "n3"), "prioritize": [{"Host": "n3", "Score": 4}]}
     answer = json.loads(explain("--allow-extenders", "-o", "json").out)
-    scores = {one["name"]: one["scores"].get(server.url) for one in answer["nodes"]}
+    scores = {item["name"]: item["scores"].get(server.url) for item in answer["nodes"]}
     assert [scores[name] and scores[name]["weighted"] for name in ("n1", "n2", "n3")] == [0, None, 40]
     assert answer["comparison"]["gaps"] == [{"plugin": server.url, "points": 40, "why": ""}]
     assert answer["selectedNode"] == "n3"
 
 
 @pytest.mark.parametrize("form", ["table", "wide", "markdown"])
-def test_forms_for_people_name_the_extender(explain, server, form):
+def test_text_formats_show_extender_rejection_reasons(explain, server, form):
     server.answers["filter"] = {"FailedNodes": {"n1": "no license"}, "NodeNames": []}
-    done = explain("--allow-extenders", "-o", form)
-    assert done.code == 1
-    assert "no license" in done.out
-    assert "filtered out, no reason given" in done.out
+    result = explain("--allow-extenders", "-o", form)
+    assert result.code == 1
+    assert "no license" in result.out
+    assert "filtered out, no reason given" in result.out
 
 
-def test_a_recording_answers_offline(explain, server, tmp_path):
+def test_recording_replays_extender_responses_offline(explain, server, tmp_path):
     recording = str(tmp_path / "calls.jsonl")
     live = explain("--allow-extenders", "--extender-recording", recording, "-o", "json")
     server.close()
@@ -104,32 +104,32 @@ def test_a_recording_answers_offline(explain, server, tmp_path):
     assert (again.code, again.out, again.err) == (0, live.out, "")
 
 
-def test_what_a_recording_does_not_hold_is_no_answer(explain, tmp_path):
+def test_request_missing_from_recording_exits_2(explain, tmp_path):
     recording = tmp_path / "calls.jsonl"
     explain("--allow-extenders", "--extender-recording", str(recording))
     recording.write_text(recording.read_text().splitlines()[0] + "\n")
-    done = explain("--extender-recording", str(recording))
-    assert (done.code, done.out) == (2, "")
-    assert "no recorded response from" in done.err
-    assert "--allow-extenders to call the extenders" in done.err
+    result = explain("--extender-recording", str(recording))
+    assert (result.code, result.out) == (2, "")
+    assert "no recorded response from" in result.err
+    assert "--allow-extenders to call the extenders" in result.err
 
 
-def test_there_is_no_recording(explain, tmp_path):
-    done = explain("--extender-recording", str(tmp_path / "calls.jsonl"))
-    assert done.code == 2
-    assert "not found\nhint: Add --allow-extenders" in done.err
-    assert "record their responses" in done.err
+def test_missing_recording_file_exits_2_with_hint(explain, tmp_path):
+    result = explain("--extender-recording", str(tmp_path / "calls.jsonl"))
+    assert result.code == 2
+    assert "not found\nhint: Add --allow-extenders" in result.err
+    assert "record their responses" in result.err
 
 
-def test_an_extender_that_fails_is_no_answer(explain, server):
+def test_extender_http_error_exits_2(explain, server):
     server.answers["filter"] = (500, b"")
-    done = explain("--allow-extenders")
-    assert done.code == 2
-    told = " ".join(done.out.split())
-    assert f"failed filter with extender at URL {server.url}/filter, code 500" in told
+    result = explain("--allow-extenders")
+    assert result.code == 2
+    output = " ".join(result.out.split())
+    assert f"failed filter with extender at URL {server.url}/filter, code 500" in output
 
 
-def test_a_tie_is_drawn_where_an_extender_scores(explain, server):
+def test_equal_extender_scores_are_a_random_tie(explain, server):
     server.answers = {
         "filter": names("n1", "n3"),
         "prioritize": [{"Host": "n1", "Score": 1}, {"Host": "n3", "Score": 1}],

@@ -70,16 +70,16 @@ def scenario(tmp_path, monkeypatch):
 
 def findings_of(done):
     """Return the message, line and template of each finding of the only expectation."""
-    (one,) = json.loads(done.out)["scenarios"]
-    (expectation,) = one["expectations"]
+    (item,) = json.loads(done.out)["scenarios"]
+    (expectation,) = item["expectations"]
     return [(f["message"], f["source"]["line"], f["source"]["template"]) for f in expectation["findings"]]
 
 
-def test_what_is_passed_over_is_told_where_it_stands(run, scenario):
-    done = run("gate", scenario({"noUnread": True}), "-o", "json")
+def test_unknown_fields_and_versions_are_reported_with_location(run, scenario):
+    result = run("gate", scenario({"noUnread": True}), "-o", "json")
 
-    assert done.code == 1
-    assert findings_of(done) == [
+    assert result.code == 1
+    assert findings_of(result) == [
         (
             "PodDisruptionBudget in version policy/v1beta0 is not supported: use policy/v1",
             3,
@@ -94,13 +94,13 @@ def test_what_is_passed_over_is_told_where_it_stands(run, scenario):
     ]
 
 
-def test_manifests_that_are_read_as_a_whole(run, scenario):
+def test_no_unread_passes_for_fully_understood_manifests(run, scenario):
     release = RENDERED.replace("v1beta0", "v1").replace("request:", "requests:")
 
     assert run("gate", scenario({"noUnread": True}, release)).code == 0
 
 
-def test_each_misspelt_field_is_a_finding_of_its_own_in_code_scanning(run, scenario):
+def test_each_misspelled_field_is_a_separate_sarif_result(run, scenario):
     release = RENDERED.replace("name: c\n", "name: c\n        imagePullPolice: Always\n")
     done = run("gate", scenario({"noUnread": True}, release), "-o", "sarif")
 
@@ -108,10 +108,10 @@ def test_each_misspelt_field_is_a_finding_of_its_own_in_code_scanning(run, scena
     assert len({result["partialFingerprints"]["kschedctl/v1"] for result in log["results"]}) == 3
 
 
-def test_people_read_the_template(run, scenario):
-    done = run("gate", scenario({"noUnread": True}))
+def test_text_output_names_the_helm_template(run, scenario):
+    result = run("gate", scenario({"noUnread": True}))
 
-    assert "at release.yaml:22 (shop/templates/web.yaml)" in done.out
+    assert "at release.yaml:22 (shop/templates/web.yaml)" in result.out
 
 
 WHERE = "stdin:16 (shop/templates/web.yaml)"
@@ -132,38 +132,38 @@ def in_sarif(text):
     ("output", "told"),
     [pytest.param("github", in_github, id="github"), pytest.param("sarif", in_sarif, id="sarif")],
 )
-def test_what_comes_by_a_stream_is_annotated_at_the_expectation(run, scenario, output, told):
+def test_findings_from_stdin_are_annotated_on_the_scenario_file(run, scenario, output, told):
     path = scenario({"schedulable": "all"}, manifests=[])
-    done = run("gate", path, "-f", "-", "-o", output, stdin=WEB.encode())
+    result = run("gate", path, "-f", "-", "-o", output, stdin=WEB.encode())
 
-    assert done.code == 1
+    assert result.code == 1
     line = Path(path).read_text().splitlines().index("  schedulable: all") + 1
-    assert f"file=one.yaml,line={line}" in told(done.out)
-    assert told(done.out).endswith(
+    assert f"file=one.yaml,line={line}" in told(result.out)
+    assert told(result.out).endswith(
         f"only 4 allocatable. Event: 0/1 nodes are available: 1 Insufficient cpu, at {WHERE}"
     )
 
 
-def test_every_scenario_reads_the_same_stream(run, scenario):
+def test_all_scenarios_share_manifests_from_stdin(run, scenario):
     path = Path(scenario({"schedulable": "all"}, manifests=["-"]))
     path.write_text(f"{path.read_text()}---\n{path.read_text()}")
-    done = run("gate", str(path), "-o", "json", stdin=WEB.encode())
+    result = run("gate", str(path), "-o", "json", stdin=WEB.encode())
 
-    found = [one["expectations"][0]["findings"] for one in json.loads(done.out)["scenarios"]]
-    assert [finding["workload"] for (finding,) in found] == ["Deployment/web"] * 2
+    actual = [item["expectations"][0]["findings"] for item in json.loads(result.out)["scenarios"]]
+    assert [finding["workload"] for (finding,) in actual] == ["Deployment/web"] * 2
 
 
-def test_manifests_of_its_own_go_first(run, scenario):
+def test_scenario_manifests_take_precedence_over_filename_flag(run, scenario):
     release = RENDERED.replace("v1beta0", "v1")
 
     assert run("gate", scenario({"schedulable": "all"}, release), "-f", "nothing.yaml").code == 0
 
 
-def test_the_stream_is_read_by_one(run, scenario):
-    done = run("gate", "-", "-f", "-")
+def test_stdin_cannot_be_used_for_two_inputs(run, scenario):
+    result = run("gate", "-", "-f", "-")
 
-    assert done.code == 2
-    assert "stdin (-) can be used for only one input" in done.err
+    assert result.code == 2
+    assert "stdin (-) can be used for only one input" in result.err
 
 
 CAVEAT = (
@@ -172,19 +172,21 @@ CAVEAT = (
 )
 
 
-def told_in_junit(text):
+def caveats_in_junit(text):
     return ElementTree.fromstring(text).findtext("testsuite/system-out").splitlines()
 
 
-def told_in_sarif(text):
+def caveats_in_sarif(text):
     (log,) = json.loads(text)["runs"]
     notifications = log["invocations"][0]["toolExecutionNotifications"]
     return [
-        told["message"]["text"].removeprefix("one: ") for told in notifications if told["level"] == "warning"
+        reported["message"]["text"].removeprefix("one: ")
+        for reported in notifications
+        if reported["level"] == "warning"
     ]
 
 
-def told_in_github(text):
+def caveats_in_github(text):
     prefix = "::warning file=one.yaml,line=1,title=one%3A caveat::"
     return [f"caveat: {line.removeprefix(prefix)}" for line in text.splitlines() if line.startswith(prefix)]
 
@@ -192,15 +194,15 @@ def told_in_github(text):
 @pytest.mark.parametrize(
     ("output", "told"),
     [
-        pytest.param("junit", told_in_junit, id="junit"),
-        pytest.param("sarif", told_in_sarif, id="sarif"),
-        pytest.param("github", told_in_github, id="github"),
+        pytest.param("junit", caveats_in_junit, id="junit"),
+        pytest.param("sarif", caveats_in_sarif, id="sarif"),
+        pytest.param("github", caveats_in_github, id="github"),
     ],
 )
-def test_ci_systems_are_told_what_the_answer_did_not_look_at(run, scenario, output, told):
-    done = run("gate", scenario({"maxPending": 0}), "-o", output)
+def test_caveats_appear_in_junit_sarif_and_github_output(run, scenario, output, told):
+    result = run("gate", scenario({"maxPending": 0}), "-o", output)
 
-    assert f"caveat: {CAVEAT}" in told(done.out)
+    assert f"caveat: {CAVEAT}" in told(result.out)
 
 
 INGRESS = """\
@@ -219,13 +221,13 @@ metadata: {name: web}
         pytest.param({"noUnread": True}, id="it is expected"),
     ],
 )
-def test_a_part_of_a_release_that_the_api_server_does_not_have(run, scenario, expectations):
+def test_ingress_in_removed_api_version_fails_the_gate(run, scenario, expectations):
     release = RENDERED.replace("v1beta0", "v1").replace("request:", "requests:") + INGRESS
-    done = run("gate", scenario(expectations, release), "-o", "json")
+    result = run("gate", scenario(expectations, release), "-o", "json")
 
-    (one,) = json.loads(done.out)["scenarios"]
-    (finding,) = (found for e in one["expectations"] for found in e["findings"])
-    assert done.code == 1
+    (item,) = json.loads(result.out)["scenarios"]
+    (finding,) = (actual for e in item["expectations"] for actual in e["findings"])
+    assert result.code == 1
     assert finding["message"] == (
         "Ingress in version networking.k8s.io/v1beta1 was removed in Kubernetes 1.22: use networking.k8s.io/v1"
     )
@@ -233,12 +235,12 @@ def test_a_part_of_a_release_that_the_api_server_does_not_have(run, scenario, ex
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
-def test_a_workload_in_a_version_that_is_gone_is_told_where_it_stands(run, scenario, kind):
+def test_workload_in_unserved_api_version_exits_2_with_location(run, scenario, kind):
     release = RENDERED.replace("apps/v1", "apps/v1beta0").replace("Deployment", kind)
-    done = run("gate", scenario({"maxPending": 0}, release))
+    result = run("gate", scenario({"maxPending": 0}, release))
 
-    assert done.code == 2
-    text = " ".join(done.out.split())
+    assert result.code == 2
+    text = " ".join(result.out.split())
     assert (
         f'release.yaml, document 2, line 10 (shop/templates/web.yaml): no matches for kind "{kind}"' in text
     )

@@ -38,7 +38,7 @@ def files(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["Job", "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Pod"])
-def test_two_of_a_kind_get_different_names(run, files, kind):
+def test_objects_with_same_generate_name_get_different_names(run, files, kind):
     two = [manifest(kind, generateName="report-")] * 2
     report = json.loads(run("simulate", *files(*two), "-o", "json").out)
 
@@ -48,25 +48,25 @@ def test_two_of_a_kind_get_different_names(run, files, kind):
     assert report["placed"] == 2
 
 
-def test_a_name_that_is_taken_is_not_made_up(run, files):
+def test_generated_name_avoids_existing_names(run, files):
     first = json.loads(run("simulate", *files(manifest("Job", generateName="a-")), "-o", "json").out)
-    (one,) = [workload["name"] for workload in first["workloads"]]
-    release = [manifest("Job", name=one), manifest("Job", generateName="a-")]
+    (item,) = [workload["name"] for workload in first["workloads"]]
+    release = [manifest("Job", name=item), manifest("Job", generateName="a-")]
     second = json.loads(run("simulate", *files(*release), "-o", "json").out)
 
     assert len({workload["name"] for workload in second["workloads"]}) == 2
 
 
 @pytest.mark.parametrize(("verb", "kind"), [("explain", "Job"), ("capacity", "Job"), ("capacity", "Pod")])
-def test_who_is_asked_about(run, files, verb, kind):
-    done = run(verb, *files(manifest(kind, generateName="report-")))
+def test_explain_and_capacity_accept_generate_name(run, files, verb, kind):
+    result = run(verb, *files(manifest(kind, generateName="report-")))
 
-    assert done.code == 0
-    assert "report-" in done.out
+    assert result.code == 0
+    assert "report-" in result.out
 
 
-def test_what_has_neither_is_refused(run, files):
-    done = run("simulate", *files(manifest("Job", labels={"a": "b"})))
+def test_object_without_name_or_generate_name_is_rejected(run, files):
+    result = run("simulate", *files(manifest("Job", labels={"a": "b"})))
 
-    assert done.code == 2
-    assert "line 1: Job: metadata.name: Required value: name or generateName is required" in done.err
+    assert result.code == 2
+    assert "line 1: Job: metadata.name: Required value: name or generateName is required" in result.err

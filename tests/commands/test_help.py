@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from commands.program import VERBS
+from commands.program import COMMAND_SUMMARIES
 
 COMMANDS = [
-    *((verb,) for verb in VERBS),
+    *((verb,) for verb in COMMAND_SUMMARIES),
     *(("snapshot", name) for name in ("take", "info", "diff", "convert", "rbac")),
     *(("config", name) for name in ("view", "validate", "translate")),
 ]
@@ -32,31 +32,31 @@ FORMATS = {
 
 def entries(text):
     """Map each option and argument in a help text to its description, skipping the examples."""
-    found = {}
+    result = {}
     current = None
     for line in text.splitlines():
         head, body = line[:2], line[2:]
         if head == "  " and body[:1] not in ("", " ") and current != "usage":
             name, _, description = body.partition("  ")
             current = name
-            found[name] = description.strip()
-        elif line.startswith("   ") and current in found:
-            found[current] += f" {line.strip()}"
+            result[name] = description.strip()
+        elif line.startswith("   ") and current in result:
+            result[current] += f" {line.strip()}"
         elif line and not line.startswith(" "):
             current = "usage" if line.startswith(("Usage", "Examples")) else None
-    return found
+    return result
 
 
 @pytest.mark.parametrize("command", GROUPS, ids=" ".join)
-def test_a_group_alone_prints_its_help(run, command):
-    done = run(*command)
-    assert done == run(*command, "--help")
-    assert (done.code, done.err) == (0, "")
-    assert done.out.startswith(" ".join(("Usage: kschedctl", *command)))
+def test_command_group_without_subcommand_prints_help(run, command):
+    result = run(*command)
+    assert result == run(*command, "--help")
+    assert (result.code, result.err) == (0, "")
+    assert result.out.startswith(" ".join(("Usage: kschedctl", *command)))
 
 
 @pytest.mark.parametrize("command", [(), *COMMANDS], ids=" ".join)
-def test_help_keeps_to_the_width_and_cuts_nothing(run, command):
+def test_help_fits_80_columns_without_truncation(run, command):
     text = run(*command, "--help").out
     assert max(map(len, text.splitlines())) <= 80
     assert not re.search(r"[a-z,]\.\.\.", text)
@@ -65,14 +65,14 @@ def test_help_keeps_to_the_width_and_cuts_nothing(run, command):
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
 def test_every_option_is_described_and_there_are_examples(run, command):
     text = run(*command, "--help").out
-    found = entries(text)
-    assert [name for name, description in found.items() if not description] == []
-    assert "-h, --help" in found
+    result = entries(text)
+    assert [name for name, description in result.items() if not description] == []
+    assert "-h, --help" in result
     assert f"  {' '.join(('kschedctl', *command))}" in text.split("Examples:\n")[1]
 
 
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
-def test_the_same_option_is_described_alike_everywhere(run, command):
+def test_shared_options_have_the_same_help_in_every_command(run, command):
     """The exceptions are `-o`, whose formats vary, and `-q` for a command without a report."""
     mine = entries(run(*command, "--help").out)
     others = entries(run("explain", "--help").out)
@@ -83,16 +83,16 @@ def test_the_same_option_is_described_alike_everywhere(run, command):
 
 
 @pytest.mark.parametrize(("command", "known"), FORMATS.items(), ids=lambda value: " ".join(value)[:20])
-def test_help_and_errors_name_exactly_the_formats_of_the_verb(run, command, known):
+def test_help_and_errors_list_the_supported_output_formats(run, command, known):
     default = "html" if command == ("view",) else known.split(",")[0]
     assert f"One of {known}. [default: {default}]" in " ".join(run(*command, "--help").out.split())
-    done = run(*command, "-o", "pdf")
-    assert (done.code, done.out) == (2, "")
-    assert f"'pdf' is not one of {known}\n" in done.err
+    result = run(*command, "-o", "pdf")
+    assert (result.code, result.out) == (2, "")
+    assert f"'pdf' is not one of {known}\n" in result.err
 
 
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
-def test_the_plugin_is_called_by_its_name(run, command, monkeypatch):
+def test_help_says_kubectl_whatif_when_run_as_kubectl_plugin(run, command, monkeypatch):
     monkeypatch.setattr("sys.argv", ["/home/me/.krew/bin/kubectl-whatif"])
     text = run(*command, "--help").out
     assert max(map(len, text.splitlines())) <= 80
@@ -110,8 +110,8 @@ def test_the_plugin_is_called_by_its_name(run, command, monkeypatch):
         (("drain", "--ad-node", "x"), "--add-node", "kschedctl drain"),
     ],
 )
-def test_what_is_misspelt_is_guessed(run, arguments, similar, help_of):
-    done = run(*arguments)
-    assert (done.code, done.out) == (2, "")
-    assert f"did you mean {similar}" in done.err
-    assert f"hint: see {help_of} --help\n" in done.err
+def test_misspelled_command_or_flag_gets_a_suggestion(run, arguments, similar, help_of):
+    result = run(*arguments)
+    assert (result.code, result.out) == (2, "")
+    assert f"did you mean {similar}" in result.err
+    assert f"hint: see {help_of} --help\n" in result.err

@@ -39,11 +39,11 @@ def inputs(tmp_path, monkeypatch):
         ),
     ],
 )
-def test_a_field_of_a_snapshot(run, verb, field, value, message):
+def test_invalid_snapshot_timestamp_is_rejected(run, verb, field, value, message):
     Path("s.json").write_text(json.dumps(SHOP | {field: value}))
-    done = run(*verb)
-    assert (done.code, done.out) == (2, "")
-    assert message in done.err
+    result = run(*verb)
+    assert (result.code, result.out) == (2, "")
+    assert message in result.err
 
 
 @pytest.mark.parametrize("verb", [INFO, ASK], ids=["info", "explain"])
@@ -51,12 +51,12 @@ def test_a_field_of_a_snapshot(run, verb, field, value, message):
     "old", [b"Ready", b"prod", b"worker-1", b"takenAt", b"2026", b'"template": 0', b'"name"']
 )
 @pytest.mark.parametrize("new", [b"\xff", b"\xed\xa0\x80", b"1e999", b"\x00", b'"', b"\\ud800"])
-def test_bytes_of_a_snapshot(run, verb, old, new):
+def test_corrupt_snapshot_bytes_cause_no_internal_error(run, verb, old, new):
     text = json.dumps(SHOP).encode()
     Path("s.json").write_bytes(text.replace(old, new, 1))
-    done = run(*verb)
-    assert done.code in (0, 1, 2)
-    assert "internal error" not in done.err
+    result = run(*verb)
+    assert result.code in (0, 1, 2)
+    assert "internal error" not in result.err
 
 
 @pytest.mark.parametrize("form", ["json", "yaml", "nested"])
@@ -71,15 +71,15 @@ def test_a_snapshot_in_a_list_is_read(run, form):
     assert run("explain", "-A", "-c", "l.json").code == run("explain", "-A", "-c", "s.json").code
 
 
-def test_the_names_are_for_their_owner_alone(run):
-    done = run(
+def test_redaction_name_map_is_written_with_mode_0600(run):
+    result = run(
         "snapshot", "convert", "cluster.json", "--redact", "names", "--names-to", "names.json", "-o", "s.json"
     )
-    assert done.code == 0
+    assert result.code == 0
     assert stat.S_IMODE(Path("names.json").stat().st_mode) == 0o600
 
 
-def test_a_snapshot_that_is_written_over_stays_private(run):
+def test_overwritten_snapshot_keeps_mode_0600(run):
     Path("s.json").write_text("")
     Path("s.json").chmod(0o600)
     assert run("snapshot", "convert", "cluster.json", "-o", "s.json").code == 0
@@ -87,23 +87,23 @@ def test_a_snapshot_that_is_written_over_stays_private(run):
 
 
 @pytest.mark.parametrize("other", ["s.json", "./s.json", "link.json"])
-def test_names_and_snapshot_are_two_files(run, other):
+def test_name_map_and_snapshot_must_be_different_files(run, other):
     Path("link.json").symlink_to("s.json")
-    done = run(
+    result = run(
         "snapshot", "convert", "cluster.json", "--redact", "names", "--names-to", other, "-o", "s.json"
     )
-    assert done.code == 2
-    assert "--names-to and -o must not name the same file" in done.err
+    assert result.code == 2
+    assert "--names-to and -o must not name the same file" in result.err
     assert not Path("s.json").exists()
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_what_is_ended_leaves_no_file_behind(tmp_path, number):
+def test_sigterm_or_sighup_leaves_no_partial_file(tmp_path, number):
     code = f"""
 import os, signal
 signal.signal({int(number)}, signal.SIG_DFL)  # whoever runs the tests may ignore it
-from kschedctl.sources import atomic
-write = atomic.write_lines
+from kschedctl.sources import atomic_write
+write = atomic_write.write_lines
 def ended(stream, items):
     os.kill(os.getpid(), {int(number)})
     write(stream, items)
@@ -112,34 +112,34 @@ writer.write_lines = ended
 from commands.main import run
 run()
 """
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code, "snapshot", "convert", "cluster.json", "-o", "s.json"],
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         check=False,
     )
-    assert done.returncode == 128 + number
+    assert result.returncode == 128 + number
     assert sorted(os.listdir(tmp_path)) == ["cluster.json", "pod.json"]
 
 
 @pytest.mark.parametrize("columns", ["999999999", "0", "-5", "x", "1"])
-def test_columns_are_bounded(run, monkeypatch, columns):
+def test_absurd_columns_variable_gives_bounded_line_width(run, monkeypatch, columns):
     monkeypatch.setenv("COLUMNS", columns)
-    done = run("explain", "pod.json", "-c", "cluster.json")
-    assert done.code == 0
-    assert max(map(len, done.out.splitlines())) <= 1_000
+    result = run("explain", "pod.json", "-c", "cluster.json")
+    assert result.code == 0
+    assert max(map(len, result.out.splitlines())) <= 1_000
 
 
 @pytest.mark.parametrize("output", ["json", "yaml", "table", "markdown"])
-def test_a_file_name_that_is_not_utf_8(run, output):
+def test_non_utf8_file_name_is_accepted(run, output):
     name = os.fsdecode(b"c-\xff.json")
     os.rename("cluster.json", name)
-    done = run("explain", "pod.json", "-c", name, "-o", output)
-    assert done.code == 0, done.err
-    assert "internal error" not in done.err
+    result = run("explain", "pod.json", "-c", name, "-o", output)
+    assert result.code == 0, result.err
+    assert "internal error" not in result.err
     assert run("snapshot", "convert", name, "-o", "s.json").code == 0
 
 
-def test_a_field_that_is_a_number_of_any_size(run):
+def test_huge_allocatable_number_is_accepted(run):
     Path("cluster.json").write_text(json.dumps(node("n1") | {"status": {"allocatable": {"cpu": 10**400}}}))
     assert run("explain", "pod.json", "-c", "cluster.json").code in (0, 1)
 
@@ -155,14 +155,14 @@ SCENARIO = {
 
 
 @pytest.mark.parametrize("output", ["table", "markdown", "json", "yaml", "junit", "sarif", "github", "html"])
-def test_a_scenario_and_manifests_whose_names_are_not_utf_8(run, output):
+def test_non_utf8_scenario_and_manifest_file_names_are_accepted(run, output):
     name, manifest = os.fsdecode(b"s-\xff.json"), os.fsdecode(b"m-\xff.json")
     Path(manifest).write_text(json.dumps(pod("big", cpu="99")))
     Path(name).write_text(json.dumps(SCENARIO))
-    done = run("gate", name, "-o", output)
-    assert done.code == 0, done.err
-    done = run("simulate", "-f", manifest, "-c", "cluster.json", "-o", "json")
-    assert done.code == 1, done.err
+    result = run("gate", name, "-o", output)
+    assert result.code == 0, result.err
+    result = run("simulate", "-f", manifest, "-c", "cluster.json", "-o", "json")
+    assert result.code == 1, result.err
 
 
 @pytest.mark.parametrize(
@@ -184,15 +184,15 @@ def test_a_scenario_and_manifests_whose_names_are_not_utf_8(run, output):
     ],
 )
 @pytest.mark.parametrize("output", ["table", "sarif"])
-def test_a_field_of_a_scenario(run, field, value, output):
+def test_malformed_scenario_field_causes_no_internal_error(run, field, value, output):
     Path("scenario.json").write_text(json.dumps(SCENARIO | {field: value}))
-    done = run("gate", "scenario.json", "-o", output)
-    assert done.code in (0, 2)
-    assert done.err or done.out
-    assert "internal error" not in done.err
+    result = run("gate", "scenario.json", "-o", output)
+    assert result.code in (0, 2)
+    assert result.err or result.out
+    assert "internal error" not in result.err
 
 
-def test_a_filter_whose_first_half_is_switched_off(run):
+def test_filter_with_disabled_prefilter_causes_no_internal_error(run):
     """Without its PreFilter, the filter fails on every node and provides no details."""
     plugins = {"preFilter": {"disabled": [{"name": "VolumeBinding"}]}}
     head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
@@ -201,9 +201,9 @@ def test_a_filter_whose_first_half_is_switched_off(run):
     running = pod("running", "n1", cpu="4", priority=0)
     Path("cluster.json").write_text("\n".join(map(json.dumps, [node("n1"), running])))
     for verb in ("explain", "preempt"):
-        done = run(verb, "pod.json", "-c", "cluster.json", "--scheduler-config", "config.json")
-        assert done.code in (1, 2)
-        assert "internal error" not in done.err
+        result = run(verb, "pod.json", "-c", "cluster.json", "--scheduler-config", "config.json")
+        assert result.code in (1, 2)
+        assert "internal error" not in result.err
 
 
 @pytest.mark.parametrize(
@@ -216,7 +216,7 @@ def test_a_filter_whose_first_half_is_switched_off(run):
         pytest.param(("--scale", "deployment/\udcff=2"), id="workload"),
     ],
 )
-def test_an_argument_that_is_no_utf_8_is_refused(run, change):
-    done = run("explain", "pod.json", "-c", "cluster.json", *change)
-    assert (done.code, done.out) == (2, "")
-    assert "internal error" not in done.err
+def test_non_utf8_argument_is_rejected(run, change):
+    result = run("explain", "pod.json", "-c", "cluster.json", *change)
+    assert (result.code, result.out) == (2, "")
+    assert "internal error" not in result.err

@@ -127,12 +127,12 @@ def results(run, files):
         document = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": kind} | fields
         Path(f"{kind.lower()}.json").write_text(json.dumps(document))
     for command in COMMANDS:
-        done = run(*command.split(), "-c", "cluster.json", "-o", "json")
-        assert done.code in (0, 1), f"{command}: {done.err or done.out}"
+        result = run(*command.split(), "-c", "cluster.json", "-o", "json")
+        assert result.code in (0, 1), f"{command}: {result.err or result.out}"
         yield (
             command,
-            done.code,
-            json.loads(GENERATED_NAME.sub("web-x", done.out), object_hook=without_varying_keys),
+            result.code,
+            json.loads(GENERATED_NAME.sub("web-x", result.out), object_hook=without_varying_keys),
         )
 
 

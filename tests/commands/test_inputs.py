@@ -29,23 +29,23 @@ def inputs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("arguments", STDIN_TWICE, ids=" ".join)
-def test_stdin_is_read_once(run, arguments):
+def test_stdin_cannot_be_used_for_two_inputs(run, arguments):
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "Scenario",
         "metadata": {"name": "a"},
         "expectations": {"maxPending": 0},
     }
-    done = run(*arguments, stdin=yaml.safe_dump(scenario).encode())
-    assert (done.code, done.out) == (2, "")
-    assert "stdin (-) can be used for only one input" in done.err
+    result = run(*arguments, stdin=yaml.safe_dump(scenario).encode())
+    assert (result.code, result.out) == (2, "")
+    assert "stdin (-) can be used for only one input" in result.err
 
 
 @pytest.mark.parametrize("verb", ["explain", "preempt", "simulate", "capacity"])
-def test_a_pod_of_another_namespace_is_refused_as_by_kubectl(run, verb):
-    done = run(verb, "-f", "pod.yaml", "-c", "cluster.yaml", "-n", "other")
-    assert (done.code, done.out) == (2, "")
-    assert "pod.yaml, line 1: Pod shop/p has a namespace that does not match -n other" in done.err
+def test_manifest_namespace_must_match_namespace_flag(run, verb):
+    result = run(verb, "-f", "pod.yaml", "-c", "cluster.yaml", "-n", "other")
+    assert (result.code, result.out) == (2, "")
+    assert "pod.yaml, line 1: Pod shop/p has a namespace that does not match -n other" in result.err
     assert run(verb, "-f", "pod.yaml", "-c", "cluster.yaml", "-n", "shop").code == 0
 
 
@@ -60,7 +60,7 @@ def test_a_pod_of_another_namespace_is_refused_as_by_kubectl(run, verb):
     ],
     ids=lambda arguments: arguments[0],
 )
-def test_every_report_says_when_its_snapshot_was_taken(run, arguments):
+def test_every_report_includes_snapshot_timestamp(run, arguments):
     read = json.loads(run(*arguments, "-c", str(SHOP), "-o", "json").out)
     first = read["items"][0] if read["kind"] == "List" else read
     assert first["cluster"]["takenAt"] == "2026-03-01T10:00:00Z"
@@ -69,9 +69,9 @@ def test_every_report_says_when_its_snapshot_was_taken(run, arguments):
 @pytest.mark.parametrize(
     ("words", "files"), [(("explain", "pod.yaml"), True), (("snapshot", "take", "-o", "x.json"), False)]
 )
-def test_without_a_cluster_only_verbs_that_read_files_name_the_option_for_files(run, tmp_path, words, files):
-    done = run(*words, "--kubeconfig", str(tmp_path / "absent"))
+def test_missing_kubeconfig_hint_names_cluster_flag_only_if_supported(run, tmp_path, words, files):
+    result = run(*words, "--kubeconfig", str(tmp_path / "absent"))
 
-    assert done.code == 2
-    assert "hint: name a cluster with --kubeconfig FILE or --context NAME" in done.err
-    assert ("--cluster" in done.err) == files
+    assert result.code == 2
+    assert "hint: name a cluster with --kubeconfig FILE or --context NAME" in result.err
+    assert ("--cluster" in result.err) == files

@@ -7,12 +7,12 @@ import jsonschema
 import pytest
 import yaml
 
-from kschedctl.conformance.golden_files import SHIPPED
+from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR
 
 QUICKSTART = "fixtures/quickstart"
 CLUSTER = ("-c", f"{QUICKSTART}/cluster.yaml")
 SHOP = "fixtures/release-shop"
-GOLDEN = str(SHIPPED / "1.34" / "misc.jsonl.gz")
+GOLDEN = str(BUNDLED_GOLDEN_DIR / "1.34" / "misc.jsonl.gz")
 REPORTS = "kschedctl.reports", "schemas"
 RUNS = {
     "explain": ("Explanation", "explain", f"{QUICKSTART}/pod.yaml", *CLUSTER),
@@ -79,38 +79,38 @@ def schema(package, *path):
 
 @pytest.mark.parametrize("name", RUNS)
 @pytest.mark.parametrize("output", ["json", "yaml"])
-def test_reports_are_valid_by_their_schemas(run, name, output):
+def test_every_report_matches_its_schema(run, name, output):
     kind, *arguments = RUNS[name]
-    done = run(*arguments, "-o", output)
-    assert done.code in (0, 1)
-    report = yaml.load(done.out, Loader=yaml.CSafeLoader)
+    result = run(*arguments, "-o", output)
+    assert result.code in (0, 1)
+    report = yaml.load(result.out, Loader=yaml.CSafeLoader)
     item = kind.removeprefix("List of ")
     assert report["kind"] == ("List" if item != kind else kind)
     assert report["apiVersion"] == "kschedctl.dev/v1alpha1"
-    found = schema(*REPORTS, f"{item.lower()}.schema.json")
-    jsonschema.Draft202012Validator(found).validate(report)
+    actual = schema(*REPORTS, f"{item.lower()}.schema.json")
+    jsonschema.Draft202012Validator(actual).validate(report)
     with pytest.raises(jsonschema.ValidationError):
-        jsonschema.Draft202012Validator(found).validate({**report, "kind": 1})
+        jsonschema.Draft202012Validator(actual).validate({**report, "kind": 1})
 
 
-def test_a_refused_configuration_is_valid_too(run):
+def test_report_for_invalid_config_matches_schema(run):
     bad = b"kind: KubeSchedulerConfiguration\napiVersion: kubescheduler.config.k8s.io/v1\nparallelism: 0\n"
-    done = run("config", "validate", "-", "-o", "json", stdin=bad)
-    assert done.code == 1
-    jsonschema.validate(json.loads(done.out), schema(*REPORTS, "configurationverdict.schema.json"))
+    result = run("config", "validate", "-", "-o", "json", stdin=bad)
+    assert result.code == 1
+    jsonschema.validate(json.loads(result.out), schema(*REPORTS, "configurationverdict.schema.json"))
 
 
-def test_the_effective_configuration_is_valid_by_the_schema_of_configurations(run):
+def test_config_view_output_matches_scheduler_config_schema(run):
     shown = json.loads(run("config", "view", "-o", "json").out)
     jsonschema.validate(shown, schema("kschedctl.framework", "scheduler-configuration.schema.json"))
 
 
-def test_a_role_is_one_of_kubernetes(run):
+def test_snapshot_rbac_prints_a_cluster_role(run):
     role = json.loads(run("snapshot", "rbac", "-o", "json").out)
     assert (role["apiVersion"], role["kind"]) == ("rbac.authorization.k8s.io/v1", "ClusterRole")
 
 
-def test_every_shipped_schema_is_tried_here():
+def test_every_shipped_schema_is_covered_by_a_test():
     shipped = [file.name for file in files("kschedctl.reports").joinpath("schemas").iterdir()]
     tried = {kind.removeprefix("List of ").lower() for kind, *_ in RUNS.values()}
     assert sorted(shipped) == sorted(f"{kind}.schema.json" for kind in tried)

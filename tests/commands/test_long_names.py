@@ -40,7 +40,7 @@ def renamed(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_what_is_printed(run, golden, verb):
+def test_output_with_long_node_names_matches_golden_file(run, golden, verb):
     golden(STORED / f"long-names-{verb}.txt", run(*VERBS[verb], "-c", "cluster.yaml").out)
 
 
@@ -52,7 +52,7 @@ def test_what_is_printed(run, golden, verb):
         ("versions", "simulate manifests -c cluster.yaml --kubernetes-version 1.34,1.37"),
     ],
 )
-def test_other_reports(run, golden, name, command):
+def test_snapshot_and_version_reports_match_golden_files(run, golden, name, command):
     Path("later.yaml").write_text(Path("cluster.yaml").read_text().replace("12-34.", "12-99."))
     out = run(*command.split()).out
     assert out
@@ -62,7 +62,7 @@ def test_other_reports(run, golden, name, command):
 @pytest.mark.parametrize("width", [70, 80, 100, 120, 160])
 @pytest.mark.parametrize("output", ["table", "wide"])
 @pytest.mark.parametrize("verb", VERBS)
-def test_names_are_whole_or_cut_in_the_middle(run, monkeypatch, verb, output, width):
+def test_node_names_are_whole_or_unambiguously_shortened(run, monkeypatch, verb, output, width):
     monkeypatch.setenv("COLUMNS", str(width))
     out = run(*VERBS[verb], "-c", "cluster.yaml", "-o", output).out
 

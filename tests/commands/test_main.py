@@ -8,39 +8,39 @@ from pathlib import Path
 
 import pytest
 
-from commands.program import VERBS, program_name
+from commands.program import COMMAND_SUMMARIES, program_name
 from kschedctl import __version__
 
 ROOT = Path(__file__).parents[2]
 
 
-def test_the_version_is_told(run):
-    done = run("--version")
-    assert (done.code, done.out) == (0, f"kschedctl {__version__}\n")
+def test_version_flag_prints_version(run):
+    result = run("--version")
+    assert (result.code, result.out) == (0, f"kschedctl {__version__}\n")
 
 
-def test_the_help_lists_every_verb(run):
-    done = run("--help")
-    assert done.code == 0
-    for verb, line in VERBS.items():
-        assert verb in done.out
-        assert " ".join(line.split()[:3]) in done.out
+def test_help_lists_every_command(run):
+    result = run("--help")
+    assert result.code == 0
+    for verb, line in COMMAND_SUMMARIES.items():
+        assert verb in result.out
+        assert " ".join(line.split()[:3]) in result.out
 
 
-@pytest.mark.parametrize("verb", VERBS)
-def test_every_verb_has_help_and_a_module(run, verb):
+@pytest.mark.parametrize("verb", COMMAND_SUMMARIES)
+def test_every_command_has_help_and_a_module(run, verb):
     assert import_module(f"commands.{verb.replace('-', '_')}").app
-    done = run(verb, "--help")
-    assert done.code == 0
-    assert f"Usage: kschedctl {verb}" in done.out
+    result = run(verb, "--help")
+    assert result.code == 0
+    assert f"Usage: kschedctl {verb}" in result.out
 
 
 @pytest.mark.parametrize("arguments", [("nope",), ("--nope",), ("explain", "--nope")])
-def test_unknown_words_are_a_usage_error(run, arguments):
-    done = run(*arguments)
-    assert done.code == 2
-    assert "nope" in done.err
-    assert "--help" in done.err
+def test_unknown_command_or_flag_is_a_usage_error(run, arguments):
+    result = run(*arguments)
+    assert result.code == 2
+    assert "nope" in result.err
+    assert "--help" in result.err
 
 
 @pytest.mark.parametrize(
@@ -51,11 +51,11 @@ def test_unknown_words_are_a_usage_error(run, arguments):
         ("/work/kschedctl/__main__.py", "kschedctl"),
     ],
 )
-def test_the_program_is_called_as_it_was_started(path, name):
+def test_program_name_follows_executable_name(path, name):
     assert program_name(path) == name
 
 
-def test_an_interrupt_while_the_program_is_imported_is_told_in_a_word():
+def test_ctrl_c_during_import_exits_130_without_traceback():
     code = (
         "import sys\n"
         "class Interrupted:\n"
@@ -65,9 +65,11 @@ def test_an_interrupt_while_the_program_is_imported_is_told_in_a_word():
         "from commands.main import run\n"
         "run(['--help'])"
     )
-    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False, text=True)
+    result = subprocess.run(
+        [sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False, text=True
+    )
 
-    assert (done.returncode, done.stdout, done.stderr) == (130, "", "interrupted\n")
+    assert (result.returncode, result.stdout, result.stderr) == (130, "", "interrupted\n")
 
 
 @cache
@@ -76,10 +78,10 @@ def modules_imported_by(*arguments):
         "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr))\n"
         "from commands.main import run; run()"
     )
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code, *arguments], cwd=ROOT, capture_output=True, text=True, check=True
     )
-    modules = set(done.stderr.split())
+    modules = set(result.stderr.split())
     assert "typer" in modules
     return modules
 
@@ -100,13 +102,13 @@ def test_help_imports_nothing_heavy(module):
         "hashlib",
         "numpy.ma",
         "kschedctl.dra.cel",
-        "kschedctl.gangs.run",
-        "kschedctl.preemption.victims",
+        "kschedctl.gangs.queue_run",
+        "kschedctl.preemption.select_victims",
         "kschedctl.questions.simulate",
-        "kschedctl.reports.explain.figures",
+        "kschedctl.reports.explain.charts",
         "kschedctl.reports.simulate.model",
-        "kschedctl.run.run",
-        "kschedctl.scheduling.class_cache",
+        "kschedctl.run.event_loop",
+        "kschedctl.scheduling.evaluation_cache",
         "kschedctl.simulation.simulator",
         "kschedctl.whatif.changes.changes",
     ],

@@ -51,11 +51,11 @@ def run(*arguments, cwd):
         pytest.param(("--help",), id="help"),
     ],
 )
-def test_what_needs_none_works(tmp_path, arguments):
-    done = run(*arguments, cwd=tmp_path)
-    assert done.returncode in (0, 1), done.stderr
-    assert done.stdout
-    assert done.stderr == ""
+def test_commands_work_without_libraries_they_do_not_need(tmp_path, arguments):
+    result = run(*arguments, cwd=tmp_path)
+    assert result.returncode in (0, 1), result.stderr
+    assert result.stdout
+    assert result.stderr == ""
 
 
 @pytest.mark.parametrize(
@@ -76,10 +76,10 @@ def test_what_needs_none_works(tmp_path, arguments):
         ),
     ],
 )
-def test_what_needs_one_says_so(tmp_path, arguments, library):
-    done = run(*arguments, cwd=tmp_path)
-    assert (done.returncode, done.stdout) == (2, "")
-    assert "not installed" in done.stderr
-    assert f"hint: pip install {library}\n" in done.stderr
-    assert "internal error" not in done.stderr
+def test_missing_required_library_exits_2_with_pip_hint(tmp_path, arguments, library):
+    result = run(*arguments, cwd=tmp_path)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert "not installed" in result.stderr
+    assert f"hint: pip install {library}\n" in result.stderr
+    assert "internal error" not in result.stderr
     assert os.listdir(tmp_path) == []

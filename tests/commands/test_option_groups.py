@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 from msgspec import Struct
 
-from commands.option_groups import grouped
+from commands.option_groups import expand_option_groups
 
 
 class Pair(Struct, frozen=True):
@@ -19,16 +19,16 @@ def verb(pair: Pair, name: str = "x") -> int:
     return pair.left * 10 + pair.right + len(name)
 
 
-def test_each_field_is_a_parameter():
-    parameters = inspect.signature(grouped(verb)).parameters
+def test_each_group_field_becomes_a_cli_parameter():
+    parameters = inspect.signature(expand_option_groups(verb)).parameters
     assert list(parameters) == ["left", "right", "name"]
     assert parameters["left"].default is inspect.Parameter.empty
     assert parameters["right"].default == 2
 
 
-def test_the_verb_gets_the_group_as_one_value():
-    assert grouped(verb)(left=1, right=3, name="ab") == 15
+def test_command_receives_option_group_as_one_value():
+    assert expand_option_groups(verb)(left=1, right=3, name="ab") == 15
 
 
-def test_the_help_text_stays():
-    assert grouped(verb).__doc__ == "What it is for."
+def test_grouping_preserves_command_docstring():
+    assert expand_option_groups(verb).__doc__ == "What it is for."

@@ -35,9 +35,9 @@ _CASE = "fixtures/cases/11-victim-of-other-scheduler"
         ),
     ],
 )
-def test_pods_of_other_schedulers(run, in_the_root, arguments, told):
-    done = run(*arguments, "-c", f"{_CASE}/cluster.yaml")
-    text = " ".join(done.out.split())
-    assert done.code == 1
+def test_pods_of_other_schedulers_are_not_reported_as_pending(run, in_the_root, arguments, told):
+    result = run(*arguments, "-c", f"{_CASE}/cluster.yaml")
+    text = " ".join(result.out.split())
+    assert result.code == 1
     assert [fact for fact in told if fact not in text] == []
     assert "stay pending" not in text

@@ -73,11 +73,11 @@ def files(in_tmp_path):
         "sweep sweep.json",
     ],
 )
-def test_every_command_reports_the_caveat(run, command, code):
-    done = run(*command.split(), "-c", code, "--strict-caveats", "-o", "json")
+def test_every_command_reports_partial_input_caveat(run, command, code):
+    result = run(*command.split(), "-c", code, "--strict-caveats", "-o", "json")
 
-    assert done.code == 2
-    assert f'"code": "{code}"' in done.out, done.err
+    assert result.code == 2
+    assert f'"code": "{code}"' in result.out, result.err
 
 
 @pytest.mark.parametrize("code", [*PARTIAL, "directories-left-out", "whole"])
@@ -86,10 +86,10 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
     for step, options in enumerate(["--to snapshot", "--to list", "--to directory", "--redact names"]):
         assert run("snapshot", "convert", source, *options.split(), "-o", f"step{step}").code == 0
         source = f"step{step}"
-        done = run("explain", "new.json", "-c", source, "--strict-caveats", "-o", "json")
+        result = run("explain", "new.json", "-c", source, "--strict-caveats", "-o", "json")
 
-        codes = [caveat["code"] for caveat in json.loads(done.out)["findings"]]
-        assert (done.code, codes.count(code)) == ((0, 0) if code == "whole" else (2, 1))
+        codes = [caveat["code"] for caveat in json.loads(result.out)["findings"]]
+        assert (result.code, codes.count(code)) == ((0, 0) if code == "whole" else (2, 1))
 
 
 @pytest.mark.parametrize(
@@ -104,23 +104,23 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
         (("example.com/frozen",), ["example.com/*", "*"], 1),
     ],
 )
-def test_annotations_that_a_plugin_reads(run, declared, conversions, exit_code):
+def test_dropping_annotations_a_plugin_reads_fails_strict_caveats(run, declared, conversions, exit_code):
     Path("frozen.py").write_text(PLUGIN % (declared,))
     source = "whole"
     for step, pattern in enumerate(conversions):
         assert run("snapshot", "convert", source, "--keep-annotation", pattern, "-o", f"step{step}").code == 0
         source = f"step{step}"
 
-    done = run("explain", "new.json", "-c", source, "--plugin", "frozen.py:Frozen", "--strict-caveats")
+    result = run("explain", "new.json", "-c", source, "--plugin", "frozen.py:Frozen", "--strict-caveats")
 
-    assert (done.code, "--keep-annotation" in done.err) == (exit_code, exit_code == 2)
+    assert (result.code, "--keep-annotation" in result.err) == (exit_code, exit_code == 2)
 
 
-def test_wildcard_does_not_keep_the_last_applied_manifest(run):
+def test_keep_annotation_wildcard_drops_last_applied_configuration(run):
     applied = node("n1", {"kubectl.kubernetes.io/last-applied-configuration": "hunter2", "a": "kept-value"})
-    done = run("snapshot", "convert", "-", "--keep-annotation", "*", stdin=json.dumps(applied).encode())
+    result = run("snapshot", "convert", "-", "--keep-annotation", "*", stdin=json.dumps(applied).encode())
 
-    assert ("kept-value" in done.out, "hunter2" in done.out) == (True, False)
+    assert ("kept-value" in result.out, "hunter2" in result.out) == (True, False)
 
 
 @pytest.mark.parametrize(

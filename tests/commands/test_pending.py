@@ -11,7 +11,7 @@ import yaml
 from builders import node, pod
 
 from kschedctl.dra import search
-from kschedctl.questions.preempt import preempt_question
+from kschedctl.questions.preempt import evaluate_preemption
 
 STORED = Path(__file__).parent / "golden"
 VERBS = ["explain", "preempt"]
@@ -52,18 +52,18 @@ def items(done):
 
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "name"])
-def test_the_answers_are_printed_as_stored(asked, golden, verb, output):
-    done = asked(MIXED, verb, "-o", output)
-    assert (done.code, done.err) == (1, "")
-    golden(STORED / f"{verb}-pending-{output}.txt", done.out)
+def test_output_matches_golden_file(asked, golden, verb, output):
+    result = asked(MIXED, verb, "-o", output)
+    assert (result.code, result.err) == (1, "")
+    golden(STORED / f"{verb}-pending-{output}.txt", result.out)
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_every_pod_is_told_once(asked, verb):
-    told = [
+def test_equivalent_pods_are_grouped_and_each_listed_once(asked, verb):
+    reported = [
         [item["pod"]["name"], *item["pod"]["equalPods"]] for item in items(asked(MIXED, verb, "-o", "json"))
     ]
-    assert told == [
+    assert reported == [
         ["eager-1", "eager-2"],
         ["gated"],
         ["small-1", "small-2", "small-3"],
@@ -80,7 +80,7 @@ def without_name(report):
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("drawn", [(), ("--tie-break", "random"), ("--sampling", "upstream")], ids=" ".join)
 @pytest.mark.parametrize("version", ["1.36", "1.34"])
-def test_each_pod_alone_would_be_told_the_same(asked, verb, drawn, version):
+def test_grouped_result_equals_result_for_each_pod_alone(asked, verb, drawn, version):
     options = ("-o", "json", *drawn, "--kubernetes-version", version)
     for item in items(asked(MIXED, verb, *options)):
         for name in [item["pod"]["name"], *item["pod"]["equalPods"]]:
@@ -89,15 +89,15 @@ def test_each_pod_alone_would_be_told_the_same(asked, verb, drawn, version):
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_one_group_is_one_object(asked, verb):
+def test_equivalent_pods_share_a_single_report(asked, verb):
     (report,) = items(asked([*NODES, *SMALL], verb, "-o", "json"))
     assert report["pod"]["equalPods"] == ["small-2", "small-3"]
-    done = asked([*NODES, *SMALL], verb)
-    assert done.out.startswith("✓ default/small-1 and 2 equivalent pods ")
-    assert "small-2 and small-3 (each evaluated alone)" in done.out
+    result = asked([*NODES, *SMALL], verb)
+    assert result.out.startswith("✓ default/small-1 and 2 equivalent pods ")
+    assert "small-2 and small-3 (each evaluated alone)" in result.out
 
 
-def test_ties_are_the_same_for_all_and_drawn_for_each_by_its_name(asked):
+def test_random_tie_break_reports_equivalent_pods_separately(asked):
     many = [node(f"n{i}") for i in range(8)] + [pod(f"p-{i}", cpu="1") for i in range(12)]
     (together,) = items(asked(many, "explain", "-o", "json"))
     assert len(together["ties"]["nodes"]) == 8
@@ -109,14 +109,14 @@ def test_ties_are_the_same_for_all_and_drawn_for_each_by_its_name(asked):
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("quiet", [(), ("-q",)], ids=["whole", "quiet"])
 @pytest.mark.parametrize("output", ["json", "yaml"])
-def test_reports_are_valid_by_their_schemas(asked, verb, quiet, output):
-    done = asked(MIXED, verb, "-o", output, *quiet)
+def test_reports_match_their_schemas(asked, verb, quiet, output):
+    result = asked(MIXED, verb, "-o", output, *quiet)
     name = {"explain": "explanation", "preempt": "preemption"}[verb]
     schema = json.loads(files("kschedctl.reports").joinpath("schemas", f"{name}.schema.json").read_text())
-    jsonschema.Draft202012Validator(schema).validate(yaml.safe_load(done.out))
+    jsonschema.Draft202012Validator(schema).validate(yaml.safe_load(result.out))
 
 
-def test_quiet_json_leaves_out_what_is_told_node_by_node(asked):
+def test_quiet_json_omits_per_node_details(asked):
     whole, brief = (items(asked(MIXED, "explain", "-o", "json", *more)) for more in ((), ("-q",)))
     assert [len(item["nodes"]) for item in whole] == [3, 0, 3, 3]
     for item in whole:
@@ -136,23 +136,23 @@ def test_quiet_json_leaves_out_what_is_told_node_by_node(asked):
         pytest.param([*SMALL, GATED], 1, 1, id="one is gated"),
     ],
 )
-def test_exit_codes(asked, pods, explain, preempt, output):
+def test_exit_code_is_1_if_any_pod_stays_pending(asked, pods, explain, preempt, output):
     assert asked([*NODES, LOW, *pods], "explain", "-o", output).code == explain
     assert asked([*NODES, LOW, *pods], "preempt", "-o", output).code == preempt
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_caveats_of_any_answer_count(asked, verb):
+def test_caveat_on_any_pod_fails_strict_caveats(asked, verb):
     selector = {"namespaceSelector": {"matchLabels": {"a": "b"}}, "labelSelector": {}, "topologyKey": "x"}
     near = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [selector]}}
-    done = asked([*NODES, *SMALL, pod("near", affinity=near)], verb, "--strict-caveats")
-    assert done.code == 2
-    assert "the answer may be wrong" in done.err
+    result = asked([*NODES, *SMALL, pod("near", affinity=near)], verb, "--strict-caveats")
+    assert result.code == 2
+    assert "the answer may be wrong" in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "json"])
-def test_nothing_is_printed_where_one_answer_cannot_be_given(asked, monkeypatch, verb, output):
+def test_nothing_is_printed_if_one_pod_cannot_be_evaluated(asked, monkeypatch, verb, output):
     monkeypatch.setattr(search, "MAX_STEPS", 0)  # simulates a search that never finishes
     resource = {"apiVersion": "resource.k8s.io/v1"}
     request = {"name": "r", "exactly": {"deviceClassName": "x"}}
@@ -177,20 +177,20 @@ def test_nothing_is_printed_where_one_answer_cannot_be_given(asked, monkeypatch,
         },
     ]
     last = pod("last", resourceClaims=[{"name": "gpu", "resourceClaimName": "c"}])
-    done = asked([*NODES, *objects, *SMALL, last], verb, "-o", output)
-    assert (done.code, done.out) == (2, "")
-    assert "exceeded the step limit" in done.err
+    result = asked([*NODES, *objects, *SMALL, last], verb, "-o", output)
+    assert (result.code, result.out) == (2, "")
+    assert "exceeded the step limit" in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_namespaces(asked, verb):
+def test_namespace_flag_filters_pending_pods(asked, verb):
     elsewhere = [pod(f"shop-{i}", namespace="shop") for i in (1, 2)]
     (item,) = items(asked([*NODES, *SMALL, *elsewhere], verb, "-n", "shop", "-o", "json"))
     assert (item["pod"]["name"], item["pod"]["equalPods"]) == ("shop-1", ["shop-2"])
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_a_namespace_that_is_empty_is_none(asked, verb):
+def test_empty_namespace_flag_means_all_namespaces(asked, verb):
     elsewhere = [pod(f"shop-{i}", namespace="shop") for i in (1, 2)]
     everything = asked([*NODES, *SMALL, *elsewhere], verb, "-o", "json")
 
@@ -208,19 +208,19 @@ def test_a_namespace_that_is_empty_is_none(asked, verb):
         ("A b", "'A b' is not a valid namespace name"),
     ],
 )
-def test_a_namespace_without_pending_pods(asked, verb, namespace, message):
-    done = asked([*NODES, pod("shop-1", namespace="shop")], verb, "-n", namespace)
+def test_namespace_without_pending_pods_exits_2(asked, verb, namespace, message):
+    result = asked([*NODES, pod("shop-1", namespace="shop")], verb, "-n", namespace)
 
-    assert (done.code, done.out) == (2, "")
-    assert message in done.err
+    assert (result.code, result.out) == (2, "")
+    assert message in result.err
 
 
-def wrote(data, message):
+def with_scheduler_message(data, message):
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
     return data | {"status": {"conditions": [condition]}} if message else data
 
 
-OURS = (
+SIMULATED_MESSAGE = (
     "0/3 nodes are available: 1 node(s) had untolerated taint(s), 2 Insufficient cpu. no new claims to deallocate, "
     "preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling."
 )
@@ -230,62 +230,68 @@ OURS = (
     ("messages", "first", "told"),
     [
         pytest.param(
-            [OURS, OURS], "web-1", "reported the same message for these pods.", id="the same about all"
+            [SIMULATED_MESSAGE, SIMULATED_MESSAGE],
+            "web-1",
+            "reported the same message for these pods.",
+            id="the same about all",
         ),
         pytest.param(
-            [OURS, "0/9 nodes are available: 9 Insufficient cpu.", ""],
+            [SIMULATED_MESSAGE, "0/9 nodes are available: 9 Insufficient cpu.", ""],
             "web-1",
             "reported the same message for web-1. It reported a different message for web-2.",
             id="other words about one",
         ),
         pytest.param(
-            ["", OURS], "web-2", "reported the same message for these pods.", id="nothing yet about one"
+            ["", SIMULATED_MESSAGE],
+            "web-2",
+            "reported the same message for these pods.",
+            id="nothing yet about one",
         ),
     ],
 )
-def test_what_kube_scheduler_wrote_about_equal_pods(asked, messages, first, told):
-    pods = [wrote(web(i), message) for i, message in enumerate(messages, start=1)]
+def test_recorded_scheduler_messages_are_compared_for_equivalent_pods(asked, messages, first, told):
+    pods = [with_scheduler_message(web(i), message) for i, message in enumerate(messages, start=1)]
     in_its_words = ("--kubernetes-version", "1.36")
-    done = asked([*NODES, *pods], "explain", *in_its_words)
-    assert told in " ".join(done.out.split())
+    result = asked([*NODES, *pods], "explain", *in_its_words)
+    assert told in " ".join(result.out.split())
     (item,) = items(asked([*NODES, *pods], "explain", "-o", "json", *in_its_words))
     assert item["pod"]["name"] == first
     assert len(item["pod"]["equalPods"]) == len(messages) - 1
 
 
-def test_graph_of_the_first_of_equal_pods(asked, tmp_path):
+def test_graph_has_one_vertex_for_equivalent_pods(asked, tmp_path):
     assert asked([*NODES, LOW, *EAGER, *SMALL], "preempt", "--graph", "g.graphml").code == 0
     graph = nx.read_graphml(tmp_path / "g.graphml", force_multigraph=True)
     assert graph.nodes["pod/default/eager-1"]["label"] == "default/eager-1 and 1 equivalent pod"
     assert "pod/default/eager-2" not in graph
 
 
-def test_a_graph_asks_about_no_pod_twice(asked, monkeypatch, tmp_path):
+def test_graph_flag_evaluates_no_pod_twice(asked, monkeypatch, tmp_path):
     made = []
 
     def counted(one, **options):
         made.append(one.pod.name)
-        return preempt_question(one, **options)
+        return evaluate_preemption(one, **options)
 
-    monkeypatch.setattr("kschedctl.questions.preempt.preempt_question", counted)
-    done = asked(MIXED, "preempt", "--graph", "g.dot")
+    monkeypatch.setattr("kschedctl.questions.preempt.evaluate_preemption", counted)
+    result = asked(MIXED, "preempt", "--graph", "g.dot")
     assert (tmp_path / "g.dot").read_text().startswith("digraph evictions {")
     assert len(made) == len(set(made)) > 1
-    assert done == asked(MIXED, "preempt")
+    assert result == asked(MIXED, "preempt")
 
 
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "wide"])
-def test_a_caveat_is_told_once(asked, verb, output):
+def test_caveat_shared_by_several_pods_is_printed_once(asked, verb, output):
     cluster = [*NODES, *(pod(f"low-{n}", n, cpu="2") for n in ("n1", "n2")), *EAGER, *LARGE]
-    told = " ".join(asked(cluster, verb, "-o", output).out.split())
+    text = " ".join(asked(cluster, verb, "-o", output).out.split())
 
-    assert told.count("no PodDisruptionBudget in the input") == 1
+    assert text.count("no PodDisruptionBudget in the input") == 1
 
 
-def test_pods_of_manifests_are_told_one_by_one(asked, tmp_path):
+def test_pods_from_manifests_are_reported_individually(asked, tmp_path):
     (tmp_path / "pods.yaml").write_text(yaml.safe_dump_all(SMALL))
-    done = asked(NODES, "explain", "pods.yaml")
-    assert done.out.startswith("! default/small-1 can be scheduled on n")
-    assert "pending" not in done.out
-    assert "\n3 of 3 pods can be scheduled individually\n" in done.out
+    result = asked(NODES, "explain", "pods.yaml")
+    assert result.out.startswith("! default/small-1 can be scheduled on n")
+    assert "pending" not in result.out
+    assert "\n3 of 3 pods can be scheduled individually\n" in result.out

@@ -70,7 +70,7 @@ NEVER = {
         ),
     ],
 )
-def test_explain_names_the_deciding_fact(running, new, text):
+def test_explain_output_names_the_root_cause(running, new, text):
     items = [node("n1", memory="512M"), node("n2", memory="256M", cordoned=True), *running]
     Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     Path("pod.json").write_text(json.dumps(new))

@@ -39,13 +39,13 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
     ],
 )
 def test_what_is_printed(run, golden, name, arguments, code):
-    done = run("plan", *arguments)
+    result = run("plan", *arguments)
 
-    assert (done.code, done.err) == (code, "")
-    golden(STORED / f"{name}.txt", done.out)
+    assert (result.code, result.err) == (code, "")
+    golden(STORED / f"{name}.txt", result.out)
 
 
-def test_one_node_less_does_not_do(run, tmp_path):
+def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
     """Verify the example of 18 workloads and one node type, which needs 16 nodes including the existing one."""
     report = json.loads(run("plan", *RELEASE, *ONE, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(NodePlan))
@@ -57,8 +57,8 @@ def test_one_node_less_does_not_do(run, tmp_path):
         for zone, count in counts.items():
             path = tmp_path / f"{zone}.json"
             name, labels = f"standard-{zone}", {"topology.kubernetes.io/zone": zone}
-            room = {"cpu": "4", "memory": "16Gi", "pods": "110"}
-            node = {"metadata": {"name": name, "labels": labels}, "status": {"allocatable": room}}
+            allocatable = {"cpu": "4", "memory": "16Gi", "pods": "110"}
+            node = {"metadata": {"name": name, "labels": labels}, "status": {"allocatable": allocatable}}
             path.write_text(json.dumps({"apiVersion": "v1", "kind": "Node"} | node))
             added += ["--add-node", f"{path}={count}"]
         return run("simulate", *RELEASE, *added).code
@@ -76,11 +76,11 @@ def test_one_node_less_does_not_do(run, tmp_path):
         (("--headroom", "gpu=1"), "no node has any gpu"),
     ],
 )
-def test_mistakes(run, arguments, message):
-    done = run("plan", *RELEASE, *PRICED, *arguments)
+def test_invalid_survive_or_headroom_value_exits_2(run, arguments, message):
+    result = run("plan", *RELEASE, *PRICED, *arguments)
 
-    assert (done.code, done.out) == (2, "")
-    assert message in done.err
+    assert (result.code, result.out) == (2, "")
+    assert message in result.err
 
 
 @pytest.mark.parametrize(
@@ -93,14 +93,14 @@ def test_mistakes(run, arguments, message):
         pytest.param((*RUNNING, *PRICED), "shapes[0].like: node 'old-1' not found", id="no such model"),
     ],
 )
-def test_options_that_do_not_go_together(run, arguments, message):
-    done = run("plan", *arguments)
+def test_invalid_flag_combinations_exit_2(run, arguments, message):
+    result = run("plan", *arguments)
 
-    assert (done.code, done.out) == (2, "")
-    assert message in done.err
+    assert (result.code, result.out) == (2, "")
+    assert message in result.err
 
 
-def test_what_can_go_is_drained_by_the_drain_verb(run):
+def test_nodes_removed_by_shrink_can_be_drained(run):
     report = json.loads(run("plan", *RUNNING, *PRICES, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(Consolidation))
     names = [node["name"] for node in report["nodes"]]
@@ -111,18 +111,18 @@ def test_what_can_go_is_drained_by_the_drain_verb(run):
             assert run("drain", *RUNNING[1:], *names, *group["nodes"]).code == 1
 
 
-def test_a_model_that_is_not_there(run):
-    done = run("plan", *PRICED, "-c", "fixtures/zone-drain/cluster.yaml")
+def test_catalog_entry_based_on_unknown_node_exits_2(run):
+    result = run("plan", *PRICED, "-c", "fixtures/zone-drain/cluster.yaml")
 
-    assert (done.code, done.out) == (2, "")
-    assert "fixtures/plan/catalogue.yaml, line 6: shapes[0].like: node 'old-1' not found" in done.err
+    assert (result.code, result.out) == (2, "")
+    assert "fixtures/plan/catalogue.yaml, line 6: shapes[0].like: node 'old-1' not found" in result.err
 
 
-def test_nothing_to_buy(run):
-    done = run("plan", "-c", "fixtures/plan/cluster.yaml", *PRICED)
+def test_reports_no_new_nodes_needed_when_all_pods_fit(run):
+    result = run("plan", "-c", "fixtures/plan/cluster.yaml", *PRICED)
 
-    assert done.code == 0
-    assert "No new nodes needed" in done.out
+    assert result.code == 0
+    assert "No new nodes needed" in result.out
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_nothing_to_buy(run):
         ),
     ],
 )
-def test_resources_of_any_size_that_few_nodes_have(run, tmp_path, monkeypatch, own, asked, offered):
+def test_plan_handles_rare_or_huge_extended_resources(run, tmp_path, monkeypatch, own, asked, offered):
     monkeypatch.chdir(tmp_path)
     shape = {"status": {"allocatable": {"cpu": "4", "memory": "8Gi", "pods": "9"} | offered}}
     catalogue = {
@@ -148,12 +148,12 @@ def test_resources_of_any_size_that_few_nodes_have(run, tmp_path, monkeypatch, o
     Path("cluster.json").write_text(json.dumps(node("n1", more=own)))
     Path("pod.json").write_text(json.dumps(pod("p", cpu="1", more=asked)))
     Path("catalogue.json").write_text(json.dumps(catalogue))
-    done = run("plan", "pod.json", "--catalogue", "catalogue.json", "-c", "cluster.json")
-    assert done.code == 0, done.err
+    result = run("plan", "pod.json", "--catalogue", "catalogue.json", "-c", "cluster.json")
+    assert result.code == 0, result.err
 
 
 @pytest.mark.parametrize("option", ["--catalogue", "--instance-types"])
-def test_ec2_instance_types_without_prices(run, tmp_path, monkeypatch, option):
+def test_ec2_instance_types_without_prices_minimize_node_count(run, tmp_path, monkeypatch, option):
     monkeypatch.chdir(tmp_path)
     reserved = node("db", "a", cpu="64") | {"spec": {"taints": [{"key": "db", "effect": "NoSchedule"}]}}
     Path("cluster.json").write_text(json.dumps(reserved))

@@ -40,7 +40,7 @@ def config(tmp_path):
 
     def write(*arguments):
         path = tmp_path / "scheduler.json"
-        entries = [{"name": "Quiet", "args": one} for one in arguments]
+        entries = [{"name": "Quiet", "args": item} for item in arguments]
         profile = {"plugins": {"multiPoint": {"enabled": [{"name": "Quiet"}]}}, "pluginConfig": entries}
         head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
         path.write_text(json.dumps(head | {"profiles": [profile]}))
@@ -49,7 +49,7 @@ def config(tmp_path):
     return write
 
 
-def test_a_plugin_without_a_configuration_is_enabled(run, plugin):
+def test_plugin_flag_enables_plugin_without_scheduler_config(run, plugin):
     assert json.loads(run(*QUICKSTART, "-o", "json").out)["selectedNode"] == "worker-5"
     answer = json.loads(run(*QUICKSTART, "-o", "json", "--plugin", plugin("Quiet")).out)
     assert answer["selectedNode"] == "worker-7"
@@ -57,9 +57,9 @@ def test_a_plugin_without_a_configuration_is_enabled(run, plugin):
     assert (quiet["text"], quiet["nodes"]) == ("node(s) were quiet", ["worker-5"])
 
 
-def test_a_plugin_with_arguments(run, plugin, config):
-    done = run(*QUICKSTART, "-o", "name", "--plugin", plugin("Quiet"), *config({"nodes": ["worker-7"]}))
-    assert (done.code, done.out) == (0, "worker-5\n")
+def test_plugin_receives_args_from_scheduler_config(run, plugin, config):
+    result = run(*QUICKSTART, "-o", "name", "--plugin", plugin("Quiet"), *config({"nodes": ["worker-7"]}))
+    assert (result.code, result.out) == (0, "worker-5\n")
 
 
 @pytest.mark.parametrize(
@@ -70,31 +70,31 @@ def test_a_plugin_with_arguments(run, plugin, config):
         ({"nodes": 5}, "nodes: expected a list, got an integer"),
     ],
 )
-def test_arguments_that_are_refused(run, plugin, config, args, message):
-    done = run(*QUICKSTART, "--plugin", plugin("Quiet"), *config(args))
-    assert done.code == 2
-    assert "args for plugin Quiet" in done.err
-    assert message in done.err
+def test_invalid_plugin_args_are_rejected(run, plugin, config, args, message):
+    result = run(*QUICKSTART, "--plugin", plugin("Quiet"), *config(args))
+    assert result.code == 2
+    assert "args for plugin Quiet" in result.err
+    assert message in result.err
 
 
-def test_a_plugin_that_fails_is_named(run, plugin):
-    done = run(*QUICKSTART, "--plugin", plugin("Broken"))
-    assert done.code == 2
-    assert "quiet.py, line 15: plugin Broken failed in filter: AttributeError" in done.err
-    assert "Traceback" not in done.err
+def test_plugin_exception_is_reported_with_name_and_line(run, plugin):
+    result = run(*QUICKSTART, "--plugin", plugin("Broken"))
+    assert result.code == 2
+    assert "quiet.py, line 15: plugin Broken failed in filter: AttributeError" in result.err
+    assert "Traceback" not in result.err
     assert "Traceback" in run(*QUICKSTART, "--plugin", plugin("Broken"), "--debug").err
 
 
-def test_a_configuration_with_a_plugin_that_nobody_knows(run, config):
+def test_unknown_plugin_is_rejected_unless_ignored_by_flag(run, config):
     refused = run(*QUICKSTART, *config())
     assert refused.code == 2
     assert 'PreFilterPlugin "Quiet" does not exist' in refused.err
-    done = run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "-o", "json")
-    caveats = {caveat["code"]: caveat["message"] for caveat in json.loads(done.out)["cluster"]["caveats"]}
+    result = run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "-o", "json")
+    caveats = {caveat["code"]: caveat["message"] for caveat in json.loads(result.out)["cluster"]["caveats"]}
     assert caveats["plugins-ignored"] == "ignored unknown plugin in the configuration: Quiet"
     assert run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "--strict-caveats").code == 2
 
 
-def test_config_view_knows_it(run, plugin, config):
-    done = run("config", "view", config()[1], "--plugin", plugin("Quiet"), "-o", "table")
-    assert '{"nodes": ["worker-5"]}' in done.out
+def test_config_view_shows_default_args_of_custom_plugin(run, plugin, config):
+    result = run("config", "view", config()[1], "--plugin", plugin("Quiet"), "-o", "table")
+    assert '{"nodes": ["worker-5"]}' in result.out

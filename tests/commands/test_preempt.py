@@ -29,7 +29,7 @@ CODES = {"06": 1, "16": 0, "18": 1, "20": 0, "22": 1, "cascade": 0}
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-def of(case, *more):
+def preempt_args(case, *more):
     folder = f"fixtures/{CASES[case]}"
     return ("preempt", f"{folder}/pod.yaml", "--dry-run", "-c", f"{folder}/cluster.yaml", *more)
 
@@ -67,43 +67,43 @@ def written(tmp_path):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_answer_is_printed_as_stored(run, golden, case):
-    done = run(*of(case))
-    assert (done.code, done.err) == (CODES[case], "")
-    golden(STORED / f"preempt-{case}.txt", done.out)
+def test_output_matches_golden_file(run, golden, case):
+    result = run(*preempt_args(case))
+    assert (result.code, result.err) == (CODES[case], "")
+    golden(STORED / f"preempt-{case}.txt", result.out)
 
 
 @pytest.mark.parametrize(
     ("case", "output"),
     [("cascade", output) for output in ("wide", "markdown", "yaml", "name")] + [("18", "markdown")],
 )
-def test_other_formats(run, golden, case, output):
-    done = run(*of(case, "-o", output))
-    assert (done.code, done.err) == (CODES[case], "")
-    golden(STORED / f"preempt-{case}-{output}.txt", done.out)
+def test_other_output_formats_match_golden_files(run, golden, case, output):
+    result = run(*preempt_args(case, "-o", output))
+    assert (result.code, result.err) == (CODES[case], "")
+    golden(STORED / f"preempt-{case}-{output}.txt", result.out)
 
 
-def test_quiet_is_the_verdict(run):
-    done = run(*of("cascade", "-q"))
-    assert done.out == "! default/trainer fits after preempting 4 pods on a\n"
+def test_quiet_prints_only_the_verdict(run):
+    result = run(*preempt_args("cascade", "-q"))
+    assert result.out == "! default/trainer fits after preempting 4 pods on a\n"
 
 
 @pytest.mark.parametrize("width", [60, 80, 120])
 @pytest.mark.parametrize("case", CASES)
-def test_tables_keep_to_the_width(run, monkeypatch, case, width):
+def test_tables_fit_terminal_width(run, monkeypatch, case, width):
     monkeypatch.setenv("COLUMNS", str(width))
-    lines = run(*of(case)).out.splitlines()
+    lines = run(*preempt_args(case)).out.splitlines()
     assert max(map(len, lines)) <= width
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_json_meets_its_schema(run, case):
-    done = run(*of(case, "-o", "json"))
-    jsonschema.validate(json.loads(done.out), shipped_schema(Preemption))
+def test_json_output_matches_schema(run, case):
+    result = run(*preempt_args(case, "-o", "json"))
+    jsonschema.validate(json.loads(result.out), shipped_schema(Preemption))
 
 
-def test_the_schema_refuses_another_report(run):
-    report = json.loads(run(*of("16", "-o", "json")).out)
+def test_schema_rejects_unknown_outcome(run):
+    report = json.loads(run(*preempt_args("16", "-o", "json")).out)
     with pytest.raises(jsonschema.ValidationError):
         jsonschema.validate({**report, "outcome": "Maybe"}, shipped_schema(Preemption))
 
@@ -131,14 +131,14 @@ def test_the_schema_refuses_another_report(run):
         ),
     ],
 )
-def test_exit_code_and_verdict(run, written, candidate, code, verdict):
+def test_each_outcome_has_its_exit_code_and_verdict(run, written, candidate, code, verdict):
     cluster = written("cluster.yaml", node("n1", "2"), pod("low", "1", nodeName="n1"))
-    done = run("preempt", written("pod.yaml", candidate), "-c", cluster)
-    assert done.code == code
-    assert verdict in done.out
+    result = run("preempt", written("pod.yaml", candidate), "-c", cluster)
+    assert result.code == code
+    assert verdict in result.out
 
 
-def test_a_profile_without_preemption(run, written):
+def test_reports_that_default_preemption_is_disabled_in_profile(run, written):
     config = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
@@ -146,22 +146,22 @@ def test_a_profile_without_preemption(run, written):
     }
     cluster = written("cluster.yaml", node("n1", "1"), pod("low", "1", nodeName="n1"))
     asked = "preempt", written("pod.yaml", pod("x", "1", priority=9)), "-c", cluster
-    done = run(*asked, "--scheduler-config", written("config.yaml", config))
-    assert done.code == 1
-    assert "preemption is not allowed" in done.out
-    assert "DefaultPreemption is disabled in this profile" in done.out
+    result = run(*asked, "--scheduler-config", written("config.yaml", config))
+    assert result.code == 1
+    assert "preemption is not allowed" in result.out
+    assert "DefaultPreemption is disabled in this profile" in result.out
 
 
-def test_a_cluster_without_nodes(run, written):
-    done = run(
+def test_preemption_does_not_help_in_cluster_without_nodes(run, written):
+    result = run(
         "preempt", written("pod.yaml", pod("x", "1")), "-c", written("cluster.yaml", pod("other", "1"))
     )
-    assert done.code == 1
-    assert "default/x is unschedulable, and preemption does not help" in done.out
-    assert "no nodes available to schedule pods" in done.out
+    assert result.code == 1
+    assert "default/x is unschedulable, and preemption does not help" in result.out
+    assert "no nodes available to schedule pods" in result.out
 
 
-def test_every_pending_pod_is_asked_for_alone(run, written):
+def test_each_pending_pod_is_evaluated_independently(run, written):
     cluster = written(
         "cluster.yaml",
         node("n1", "2"),
@@ -169,8 +169,8 @@ def test_every_pending_pod_is_asked_for_alone(run, written):
         pod("waits", "2", priority=5),
         pod("waits-too", "2", priority=7),
     )
-    done = run("preempt", "-c", cluster, "-o", "json")
-    items = json.loads(done.out)["items"]
+    result = run("preempt", "-c", cluster, "-o", "json")
+    items = json.loads(result.out)["items"]
     assert [(item["pod"]["name"], item["victims"][0]["name"]) for item in items] == [
         ("waits", "low"),
         ("waits-too", "low"),
@@ -180,25 +180,25 @@ def test_every_pending_pod_is_asked_for_alone(run, written):
     )
 
 
-def test_nothing_pending(run, written):
-    done = run("preempt", "-c", written("cluster.yaml", node("n1", "2")))
-    assert (done.code, done.out, done.err) == (0, "✓ No pending pods in the cluster\n", "")
+def test_exits_0_when_no_pods_are_pending(run, written):
+    result = run("preempt", "-c", written("cluster.yaml", node("n1", "2")))
+    assert (result.code, result.out, result.err) == (0, "✓ No pending pods in the cluster\n", "")
 
 
-def test_dry_run_is_the_only_mode(run):
-    with_it = run(*of("cascade"))
-    without = run(*(argument for argument in of("cascade") if argument != "--dry-run"))
+def test_dry_run_flag_does_not_change_output(run):
+    with_it = run(*preempt_args("cascade"))
+    without = run(*(argument for argument in preempt_args("cascade") if argument != "--dry-run"))
     assert with_it == without
     assert "The real cluster is never modified" in " ".join(run("preempt", "--help").out.split())
 
 
-def test_equal_nodes_are_a_tie(run, written):
+def test_identical_candidate_nodes_are_reported_as_a_tie(run, written):
     nodes = [node(f"n{i}", "1") for i in range(3)]
     pods = [pod(f"low-{i}", "1", nodeName=f"n{i}") for i in range(3)]
     asked = written("pod.yaml", pod("x", "1", priority=9)), "-c", written("cluster.yaml", *nodes, *pods)
-    told = " ".join(run("preempt", *asked).out.split())
-    assert "preempting 1 pod on one of 3 tied nodes" in told
-    assert "kube-scheduler picks one at random; showing n0, the first by name" in told
+    output = " ".join(run("preempt", *asked).out.split())
+    assert "preempting 1 pod on one of 3 tied nodes" in output
+    assert "kube-scheduler picks one at random; showing n0, the first by name" in output
     report = json.loads(run("preempt", *asked, "-o", "json").out)
     assert (report["equalNodes"], report["nominatedNode"]) == (["n0", "n1", "n2"], "n0")
 
@@ -206,9 +206,9 @@ def test_equal_nodes_are_a_tie(run, written):
 class TestGraph:
     """`--graph FILE`."""
 
-    def test_graphml(self, run, tmp_path):
+    def test_graphml_file_has_an_edge_per_eviction(self, run, tmp_path):
         path = tmp_path / "evictions.graphml"
-        run(*of("cascade", "--graph", str(path)))
+        run(*preempt_args("cascade", "--graph", str(path)))
         graph = nx.read_graphml(path, force_multigraph=True)
         evictions = sorted(
             (source.rpartition("/")[2], target.rpartition("/")[2])
@@ -226,10 +226,10 @@ class TestGraph:
         assert graph.nodes["pod/default/batch"]["fate"] == "Gone"
         assert ElementTree.parse(path).getroot().tag.endswith("graphml")
 
-    def test_dot(self, run, golden, tmp_path):
+    def test_dot_file_matches_golden_file(self, run, golden, tmp_path):
         path = tmp_path / "evictions.dot"
-        done = run(*of("cascade", "--graph", str(path)))
-        assert done.code == 0
+        result = run(*preempt_args("cascade", "--graph", str(path)))
+        assert result.code == 0
         golden(STORED / "preempt-cascade.dot", path.read_text())
 
     @pytest.mark.parametrize(
@@ -239,13 +239,13 @@ class TestGraph:
             pytest.param("nowhere/evictions.dot", "cannot be written", id="no such folder"),
         ],
     )
-    def test_a_file_that_cannot_be(self, run, tmp_path, path, told):
-        done = run(*of("cascade", "--graph", str(tmp_path / path)))
-        assert (done.code, done.out) == (2, "")
-        assert told in done.err
+    def test_unknown_extension_or_unwritable_path_exits_2(self, run, tmp_path, path, told):
+        result = run(*preempt_args("cascade", "--graph", str(tmp_path / path)))
+        assert (result.code, result.out) == (2, "")
+        assert told in result.err
 
 
-def test_the_python_interface_gives_what_json_prints(run):
+def test_python_api_result_equals_json_output(run):
     from kschedctl.questions.cluster import Cluster
     from kschedctl.questions.preempt import preempt
     from kschedctl.scheduling.options import SchedulingOptions
@@ -253,7 +253,7 @@ def test_the_python_interface_gives_what_json_prints(run):
     folder = f"fixtures/{CASES['cascade']}"
     cluster = Cluster.load(f"{folder}/cluster.yaml", options=SchedulingOptions())
     (answer,) = preempt(cluster, f"{folder}/pod.yaml")
-    printed = msgspec.json.decode(run(*of("cascade", "-o", "json")).out)
+    printed = msgspec.json.decode(run(*preempt_args("cascade", "-o", "json")).out)
     assert msgspec.to_builtins(answer) == printed
 
 
@@ -271,7 +271,7 @@ def test_long_node_names_keep_the_table_intact(run, written):
     assert "ip-10-0-12-34…internal-1 1 1 1 highest priority 1 > 0" in rows
 
 
-def test_as_many_candidates_as_kube_scheduler_looks_for(run, written):
+def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
     nodes = [node(f"n{i}", "1") for i in range(150)]
     pods = [pod(f"low-{i}", "1", nodeName=f"n{i}") for i in range(150)]
     asked = written("pod.yaml", pod("x", "1", priority=9)), "-c", written("cluster.yaml", *nodes, *pods)
@@ -288,6 +288,6 @@ def test_as_many_candidates_as_kube_scheduler_looks_for(run, written):
     assert [c["code"] for c in some[0]["cluster"]["caveats"]] == ["kind-absent"]
 
 
-def test_what_was_changed_before_is_told(run):
-    done = run(*of("cascade", "--cordon", "b"))
-    assert "After cordon b" in done.out
+def test_report_lists_cluster_changes_applied_first(run):
+    result = run(*preempt_args("cascade", "--cordon", "b"))
+    assert "After cordon b" in result.out

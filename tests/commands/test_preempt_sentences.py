@@ -45,10 +45,10 @@ def displaced(name="v", fate="Gone", node=None, victims=()):
         pytest.param(None, None, True, "not started", id="no start"),
     ],
 )
-def test_ages(answer, start, seconds, exact, told):
+def test_victim_age_is_formatted_from_start_time(answer, start, seconds, exact, told):
     victim = replace(answer.victims[0], start_time=start, age_seconds=seconds)
     cluster = replace(answer.cluster, taken_at=answer.age_reference if exact else None)
-    assert sentences.age(victim, replace(answer, cluster=cluster)) == told
+    assert sentences.age_text(victim, replace(answer, cluster=cluster)) == told
 
 
 @pytest.mark.parametrize(
@@ -59,9 +59,9 @@ def test_ages(answer, start, seconds, exact, told):
         pytest.param(0, 0, False, "pdb/b already counts it as disrupted", id="disrupted already"),
     ],
 )
-def test_budgets(allowed, number, violated, told):
+def test_pdb_text_shows_allowed_disruptions_and_violations(allowed, number, violated, told):
     charge = BudgetCharge(namespace="ns", name="b", allowed=allowed, number=number, violated=violated)
-    assert sentences.budget(charge) == told
+    assert sentences.pdb_charge_text(charge) == told
 
 
 @pytest.mark.parametrize(
@@ -80,15 +80,15 @@ def test_budgets(allowed, number, violated, told):
         ("Unknown", None, "ns/a is not simulated further", "ns/a and ns/b are not simulated further"),
     ],
 )
-def test_victims_that_fare_alike_share_a_line(fate, node, one, two):
+def test_victims_with_same_outcome_share_a_line(fate, node, one, two):
     first, second = (displaced(name, fate, node) for name in "ab")
-    assert sentences.tree([first]) == [(0, one)]
-    assert sentences.tree([first, second]) == [(0, two)]
+    assert sentences.victim_tree_lines([first]) == [(0, one)]
+    assert sentences.victim_tree_lines([first, second]) == [(0, two)]
 
 
-def test_those_that_evict_have_lines_of_their_own():
+def test_victims_that_preempt_in_turn_get_their_own_lines():
     chain = [displaced(name, "Preempts", "n2", [displaced(f"{name}-low")]) for name in "ab"]
-    assert sentences.tree(chain) == [
+    assert sentences.victim_tree_lines(chain) == [
         (0, "ns/a is recreated on n2, preempting 1 pod"),
         (1, "ns/a-low is deleted permanently (no controller)"),
         (0, "ns/b is recreated on n2, preempting 1 pod"),
@@ -96,23 +96,23 @@ def test_those_that_evict_have_lines_of_their_own():
     ]
 
 
-def test_an_eviction_in_vain():
-    assert sentences.fate([displaced(fate="Preempts", victims=[displaced("low")])]) == (
+def test_describes_victim_that_preempts_but_stays_unschedulable():
+    assert sentences.victims_outcome_text([displaced(fate="Preempts", victims=[displaced("low")])]) == (
         "ns/v preempts other pods but is still unschedulable: no room."
     )
 
 
-def test_summary_counts_the_whole_tree():
+def test_summary_counts_cascading_victims():
     victims = [displaced("a", "Preempts", "n2", [displaced("low")]), displaced("b", "Moves", "n3")]
     after = Aftermath(
         placed_on="n1", message="", victims=victims, dropped_nominations=[], decided=2, cut=False
     )
-    assert sentences.summary(after) == (
+    assert sentences.aftermath_summary(after) == (
         "2 victims and 1 pod preempted in turn: 1 recreated, 1 preempts other pods, 1 deleted permanently"
     )
 
 
-def test_notes(answer):
+def test_notes_cover_failed_placement_lost_nomination_and_volumes(answer):
     after = replace(
         answer.aftermath,
         placed_on=None,

@@ -98,10 +98,10 @@ def asked(run, tmp_path):
         ),
     ],
 )
-def test_pods_under_another_priority(asked, verb, arguments, manifests, told):
-    done = asked(verb, *arguments, manifests=manifests)
-    assert done.err == ""
-    text = " ".join(done.out.split())
+def test_priority_flag_overrides_pod_priority_for_preemption(asked, verb, arguments, manifests, told):
+    result = asked(verb, *arguments, manifests=manifests)
+    assert result.err == ""
+    text = " ".join(result.out.split())
     assert told in text
     assert f"After priority {arguments[-1]}" in text
 
@@ -120,7 +120,7 @@ def test_pods_under_another_priority(asked, verb, arguments, manifests, told):
     ],
 )
 @pytest.mark.parametrize("verb", ["explain", "preempt", "simulate"])
-def test_what_cannot_be(asked, verb, change, manifests, problem):
-    done = asked(verb, "--priority", change, manifests=manifests)
-    assert (done.code, done.out) == (2, "")
-    assert problem in done.err
+def test_invalid_priority_flag_exits_2(asked, verb, change, manifests, problem):
+    result = asked(verb, "--priority", change, manifests=manifests)
+    assert (result.code, result.out) == (2, "")
+    assert problem in result.err

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.conformance.golden_files import SHIPPED
+from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR
 
 ROOT = Path(__file__).parents[2]
-GOLDEN = str(SHIPPED / "1.34" / "misc.jsonl.gz")
+GOLDEN = str(BUNDLED_GOLDEN_DIR / "1.34" / "misc.jsonl.gz")
 QUICKSTART = ("-c", "fixtures/quickstart/cluster.yaml")
 COMMANDS = {
     "explain": ("explain", "fixtures/quickstart/pod.yaml", *QUICKSTART),
@@ -56,7 +56,7 @@ def plain(arguments):
     return shell('"$@"', *arguments)
 
 
-def test_readers_may_leave_and_other_streams_be_closed(arguments, plain):
+def test_broken_pipe_or_closed_stream_keeps_exit_code(arguments, plain):
     assert plain.returncode in (0, 1)
     left = shell('{ "$@"; echo $? >&2; } | true', *arguments)
     assert left.stderr.splitlines() == [str(plain.returncode)]
@@ -67,23 +67,23 @@ def test_readers_may_leave_and_other_streams_be_closed(arguments, plain):
 @pytest.mark.parametrize(
     ("where", "reason"), [(">&-", "Bad file descriptor"), (">/dev/full", "No space left on device")]
 )
-def test_output_that_cannot_be_written_is_no_answer(arguments, where, reason):
+def test_unwritable_stdout_exits_2(arguments, where, reason):
     if "full" in where and not Path("/dev/full").exists():
         pytest.skip("needs a device that is always full")
-    done = shell(f'"$@" {where}', *arguments)
-    assert done.returncode == 2
-    assert done.stderr == f"error: cannot write the report: {reason}\n"
+    result = shell(f'"$@" {where}', *arguments)
+    assert result.returncode == 2
+    assert result.stderr == f"error: cannot write the report: {reason}\n"
 
 
 @pytest.mark.parametrize(
     "line", ['"$@" 2>&-; echo $?', '"$@" 2>/dev/full; echo $?', '{ "$@" 2>&1; echo $? >&2; } | true']
 )
-def test_errors_that_nobody_reads_keep_their_exit_code(line):
-    done = shell(line, "nope")
-    assert done.stdout + done.stderr == "2\n"
+def test_usage_error_exits_2_when_stderr_is_unwritable(line):
+    result = shell(line, "nope")
+    assert result.stdout + result.stderr == "2\n"
 
 
-def test_an_interrupt_is_one_line_and_130():
+def test_sigint_prints_one_line_and_exits_130():
     command = [*PROGRAM, "conformance", "--emit"]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout.readline()
@@ -92,7 +92,7 @@ def test_an_interrupt_is_one_line_and_130():
     assert (process.returncode, err) == (130, b"interrupted\n")
 
 
-def test_an_interrupted_file_is_not_there(tmp_path):
+def test_sigint_leaves_no_output_file(tmp_path):
     """The cluster comes from a pipe that never closes, so the interrupt arrives while reading."""
     command = [*PROGRAM, "snapshot", "convert", "-", "-o", str(tmp_path / "out.json.gz")]
     with subprocess.Popen(

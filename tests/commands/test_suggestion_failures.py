@@ -21,7 +21,7 @@ def break_search(monkeypatch):
     def fail(*args, **kwargs):
         raise IndexError("text from the input")
 
-    monkeypatch.setattr(search, "Situation", fail)
+    monkeypatch.setattr(search, "FixContext", fail)
 
 
 def without_suggestions(text):
@@ -30,15 +30,15 @@ def without_suggestions(text):
 
 @pytest.mark.filterwarnings("default::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("command", COMMANDS)
-def test_verdict_is_printed_with_a_warning(run, monkeypatch, command):
+def test_suggestion_search_crash_still_prints_verdict_with_warning(run, monkeypatch, command):
     expected = run(*command.split(), "-o", "json")
     break_search(monkeypatch)
-    done = run(*command.split(), "-o", "json")
-    assert (done.code, without_suggestions(done.out)) == (1, without_suggestions(expected.out))
-    assert "warning: internal error in the suggestion search" in done.err
-    assert "text from the input" not in done.err
+    result = run(*command.split(), "-o", "json")
+    assert (result.code, without_suggestions(result.out)) == (1, without_suggestions(expected.out))
+    assert "warning: internal error in the suggestion search" in result.err
+    assert "text from the input" not in result.err
 
 
-def test_the_warning_fails_any_other_test(run, monkeypatch):
+def test_suggestion_warning_is_an_error_under_pytest(run, monkeypatch):
     break_search(monkeypatch)
     assert run(*EXPLAIN.split()).code == 2

@@ -16,7 +16,7 @@ SAMPLE = re.compile(r'[a-z_]+\{[a-z_]+="[^"]*"(?:,[a-z_]+="[^"]*")*\} [0-9.e+-]+
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_the_report_is_the_same(run, verb):
+def test_timings_go_to_stderr_and_leave_report_unchanged(run, verb):
     plain, measured = run(*VERBS[verb]), run(*VERBS[verb], "--timings")
     assert (plain.code, plain.out) == (measured.code, measured.out)
     assert re.search(r"^attempts took ", measured.err, re.MULTILINE)
@@ -24,10 +24,10 @@ def test_the_report_is_the_same(run, verb):
     assert max(map(len, measured.err.splitlines())) <= 80
 
 
-def test_metrics_are_prometheus_text(run, tmp_path):
+def test_metrics_file_uses_prometheus_text_format(run, tmp_path):
     path = tmp_path / "run.prom"
-    done = run(*VERBS["simulate"], "--metrics-file", str(path))
-    assert done.err == ""
+    result = run(*VERBS["simulate"], "--metrics-file", str(path))
+    assert result.err == ""
     lines = path.read_text().splitlines()
     samples = [line for line in lines if not line.startswith("#")]
     assert [line for line in samples if not SAMPLE.fullmatch(line)] == []
@@ -43,12 +43,12 @@ def test_metrics_are_prometheus_text(run, tmp_path):
     assert count.split()[-1] == last.split()[-1]
 
 
-def test_nothing_to_measure(run):
-    done = run("drain", "worker-1", *QUICKSTART, "--timings")
-    assert done.err == "no scheduling attempts, so no plugin ran\n"
+def test_timings_say_when_there_were_no_scheduling_attempts(run):
+    result = run("drain", "worker-1", *QUICKSTART, "--timings")
+    assert result.err == "no scheduling attempts, so no plugin ran\n"
 
 
-def test_a_file_that_cannot_be_written(run, tmp_path):
-    done = run(*VERBS["drain"], "--metrics-file", str(tmp_path / "no" / "such" / "folder"))
-    assert done.code == 2
-    assert done.err.startswith("error: ")
+def test_unwritable_metrics_file_exits_2(run, tmp_path):
+    result = run(*VERBS["drain"], "--metrics-file", str(tmp_path / "no" / "such" / "folder"))
+    assert result.code == 2
+    assert result.err.startswith("error: ")

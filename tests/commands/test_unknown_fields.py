@@ -79,59 +79,59 @@ VERBS = [
 
 
 @pytest.mark.parametrize("arguments", VERBS)
-class TestEveryVerb:
-    def test_warns_once_and_answers(self, run, arguments):
-        done = run(*arguments, "-c", "cluster.yaml", "-o", "json")
-        assert (done.code, done.err) == (0, WARNING)
-        (caveat,) = caveats_in(json.loads(done.out))
+class TestEveryCommand:
+    def test_unknown_field_warns_once_and_adds_caveat(self, run, arguments):
+        result = run(*arguments, "-c", "cluster.yaml", "-o", "json")
+        assert (result.code, result.err) == (0, WARNING)
+        (caveat,) = caveats_in(json.loads(result.out))
         assert (caveat["message"], caveat["mayChangeAnswer"]) == (CAVEAT, True)
 
-    def test_fails_where_caveats_count(self, run, arguments):
-        done = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")
-        assert done.code == 2
-        assert done.err == WARNING + ERROR
+    def test_unknown_field_fails_strict_caveats(self, run, arguments):
+        result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")
+        assert result.code == 2
+        assert result.err == WARNING + ERROR
 
-    def test_next_step_is_the_correction(self, run, arguments):
-        done = run(*arguments, "-c", "cluster.yaml", "--strict-caveats")
-        assert "Next step: Correct or remove the unknown fields" in done.out
-        assert "--allow-caveat" not in done.out
+    def test_next_step_suggests_correcting_the_field(self, run, arguments):
+        result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats")
+        assert "Next step: Correct or remove the unknown fields" in result.out
+        assert "--allow-caveat" not in result.out
 
 
 def test_no_unread_finding_is_not_repeated_as_a_caveat(run):
     Path("gate.yaml").write_text(GATE.replace("schedulable: all", "noUnread: true"))
-    done = run("gate", "gate.yaml", "-c", "cluster.yaml", "--strict-caveats")
-    assert (done.code, done.err, done.out.count("tolerationz")) == (1, WARNING, 1)
+    result = run("gate", "gate.yaml", "-c", "cluster.yaml", "--strict-caveats")
+    assert (result.code, result.err, result.out.count("tolerationz")) == (1, WARNING, 1)
 
 
-def test_it_is_told_beside_the_candidate_that_has_it(run):
-    done = run("explain", "right.yaml", "web.yaml", "-c", "cluster.yaml", "-o", "json")
-    assert done.err == WARNING
-    assert [len(caveats_in(answer)) for answer in json.loads(done.out)["items"]] == [0, 1]
+def test_caveat_is_attached_only_to_pod_with_unknown_field(run):
+    result = run("explain", "right.yaml", "web.yaml", "-c", "cluster.yaml", "-o", "json")
+    assert result.err == WARNING
+    assert [len(caveats_in(answer)) for answer in json.loads(result.out)["items"]] == [0, 1]
 
 
-def test_other_objects_may_change_every_answer(run):
-    done = run("explain", "right.yaml", "service.yaml", "-c", "cluster.yaml", "-o", "json")
-    assert done.err == (
+def test_unknown_field_in_service_is_a_caveat_for_the_pod(run):
+    result = run("explain", "right.yaml", "service.yaml", "-c", "cluster.yaml", "-o", "json")
+    assert result.err == (
         'warning: service.yaml, line 4: spec.selectors: unknown field; did you mean "selector"?\n'
     )
-    (caveat,) = caveats_in(json.loads(done.out))
+    (caveat,) = caveats_in(json.loads(result.out))
     assert caveat["message"].endswith(
         'would reject: spec.selectors (service.yaml, line 4; did you mean "selector"?)'
     )
 
 
-def test_many_are_counted(run):
+def test_caveat_lists_three_unknown_fields_and_counts_the_rest(run):
     Path("right.yaml").write_text(RIGHT.replace("spec: {", "spec: {aa: 1, bb: 1, cc: 1, dd: 1, ee: 1, "))
-    done = run("explain", "right.yaml", "-c", "cluster.yaml", "-o", "json")
-    assert len(done.err.splitlines()) == 5
-    (caveat,) = caveats_in(json.loads(done.out))
+    result = run("explain", "right.yaml", "-c", "cluster.yaml", "-o", "json")
+    assert len(result.err.splitlines()) == 5
+    (caveat,) = caveats_in(json.loads(result.out))
     assert caveat["message"].endswith(
         "spec.aa (right.yaml, line 4), spec.bb (right.yaml, line 4), spec.cc (right.yaml, line 4), "
         "spec.dd (right.yaml, line 4) and 1 more"
     )
 
 
-def test_the_cluster_is_not_checked(run):
+def test_unknown_fields_in_cluster_objects_are_ignored(run):
     with open("cluster.yaml", "a") as cluster:
         cluster.write("---\n" + RIGHT.replace("spec: {", "spec: {tolerationz: [], "))
     assert run("explain", "pod/right", "-c", "cluster.yaml").err == ""

@@ -44,7 +44,7 @@ SOURCES = {
     "storageos": {"volumeName": "v"},
     "vsphereVolume": {"volumePath": "p"},
 }
-OF_VOLUMES_TOO = sorted(
+PV_SOURCES = sorted(
     SOURCES.keys()
     - {"configMap", "downwardAPI", "emptyDir", "ephemeral", "gitRepo", "image", "persistentVolumeClaim"}
     - {"projected", "secret"}
@@ -94,17 +94,17 @@ def check(run, tmp_path, monkeypatch, objects, volume):
     Path("pod.json").write_text(json.dumps(pod("new", volumes=[volume])))
     Path("scenario.json").write_text(json.dumps(SCENARIO))
     for verb in VERBS:
-        done = run(*verb, "-c", "cluster.json")
-        assert done.code in (0, 1), (verb, done.err, done.out)
+        result = run(*verb, "-c", "cluster.json")
+        assert result.code in (0, 1), (verb, result.err, result.out)
 
 
 @pytest.mark.parametrize("source", SOURCES)
-def test_an_inline_volume(run, tmp_path, monkeypatch, cluster, source):
+def test_commands_accept_every_inline_volume_source(run, tmp_path, monkeypatch, cluster, source):
     check(run, tmp_path, monkeypatch, cluster, {"name": "v", source: SOURCES[source]})
 
 
-@pytest.mark.parametrize("source", OF_VOLUMES_TOO)
-def test_a_claim_bound_to_a_volume(run, tmp_path, monkeypatch, cluster, source):
+@pytest.mark.parametrize("source", PV_SOURCES)
+def test_commands_accept_pvc_bound_to_every_pv_source(run, tmp_path, monkeypatch, cluster, source):
     claim = {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",

@@ -8,8 +8,8 @@ import pytest
 import yaml
 from builders import node, pod
 
-from commands.streams import settle_streams
-from kschedctl.sources.atomic import replacing
+from commands.streams import configure_streams
+from kschedctl.sources.atomic_write import open_atomic
 
 
 @pytest.mark.parametrize("output", ["json", "yaml", "html", "markdown"])
@@ -32,7 +32,7 @@ def test_redirected_tables_are_utf8(monkeypatch, tmp_path):
         patch.setattr(sys, "platform", "win32")
         patch.setattr(sys, "stdout", file)
         patch.setattr(sys, "stderr", io.StringIO())
-        settle_streams()
+        configure_streams()
         print("✓", end="", flush=True)
     assert (tmp_path / "out").read_bytes() == "✓".encode()
 
@@ -43,6 +43,6 @@ def test_file_is_replaced_without_fchmod(monkeypatch, tmp_path):
     path = tmp_path / "report"
     path.touch()
     mode = path.stat().st_mode
-    with replacing(str(path)) as file:
+    with open_atomic(str(path)) as file:
         file.write(b"new")
     assert (path.read_bytes(), path.stat().st_mode) == (b"new", mode)

@@ -32,12 +32,12 @@ OWN_FILES = {
     ],
     ids=lambda command: command[0],
 )
-def test_device_selector_is_an_error(run, monkeypatch, command):
+def test_device_selector_without_cel_library_exits_2(run, monkeypatch, command):
     for kind, fields in OWN_FILES.items():
         Path(f"{kind}.json").write_text(
             json.dumps({"apiVersion": "kschedctl.dev/v1alpha1", "kind": kind} | fields)
         )
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
-    done = run(*command, "-c", CLUSTER, "-o", "json")
-    assert done.code == 2
-    assert "device selectors require the CEL library" in done.out + done.err
+    result = run(*command, "-c", CLUSTER, "-o", "json")
+    assert result.code == 2
+    assert "device selectors require the CEL library" in result.out + result.err

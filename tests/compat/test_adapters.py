@@ -8,17 +8,17 @@ import msgspec
 import pytest
 
 import kschedctl
-from kschedctl.advice.json_patch import patched
-from kschedctl.advice.situation import Situation
+from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.json_patch import apply_patch
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.world import World
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.volumes.claims import claim_uses
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.whatif.disruption.survival import FailureUnit
+from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 
@@ -42,7 +42,7 @@ def session_of(*objects):
     return kschedctl.Cluster(list(objects), kschedctl.scheduler_of()).session
 
 
-def test_expand(tmp_path):
+def test_legacy_expand_lists_manifest_files_in_directory(tmp_path):
     expand, expanded = old("sources.content:expand"), old("sources.content:Expanded")
     top, nested = tmp_path / "a.yaml", tmp_path / "sub/b.json"
     nested.parent.mkdir()
@@ -57,13 +57,13 @@ def test_expand(tmp_path):
         expanded([], []).checked("dir", "it holds")
 
 
-def test_single_namespace_input():
+def test_legacy_helpers_detect_single_namespace_input():
     pods, caveats = [pod(meta={"resourceVersion": "1"})], old("reports.caveats.cluster:narrow_caveats")
     assert old("sources.narrow:narrow_note")(pods).code == caveats(pods, [])[0].code == "namespace-only"
     assert caveats([pod()], []) == []
 
 
-def test_other_scheduler():
+def test_legacy_other_scheduler_extracts_name_from_message():
     other_scheduler = old("reports.simulate.other_schedulers:other_scheduler")
     session = session_of(make(Node), pod(schedulerName="volcano"))
     with session.deciding(session.pending()[0]) as decision:
@@ -72,28 +72,28 @@ def test_other_scheduler():
 
 
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Succeeded", "Failed"])
-def test_is_beyond_budgets(phase):
+def test_legacy_helper_exempts_non_running_pods_from_pdbs(phase):
     assert old("whatif.disruption.budgets:is_beyond_budgets")(pod(phase=phase)) == (phase != "Running")
 
 
 @pytest.mark.parametrize(("unit", "count"), [(FailureUnit.NODES, 2), (FailureUnit.ZONES, 1)])
-def test_too_few(unit, count):
+def test_legacy_too_few_reports_insufficient_nodes_or_zones(unit, count):
     too_few = old("whatif.disruption.survival:too_few")
     session = session_of(make(Node), make(Node, "b", {"labels": {"topology.kubernetes.io/zone": "z"}}))
     assert too_few(unit, session, count) == ""
     assert too_few(unit, session, count + 1).endswith(f"has {count}")
 
 
-def test_wants_daemon():
+def test_legacy_wants_daemon_checks_daemonset_node_selector():
     wants_daemon = old("whatif.world.removal:wants_daemon")
-    world = World([make(DaemonSet, spec={"template": {"spec": {"nodeSelector": {"gpu": "yes"}}}})])
+    world = ApiState([make(DaemonSet, spec={"template": {"spec": {"nodeSelector": {"gpu": "yes"}}}})])
     owned = pod(meta={"ownerReferences": [{"kind": "DaemonSet", "name": "a", "controller": True}]})
     assert wants_daemon(world, owned, make(Node, meta={"labels": {"gpu": "yes"}}))
     assert not wants_daemon(world, owned, make(Node))
-    assert wants_daemon(World([]), owned, make(Node))
+    assert wants_daemon(ApiState([]), owned, make(Node))
 
 
-def test_stays():
+def test_legacy_stays_checks_no_execute_tolerations():
     stays, taint = old("whatif.world.removal:stays"), Taint(key="k", effect="NoExecute")
     assert stays(pod(), Taint(key="k", effect="NoSchedule"))
     assert stays(pod(tolerations=[{"key": "k"}]), taint)
@@ -101,15 +101,15 @@ def test_stays():
     assert not stays(pod(), taint)
 
 
-def test_place_of_coming_pod():
-    place, world = old("whatif.world.targets:place_of_coming_pod"), World([pod("existing")])
+def test_legacy_helper_returns_index_of_newly_created_pod():
+    place, world = old("whatif.world.targets:place_of_coming_pod"), ApiState([pod("existing")])
     world.create_pod(pod("a"))
     world.create_pod(pod("b"))
     assert (place(world, "pod/a"), place(world, "default/po/b")) == (0, 1)
     assert {place(world, name) for name in ("pod/existing", "deploy/a", "other/pod/a", "a")} == {None}
 
 
-def test_pvc_fixes():
+def test_legacy_pvc_fixes_suggest_empty_dir_or_unused_pvc():
     pending = pod(
         volumes=[
             {"name": "tmp", "emptyDir": {}},
@@ -122,7 +122,7 @@ def test_pvc_fixes():
     )
     (use,) = claim_uses(pending)
     with session.deciding(session.pending()[0]) as decision:
-        situation = Situation(session, pending, decision)
+        situation = FixContext(session, pending, decision)
         fixes = [
             *old("advice.obstacles.claim_parts:as_empty_dir")(situation, use),
             *old("advice.obstacles.other_claims:free_claims")(
@@ -130,13 +130,15 @@ def test_pvc_fixes():
             ),
         ]
         assert old("advice.obstacles.claim_parts:as_empty_dirs")((1,), situation) == fixes[0]
-    assert [patched(situation.document, fix.edits[0].operations)["spec"]["volumes"][1] for fix in fixes] == [
+    assert [
+        apply_patch(situation.document, fix.edits[0].operations)["spec"]["volumes"][1] for fix in fixes
+    ] == [
         {"name": "data", "emptyDir": {}},
         {"name": "data", "persistentVolumeClaim": {"claimName": "b"}},
     ]
 
 
-def test_echoing():
+def test_legacy_echoing_prints_pvc_manifest_without_status():
     claim = make(PersistentVolumeClaim, status={"phase": "Pending"})
     command, manifest = shlex.split(old("advice.obstacles.claim_parts:echoing")(claim))
     assert (command, json.loads(manifest)["metadata"]["name"]) == ("echo", "a")

@@ -14,11 +14,11 @@ def test_every_public_name_is_documented():
     assert not set(kschedctl.__all__) - set(re.findall(r"`(\w+)[`(]", PAGE))
 
 
-def test_import_paths_exist():
+def test_documented_import_paths_exist():
     assert all(map(pkgutil.resolve_name, re.findall(r"`(kschedctl\.[\w.]+)`", PAGE)))
 
 
-def test_examples_run(monkeypatch, capsys):
+def test_documented_python_examples_run(monkeypatch, capsys):
     monkeypatch.chdir(ROOT)
     exec("".join(re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)), {})
     output = capsys.readouterr().out

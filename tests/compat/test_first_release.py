@@ -32,7 +32,7 @@ def cluster_of(*data):
     return old("api:Cluster")(objects(node("a"), node("b"), *data), scheduler)
 
 
-def test_configuration_without_a_registry():
+def test_scheduler_config_loads_without_registry_argument():
     version = old("framework.versions:Version").V1_34
     gates, defaults = old("framework.versions:feature_gates")(version), old("framework.default_plugins")
     (profile,) = old("framework.configuration:load_configuration")(
@@ -75,7 +75,7 @@ def test_plugin_without_a_spec_replaces_an_in_tree_plugin():
     assert isinstance(framework.plugin("NodeName"), AvoidFirst)
 
 
-def test_scheduler_policy():
+def test_legacy_sampling_and_node_choice_methods_still_work():
     cluster, options = cluster_of(pod("p")), old("scheduling.options")
     scheduler = old("scheduling.cycle:Scheduler")(
         cluster.scheduler, options.SchedulingOptions(sampling=options.Sampling.UPSTREAM)
@@ -137,13 +137,13 @@ VALIDATORS = {
 
 
 @pytest.mark.parametrize("path", VALIDATORS)
-def test_validator(path):
+def test_legacy_validators_report_invalid_pod_fields(path):
     arguments, expected = VALIDATORS[path]
     (problem,) = old(f"admission.validation.{path}")(*arguments)
     assert expected in str(problem)
 
 
-def test_validation_gates():
+def test_legacy_validators_accept_feature_gate_arguments():
     validate = old("admission.validation.tolerations:validate_tolerations")
     assert [len(list(validate("x", SPEC.tolerations, ordered=on))) for on in (False, True)] == [1, 0]
     gates = old("admission.context:AdmissionContext").of(priority_classes=[]).gates
@@ -161,12 +161,12 @@ def test_validation_gates():
         ("not_found", ["a", "why"], 'Not found: "a": why'),
     ],
 )
-def test_problem(name, arguments, expected):
+def test_legacy_field_errors_use_api_server_wording(name, arguments, expected):
     assert str(old(f"admission.validation.problems:{name}")("x", *arguments)) == f"x: {expected}"
 
 
 @pytest.mark.parametrize(("in_place", "millicores"), [(False, 1000), (True, 2000)])
-def test_requests_of_a_resized_pod(in_place, millicores):
+def test_legacy_pod_requests_honor_in_place_resize(in_place, millicores):
     data = pod("p", "a") | {"status": {"resources": {"requests": {"cpu": "2"}}}}
     data["spec"]["resources"] = {"requests": {"cpu": "1"}}
     requests, parts = old("objects.pod_requests"), (made(data).spec, made(data).status)
@@ -177,7 +177,7 @@ def test_requests_of_a_resized_pod(in_place, millicores):
     assert requests.pod_non_zero_requests(*parts, in_place_pod_level=in_place)[0] == millicores
 
 
-def test_manifests(tmp_path):
+def test_legacy_manifest_loading_and_explain_helpers_still_work(tmp_path):
     (file := tmp_path / "web.json").write_text(json.dumps(workload("Deployment", "web", 2)))
     cluster = cluster_of(pod("p"))
     loaded = old("whatif.candidates:load_manifests")([str(file)], cluster.objects, namespace="default")
@@ -191,7 +191,7 @@ def test_manifests(tmp_path):
 
 
 @pytest.mark.parametrize(("replicas", "passed"), [(0, True), (8, True), (9, False)])
-def test_expectations(tmp_path, replicas, passed):
+def test_legacy_check_all_evaluates_scenario_expectations(tmp_path, replicas, passed):
     data = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": "s"}}
     data |= {"changes": [{"cordon": "a"}], "expectations": {"schedulable": ["deployment/web"]}}
     (file := tmp_path / "s.json").write_text(json.dumps(data))
@@ -209,7 +209,7 @@ def test_expectations(tmp_path, replicas, passed):
 
 
 @pytest.mark.parametrize("path", ["rolling:roll", "rolling_members:roll_members"])
-def test_roll_and_resize(path):
+def test_legacy_statefulset_rollout_and_resize_still_work(path):
     owner = workload("StatefulSet", "db", 2, cpu="4")
     replicas = [
         pod(f"db-{i}", on, owner=controlled("StatefulSet", "db"), cpu="1") for i, on in enumerate("ab")
@@ -226,7 +226,7 @@ def test_roll_and_resize(path):
     assert [p.name for p in world.pods] == ["db-0"]
 
 
-def test_renamed():
+def test_renamed_symbols_work_under_old_names():
     assert list(map(old("objects.selectors:parse_int64"), ["-7", "x", str(2**63)])) == [-7, None, None]
     assert msgspec.json.decode(b'{"reason": "Gone"}', type=old("live.trouble:Status")).reason == "Gone"
     assert old("whatif.capacity:Question")(["pods"]).asks == ["pods"]

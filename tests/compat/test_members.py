@@ -43,7 +43,7 @@ def pdb(minimum):
         ("rolling:roll_of", "StatefulSet", "5", (1, 0, 1, True)),
     ],
 )
-def test_stepping_a_rollout(runner_path, path, kind, cpu, expected):
+def test_legacy_rollout_classes_run_step_by_step(runner_path, path, kind, cpu, expected):
     owner = workload(kind, "web", None if kind == "DaemonSet" else 2, cpu=cpu)
     sets = [owned_replica_set("web", workload(kind, "web", 2))] if kind == "Deployment" else []
     reference = controlled("ReplicaSet" if sets else kind, "web")
@@ -66,7 +66,7 @@ def test_stepping_a_rollout(runner_path, path, kind, cpu, expected):
 
 @pytest.mark.parametrize("runner_path", RUNNERS)
 @pytest.mark.parametrize(("minimum", "expected"), [(1, [1, 1, 2]), (2, [1, 2, 3]), (3, [0, 0, 0])])
-def test_waves(runner_path, minimum, expected):
+def test_legacy_drain_evicts_in_batches_limited_by_pdb(runner_path, minimum, expected):
     session, world = start(WEB, pdb(minimum))
     plan, runner = old("whatif.disruption.drain_plan"), old(runner_path)(session, world.workload_of)
     waves = old("whatif.disruption.waves:Waves")(runner, old("whatif.disruption.budgets:Budgets")(world))
@@ -75,7 +75,7 @@ def test_waves(runner_path, minimum, expected):
     assert {(waves.is_still_there(p), not (p.task and p.task.placed)) for p in pods} == {(minimum == 3,) * 2}
 
 
-def test_budget_accounting():
+def test_legacy_pdb_accounting_tracks_healthy_pods():
     _, world = start(WEB, pdb(2))
     budgets, web = old("whatif.disruption.budgets:Budgets")(world), world.pods[0]
     (budget,) = budgets.of(web)
@@ -87,7 +87,7 @@ def test_budget_accounting():
     assert (budget.healthy, budgets.refusing(web)) == (3, [])
 
 
-def test_custom_change_writes_pods():
+def test_custom_change_can_displace_recreate_and_create_pods():
     class Shuffle:
         def apply(self, world):
             first, second, _ = world.pods
@@ -102,13 +102,13 @@ def test_custom_change_writes_pods():
     assert tasks == {"web-0": (True, "a"), "web-1": (True, "a"), "extra": (False, "")}
 
 
-def test_apply_manifests():
+def test_legacy_apply_manifests_adds_nodes():
     world, mode = start()[1], old("whatif.world.change_forms:RolloutMode").ROLLING
     old("whatif.world.release:apply_manifests")(world, objects(node("c")), mode)
     assert [added.name for added in world.nodes] == ["a", "b", "c"]
 
 
-def test_renewed_claim_is_unbound():
+def test_recreated_ephemeral_volume_pvc_is_unbound():
     volume = {"name": "tmp", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "controller": True, "uid": "default/p"}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "spec": {"volumeName": "pv"}}
@@ -118,7 +118,7 @@ def test_renewed_claim_is_unbound():
     assert [(c.name, c.spec.volume_name) for c in world.all(type(made(claim)))] == [("p-tmp", "")]
 
 
-def test_survival_and_removal():
+def test_legacy_node_failure_and_removal_search_still_work():
     survival = old("whatif.fleet.failures:Survival")
     session, world = start(WEB, replica("big", "b", cpu="2"))
     assert [f.failed for f in survival(nodes=1).fatal(session, world.workload_of)] == [("a",), ("b",)]
@@ -130,7 +130,7 @@ def test_survival_and_removal():
     ).nodes() == ["a"]
 
 
-def test_numbered_and_start():
+def test_legacy_methods_list_pods_by_ordinal_and_start_a_pod():
     session, world = start(WEB[::-1], pod("web-07", "a"))
     assert [(i, r.name) for i, r in session.numbered("default", "web")] == [(i, f"web-{i}") for i in range(3)]
     runner = old(RUNNERS[1])(session, world.workload_of)
@@ -139,14 +139,14 @@ def test_numbered_and_start():
     assert session.cluster.pods.node[record.id] == session.cluster.nodes.row_of["b"]
 
 
-def test_displaced_without_profiles():
+def test_legacy_victim_report_works_without_profiles_argument():
     session, cascade, victims = start(WEB)[0], old("whatif.judgement.cascade"), old("reports.preempt.victims")
     evicted = cascade.Evicted(session.find("default", "web-0"), "a", False, cascade.Fate.MOVES, "b")
     assert victims.displaced(evicted, victims.PodFacts(session.cluster, None)).node == "b"
 
 
 @pytest.mark.parametrize(("file", "expected"), [(None, "deployment"), ("web.yaml", "--local")])
-def test_commands_of_a_fix(file, expected):
+def test_legacy_fix_produces_kubectl_patch_command(file, expected):
     measure = old("advice.measure")
     patch = measure.PodPatch((old("advice.json_patch:remove")("spec", "nodeSelector"),))
     fix = old("advice.search:Suggestion")(
@@ -158,7 +158,7 @@ def test_commands_of_a_fix(file, expected):
     assert all(part in command for part in ("kubectl patch", expected, "/spec/template/spec/nodeSelector"))
 
 
-def test_renamed_fields_and_arguments():
+def test_renamed_fields_and_arguments_accept_old_names():
     assert old("advice.obstacles.written_claims:WrittenClaim")(None, "claim c").told == "claim c"
     assert old("live.trouble:tls_trouble")("server", error=OSError("expired")).message.endswith(": expired")
     names = old("sources.redaction.names")

@@ -13,8 +13,8 @@ from kschedctl._compat.moved import MOVED
 
 
 def run_python(source):
-    done = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
 
 
 def resolves(path):
@@ -27,7 +27,7 @@ def resolves(path):
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_every_entry_has_a_successor():
+def test_every_old_import_path_resolves():
     stale = [f"{old} -> {new}" for old, new in MOVED.items() if not resolves(old)]
     assert not stale, "\n".join(stale)
 
@@ -56,7 +56,7 @@ def test_leftover_directory_does_not_hide_a_removed_package(tmp_path):
     )
 
 
-def test_moves_are_followed_in_sequence(monkeypatch):
+def test_symbol_moved_twice_resolves_to_latest_location(monkeypatch):
     monkeypatch.setitem(MOVED, "api:Evacuate", "whatif.changes:Drain")
     assert getattr(*finder.locate("api", "Evacuate")) is kschedctl.DrainNodes
 
@@ -67,13 +67,13 @@ def test_unknown_names_and_modules_still_fail():
         import_module("kschedctl.reports.render.missing")
 
 
-def test_renamed_method():
+def test_old_method_name_works_with_deprecation_warning():
     cluster = kschedctl.Cluster([], kschedctl.scheduler_of())
     with pytest.deprecated_call():
         assert cluster.absent_kinds == cluster.kinds_caveats
 
 
-def test_star_import():
+def test_star_import_from_old_module_works_with_warning():
     namespace = {}
     with pytest.deprecated_call():
         exec("from kschedctl.api import *", namespace)
@@ -98,7 +98,7 @@ def test_importing_the_package_loads_no_engine():
     )
 
 
-def test_every_export_is_listed():
+def test_dunder_all_lists_every_export():
     assert sorted(kschedctl.__all__) == sorted(
         name for names in kschedctl._EXPORTS.values() for name in names
     )
@@ -110,7 +110,7 @@ def test_help_works_for_public_names(name):
     assert value.__doc__.splitlines()[0] in pydoc.render_doc(value)
 
 
-def test_current_calls_load_no_adapter():
+def test_current_api_imports_no_compatibility_adapter():
     run_python("""
 import sys, kschedctl
 cluster = kschedctl.Cluster.load("fixtures/in-flight/cluster.yaml")

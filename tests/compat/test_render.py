@@ -8,16 +8,16 @@ import pytest
 import yaml
 
 import kschedctl
-from kschedctl.questions.ask import overview_of, questions_of_pending
-from kschedctl.whatif.simulate import Plan, simulate
-from kschedctl.writers.catalogue import CATALOGUE
-from kschedctl.writers.formats import Format, Look
-from kschedctl.writers.saved import read_saved
+from kschedctl.questions.pod_selection import overview_of, requests_for_pending_pods
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from kschedctl.writers.formats import DisplayOptions, Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
+from kschedctl.writers.saved_reports import read_saved_reports
 from tests.compat.test_runners import OPTIONS, URGENT, cluster_of
 from tests.whatif.builders import made, pod
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
-LOOK = Look()
+LOOK = DisplayOptions()
 
 
 def old(path):
@@ -58,9 +58,11 @@ def printed(parts):
         ("diff", "snapshot:DIFF_RENDERERS", "_table:diff_text"),
     ],
 )
-def test_whole_reports(saved, loaders, functions):
-    reports = read_saved(str(Path(__file__).parent / f"releases/41910a7/reports/{saved}.json.gz")).reports
-    writers = CATALOGUE[reports[0].kind].writers
+def test_legacy_renderers_match_current_writers(saved, loaders, functions):
+    reports = read_saved_reports(
+        str(Path(__file__).parent / f"releases/41910a7/reports/{saved}.json.gz")
+    ).reports
+    writers = REPORT_KINDS[reports[0].kind].writers
     for function in functions.split():
         name, _, style = function.partition(":")[2].partition("_")
         form = Format.TABLE if name in ("info", "diff") else Format(name)
@@ -72,7 +74,7 @@ def test_whole_reports(saved, loaders, functions):
     assert json.loads(as_json) == yaml.safe_load(old("structured:yaml_text")(reports, LOOK))
 
 
-def test_parts_of_a_simulation():
+def test_legacy_helpers_render_simulate_report_sections():
     report = kschedctl.simulate(cluster_of(URGENT, pod("huge", cpu="9")), kschedctl.SimulationQuestion())
     tables, markdown, (group,) = old("simulation_table"), old("cluster_markdown"), report.pending
     section = old("why_table:Section")(lambda width: "mine", group.reasons, "")
@@ -90,7 +92,7 @@ def test_parts_of_a_simulation():
     assert markdown.change_blocks(["drain *"]) == [r"After drain \*."]
 
 
-def test_parts_of_an_explanation():
+def test_legacy_helpers_render_explain_report_sections():
     cluster = cluster_of(URGENT)
     spread = {
         "maxSkew": 1,
@@ -107,12 +109,12 @@ def test_parts_of_an_explanation():
         [pending], LOOK, lambda *a: [old("reason_table:reason_table")(*a)]
     )
     assert text.index("unschedulable") < text.index("REASON")
-    overview = overview_of(questions_of_pending(cluster))
+    overview = overview_of(requests_for_pending_pods(cluster))
     assert "urgent" in old("overview:overview_text")(overview, "title", Format.TABLE, LOOK)
     assert old("overview:overview_text")(overview, "title", Format.JSON, LOOK) == ""
 
 
-def test_text_helpers():
+def test_legacy_text_and_markdown_helpers_still_work():
     text, markdown = old("text"), old("markdown")
     parts = [text.pairs([("a", "b")]), text.blank(), *text.left_out(2, "node"), *text.left_out(0, "node")]
     assert printed(parts) == "  A:  b\n\n2 more nodes, see -o wide"
@@ -122,9 +124,9 @@ def test_text_helpers():
     assert (markdown.notes([("a", "b")]), markdown.small("*")) == ("- **A**: b", r"_\*_")
 
 
-def test_other_functions_of_the_release():
+def test_legacy_planning_and_node_loss_functions_still_work():
     cluster, planning = cluster_of(pod("huge", cpu="9")), resolve_name("kschedctl.planning")
-    result = simulate(cluster.session, OPTIONS, Plan(changes=[kschedctl.Delete("pod/huge")]))
+    result = simulate(cluster.session, OPTIONS, SimulationSpec(changes=[kschedctl.Delete("pod/huge")]))
     assert planning.head_after(cluster, planning.head_of(cluster), result).cluster.already_pending == []
     survival = resolve_name("kschedctl.whatif.survival")
     assert [loss.failed for loss in survival.fatal_node_losses(cluster.session, None, 2)] == [("a", "b")]

@@ -9,15 +9,15 @@ from pathlib import Path
 
 import msgspec
 
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
 
 def required_keys():
-    _, classes = msgspec.json.schema_components([kind.type() for kind in CATALOGUE.values()])
+    _, classes = msgspec.json.schema_components([kind.type() for kind in REPORT_KINDS.values()])
     return {name: schema.get("required", []) for name, schema in classes.items()}
 
 
-def test_new_keys_have_defaults():
+def test_new_report_keys_have_defaults_so_old_reports_load():
     released, current = (
         json.loads(Path(__file__).with_name("required_keys.json").read_text()),
         required_keys(),

@@ -36,7 +36,7 @@ def new_task(session, world, manifest):
 
 
 @pytest.mark.parametrize("name", RUNNERS)
-def test_runner_preempts_and_replaces(name):
+def test_legacy_runner_preempts_and_reschedules_victim(name):
     session, world = start(URGENT)
     runner = old(name)(session, world.workload_of, inspect=lambda decision: decision.outcome)
     huge = new_task(session, world, pod("huge", cpu="9"))
@@ -51,7 +51,7 @@ def test_runner_preempts_and_replaces(name):
     assert [(eviction.successor, eviction.retired) for eviction in evictions] == [(None, True)]
 
 
-def test_runner_options():
+def test_legacy_runners_accept_their_old_options():
     session, world = start(URGENT)
     runner = old(RUNNERS[0])(session, world.workload_of, single_pass=True, recreate_victims=False)
     runner.submit(old("simulate:pending_tasks")(session, world))
@@ -74,7 +74,7 @@ def test_runner_options():
 
 
 @pytest.mark.parametrize("name", RUNNERS)
-def test_run_settles_a_changed_world(name):
+def test_legacy_run_schedules_drained_and_new_pods(name):
     loaded = cluster_of().session
     plan = old("simulate:Plan")(
         objects(workload("Deployment", "api", 1)), changes=[old("world.changes:DrainNodes")("a")]
@@ -86,7 +86,7 @@ def test_run_settles_a_changed_world(name):
 
 
 @pytest.mark.parametrize("name", RUNNERS)
-def test_old_pods_follow_evictions(name):
+def test_legacy_old_pod_tracking_follows_replacement_after_eviction(name):
     session, world = start()
     runner, rolling = old(name)(session, world.workload_of), old("updates.rolling_update")
     (web,) = rolling.old_pods(runner, world.pods)
@@ -99,7 +99,7 @@ def test_old_pods_follow_evictions(name):
     assert (runner.tasks, session.cluster.usage.pod_count.sum()) == ([], 0)
 
 
-def test_rollout_rules():
+def test_legacy_rollout_helpers_distinguish_statefulset_from_deployment():
     database, deployment = objects(workload("StatefulSet", "db", 2), workload("Deployment", "db", 2))
     pods = [old("updates.rolling_update:OldPod")(i, f"db-{i}", "a") for i in range(3)]
     task, rolling = new_task(*start(), pod("db-1")), old("updates.rolling")
@@ -111,7 +111,7 @@ def test_rollout_rules():
     assert [rolling.takes_away_pending(w, task.pod) for w in (database, deployment)] == [False, True]
 
 
-def test_losses():
+def test_legacy_losses_reschedules_pods_of_removed_nodes():
     session, world = start()
     losses, mark = old("disruption.losses:Losses")(session, world.workload_of), session.cluster.mark()
     losses.cordon(["a"])
@@ -123,7 +123,7 @@ def test_losses():
 
 
 @pytest.mark.parametrize(("nodes", "failures", "stuck"), [("a", 0, None), ("ab", 0, "a"), ("b", 1, "b")])
-def test_removal_proof(nodes, failures, stuck):
+def test_legacy_removal_proof_finds_first_unremovable_node(nodes, failures, stuck):
     arguments = (
         cluster_of().session,
         OPTIONS,
@@ -133,7 +133,7 @@ def test_removal_proof(nodes, failures, stuck):
     assert old("fleet.removal_proof:RemovalProof")(*arguments).first_stuck(list(nodes)) == stuck
 
 
-def test_quota_ledger():
+def test_legacy_quota_ledger_admits_pod_after_another_is_deleted():
     quota = {
         "apiVersion": "v1",
         "kind": "ResourceQuota",
@@ -146,7 +146,7 @@ def test_quota_ledger():
     assert (ledger.gone(session.find("default", "web").pod), len(ledger.notes)) == ([task], 1)
 
 
-def test_replacing():
+def test_legacy_replacing_creates_one_replacement_pod():
     session = cluster_of().session
     replacing, web = old("queue.replacing:Replacing")(session), session.find("default", "web").pod
     assert [[new.name for new in replacing.replacements(web, gone=g)] for g in (False, True)] == [
@@ -155,7 +155,7 @@ def test_replacing():
     ]
 
 
-def test_placing():
+def test_legacy_placing_preempts_only_when_requested():
     session = cluster_of(URGENT).session
     names, mark = old("transaction.names:PodNames")(session), session.cluster.mark()
     kubelet = old("queue.kubelet:Kubelet")(session.scheduler.configuration)
@@ -167,7 +167,7 @@ def test_placing():
     assert names.find("default/web").name == "web"
 
 
-def test_cascade_and_study_take_a_scheduler():
+def test_legacy_preemption_helpers_accept_scheduler_argument():
     session = cluster_of(URGENT).session
     decision = session.scheduler.decide(session.find("default", "urgent"), session.cluster)
     study = old("judgement.preemption:study")(scheduler=session.scheduler, decision=decision)
@@ -176,7 +176,7 @@ def test_cascade_and_study_take_a_scheduler():
 
 
 @pytest.mark.parametrize("detail", [False, True])
-def test_inspector_suggests_fixes(detail):
+def test_legacy_inspector_suggests_fixes(detail):
     cluster = cluster_of(pod("big", cpu="2100m"))
     head = resolve_name("kschedctl.questions.heads:head_of")(cluster)
     inspector = resolve_name("kschedctl.questions.inspectors:inspector")(
@@ -186,7 +186,7 @@ def test_inspector_suggests_fixes(detail):
     assert result.tasks[0].inspected.suggestions
 
 
-def test_other_schedulers_by_message():
+def test_legacy_helpers_detect_other_scheduler_from_message():
     module = resolve_name("kschedctl.reports.simulate.other_schedulers")
     (group,) = kschedctl.simulate(
         cluster_of(pod("p", schedulerName="volcano")), kschedctl.SimulationQuestion()
@@ -201,7 +201,7 @@ def test_other_schedulers_by_message():
     assert module.left_to_others(groups) == ["default/p", "q"]
 
 
-def test_member_order_releases_replicas_in_turn():
+def test_legacy_member_order_creates_statefulset_pods_in_order():
     session, world = start(workload("StatefulSet", "db", 3))
     tasks = [
         new_task(session, world, pod(f"db-{i}", owner=controlled("StatefulSet", "db"))) for i in range(3)
@@ -215,7 +215,7 @@ def test_member_order_releases_replicas_in_turn():
     assert [task.waits_for for task in tasks] == ["", "", "db-1"]
 
 
-def test_world_lists_created_and_displaced_pods():
+def test_legacy_world_lists_created_and_displaced_pods():
     _, world = start()
     owner = made(workload("ReplicaSet", "api", 1))
     old("world.scale:create")(world, owner, resolve_name("kschedctl.workloads:expand")(owner), batch=None)
@@ -225,7 +225,7 @@ def test_world_lists_created_and_displaced_pods():
     assert (world.origins, world.came_from) == ({("default", "web"): "displaced"}, {("default", "web"): "a"})
 
 
-def test_deployed_workload_knows_its_old_pods():
+def test_legacy_deployed_workload_lists_its_old_pods():
     _, world = start(
         workload("StatefulSet", "db", 1), pod("db-0", "a", owner=controlled("StatefulSet", "db"))
     )

@@ -50,7 +50,7 @@ def shuffled(status):
         pytest.param({"pod": "default/p", "outcome": "Error"}, {"event": "b"}, id="texts of Error"),
     ],
 )
-def test_agreement(want, change):
+def test_comparison_ignores_order_empty_fields_and_error_texts(want, change):
     assert compare(want, want | change) is None
 
 
@@ -109,16 +109,16 @@ def test_agreement(want, change):
         pytest.param(SCHEDULED, {"pod": "default/q"}, "pod", "", id="another pod"),
     ],
 )
-def test_first_difference(want, change, field, plugin):
-    found = compare(want, want | change)
-    assert found is not None
-    assert (found.field, found.plugin) == (field, plugin)
+def test_comparison_reports_first_differing_field_and_its_plugin(want, change, field, plugin):
+    result = compare(want, want | change)
+    assert result is not None
+    assert (result.field, result.plugin) == (field, plugin)
 
 
-def test_no_result():
-    found = compare(SCHEDULED, None)
-    assert found is not None
-    assert found.field == "missing"
+def test_absent_result_is_reported_as_missing():
+    result = compare(SCHEDULED, None)
+    assert result is not None
+    assert result.field == "missing"
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ def test_no_result():
         pytest.param({"failed": {"n1": FIT}}, False, id="a node"),
     ],
 )
-def test_differences_in_preemption_alone(change, only):
-    found = compare(UNSCHEDULABLE, UNSCHEDULABLE | change)
-    assert found is not None
-    assert found.preemption_only is only
+def test_preemption_only_differences_are_flagged_as_such(change, only):
+    result = compare(UNSCHEDULABLE, UNSCHEDULABLE | change)
+    assert result is not None
+    assert result.preemption_only is only

@@ -3,13 +3,13 @@
 from pathlib import Path
 
 import pytest
-from ratchet import REACHED, verdict
+from ratchet import KNOWN_AGREEMENT, verdict
 
-from kschedctl.conformance.answer import answers
+from kschedctl.conformance.agreement import Agreement
+from kschedctl.conformance.case_result import replay_cases
 from kschedctl.conformance.golden_files import golden_files
-from kschedctl.conformance.report import Agreement
 from kschedctl.conformance.table import table_pieces
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 
 CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
 """The full corpus, next to the repository."""
@@ -17,16 +17,18 @@ CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
 
 def agreement_on(file):
     agreement = Agreement()
-    for answer in answers(file):
+    for answer in replay_cases(file):
         agreement.add(file.category, answer)
     assert agreement.total.pods > 0
     return agreement
 
 
 @pytest.mark.parametrize("file", golden_files([]), ids=lambda file: file.category)
-def test_shipped_decisions(file):
-    found = agreement_on(file)
-    assert found.total.agreeing == found.total.pods, "".join(table_pieces([found.report(3)], Look()))
+def test_bundled_cases_match_kube_scheduler_decisions(file):
+    result = agreement_on(file)
+    assert result.total.agreeing == result.total.pods, "".join(
+        table_pieces([result.report(3)], DisplayOptions())
+    )
 
 
 @pytest.mark.corpus
@@ -36,16 +38,16 @@ def test_shipped_decisions(file):
     golden_files([str(CORPUS)]) if CORPUS.is_dir() else [None],
     ids=lambda file: file and file.category,
 )
-def test_all_decisions(file):
-    found = agreement_on(file)
-    wrong = verdict(file.category, found.total.agreeing, found.total.pods)
-    assert not wrong, wrong + "\n" + "".join(table_pieces([found.report(3)], Look()))
+def test_full_corpus_agreement_matches_the_recorded_baseline(file):
+    result = agreement_on(file)
+    wrong = verdict(file.category, result.total.agreeing, result.total.pods)
+    assert not wrong, wrong + "\n" + "".join(table_pieces([result.report(3)], DisplayOptions()))
 
 
 @pytest.mark.corpus
 @pytest.mark.skipif(not CORPUS.is_dir(), reason="the full corpus is not at hand")
-def test_the_ratchet_names_categories_that_exist():
-    assert REACHED.keys() <= {file.category for file in golden_files([str(CORPUS)])}
+def test_baseline_lists_only_existing_categories():
+    assert KNOWN_AGREEMENT.keys() <= {file.category for file in golden_files([str(CORPUS)])}
 
 
 @pytest.mark.parametrize(
@@ -59,8 +61,8 @@ def test_the_ratchet_names_categories_that_exist():
         pytest.param("other", 99_999, 100_000, "before", id="one pod short"),
     ],
 )
-def test_the_ratchet_turns_one_way(monkeypatch, category, agreeing, pods, wrong):
-    monkeypatch.setitem(REACHED, "listed", (33.33, "a known gap"))
-    found = verdict(category, agreeing, pods)
-    assert bool(found) == bool(wrong)
-    assert wrong in found
+def test_baseline_check_fails_if_agreement_falls_or_rises(monkeypatch, category, agreeing, pods, wrong):
+    monkeypatch.setitem(KNOWN_AGREEMENT, "listed", (33.33, "a known gap"))
+    result = verdict(category, agreeing, pods)
+    assert bool(result) == bool(wrong)
+    assert wrong in result

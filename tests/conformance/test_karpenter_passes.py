@@ -5,13 +5,13 @@ import json
 
 import pytest
 
-from kschedctl.conformance.golden_files import SHIPPED_KARPENTER
+from kschedctl.conformance.golden_files import BUNDLED_KARPENTER_CASES
 from tests.consistency import cli
 
 
 @pytest.fixture
 def record():
-    with gzip.open(SHIPPED_KARPENTER) as lines:
+    with gzip.open(BUNDLED_KARPENTER_CASES) as lines:
         return next(json.loads(line) for line in lines if b"rules-limit-charges-largest" in line)
 
 
@@ -24,14 +24,14 @@ def conformance(tmp_path):
     return run
 
 
-def test_bundled_passes_agree():
-    result = cli.run("conformance", str(SHIPPED_KARPENTER))
+def test_bundled_cases_match_karpenter_decisions():
+    result = cli.run("conformance", str(BUNDLED_KARPENTER_CASES))
     assert result.passed, result.stdout
     assert "in 145 cases decided as Karpenter does" in result.stdout
 
 
 @pytest.mark.parametrize(("field", "value"), [("requests", {"cpu": 1}), ("instanceTypes", ["x"])])
-def test_difference_counts_unless_it_varies_in_karpenter(conformance, record, field, value):
+def test_difference_fails_unless_the_field_is_marked_nondeterministic(conformance, record, field, value):
     claim = record["expected"]["nodeClaims"][0]
     claim[field] = value
     result = conformance(record, "-o", "json")
@@ -39,7 +39,7 @@ def test_difference_counts_unless_it_varies_in_karpenter(conformance, record, fi
     assert conformance(record | {"varies": {field: claim["pods"]}}).passed
 
 
-def test_unexpected_pod_is_a_difference(conformance, record):
+def test_unexpected_pod_error_fails_conformance(conformance, record):
     record["expected"]["errors"] = {}
     assert not conformance(record).passed
 

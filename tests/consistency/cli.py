@@ -7,8 +7,8 @@ import json
 import shlex
 from dataclasses import dataclass
 
-from commands.errors import guarded
-from commands.program import root
+from commands.errors import run_guarded
+from commands.program import root_command
 
 
 class NoAnswerError(Exception):
@@ -30,8 +30,9 @@ def run(*arguments: str) -> Result:
     command = shlex.join(["kschedctl", *arguments])
     out, err = (io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True) for _ in range(2))
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-        code = guarded(
-            lambda: root().main(list(arguments), prog_name="kschedctl", standalone_mode=False), arguments
+        code = run_guarded(
+            lambda: root_command().main(list(arguments), prog_name="kschedctl", standalone_mode=False),
+            arguments,
         )
     stdout, stderr = (stream.buffer.getvalue().decode() for stream in (out, err))
     if code == 130:

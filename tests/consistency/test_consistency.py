@@ -24,12 +24,12 @@ def tallies():
 
 
 @pytest.mark.parametrize("pairing", PAIRINGS)
-def test_commands_agree(tallies, pairing):
+def test_equivalent_commands_agree_on_generated_clusters(tallies, pairing):
     assert not tallies[pairing].disagreements, "\n\n".join(tallies[pairing].disagreements)
 
 
 @pytest.mark.parametrize("pairing", PAIRINGS)
-def test_commands_answer_and_both_verdicts_occur(tallies, pairing):
+def test_sample_runs_without_errors_and_has_both_verdicts(tallies, pairing):
     tally = tallies[pairing]
     assert not tally.errors, "\n\n".join(tally.errors)
     assert tally.yes > 0
@@ -43,7 +43,7 @@ def test_sample_compares_caveats(tallies, pairing):
     assert tallies[pairing].with_caveats > 0
 
 
-def test_sample_has_every_feature():
+def test_sample_seeds_cover_every_cluster_feature():
     assert {feature for seed in SEEDS for feature in GeneratedCluster(seed).features} == {
         *FEATURES,
         *FINDING_FEATURES,

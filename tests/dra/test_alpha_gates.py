@@ -13,19 +13,19 @@ from dra_builders import (
     device,
     exactly,
     features_of,
-    judge,
     ledger,
     node,
     pod,
     reason,
     resource_slice,
+    run_filters,
 )
 from msgspec.structs import replace
 
 from kschedctl.dra.features import Features
 from kschedctl.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.node import Node
-from kschedctl.objects.resource import ResourceSlice
 
 OFF = features_of(V1_37)
 DERIVED = features_of(V1_37, DRADerivedAttributes=True)
@@ -82,12 +82,14 @@ def numbered(*values: int) -> ResourceSlice:
         ),
     ],
 )
-def test_derived_attributes_are_compared(expression: str, constraint: str, expected: str | list[str]) -> None:
+def test_constraints_compare_derived_attributes_or_report_cel_errors(
+    expression: str, constraint: str, expected: str | list[str]
+) -> None:
     book = ledger(numbered(1, 2, 3), features=DERIVED)
     assert allocate(book, derives(expression, 2, constraint)) == expected
 
 
-def test_what_no_constraint_asks_for_is_not_derived() -> None:
+def test_derived_attribute_without_a_constraint_is_not_evaluated() -> None:
     assert allocate(ledger(numbered(1), features=DERIVED), derives("broken(", 1)) == ["r=p1/d0"]
 
 
@@ -102,7 +104,9 @@ def test_what_no_constraint_asks_for_is_not_derived() -> None:
         pytest.param(IN_1_36, ["r=p1/d0"], id="not known"),
     ],
 )
-def test_derived_attributes_while_off(features: Features, expected: str | list[str]) -> None:
+def test_disabled_derived_attributes_fail_in_1_37_and_are_ignored_in_1_36(
+    features: Features, expected: str | list[str]
+) -> None:
     assert allocate(ledger(numbered(1), features=features), derives(N, 1)) == expected
 
 
@@ -137,7 +141,7 @@ def partitions(*groups: str) -> list[ResourceSlice]:
         pytest.param(["a", "b", "a", "b"], 1, ("d0", "d1"), "none", id="beside what has nothing in common"),
     ],
 )
-def test_compatibility_groups(
+def test_partitions_must_share_a_compatibility_group(
     groups: list[str], count: int, held: tuple[str, ...], expected: str | list[str]
 ) -> None:
     holders = [allocated(f"H{name}", ("p1", name)) for name in held]
@@ -149,7 +153,9 @@ def test_compatibility_groups(
     ("features", "expected"),
     [pytest.param(OFF, "none", id="off"), pytest.param(IN_1_36, ["r=p1/d0"], id="not known")],
 )
-def test_slices_with_groups_while_off(features: Features, expected: str | list[str]) -> None:
+def test_slice_with_compatibility_groups_is_unusable_if_gate_is_off(
+    features: Features, expected: str | list[str]
+) -> None:
     """Such slices are ignored, so the pool is incomplete and its other devices cannot be allocated either."""
     book = ledger(*partitions("", "a"), features=features)
     assert allocate(book, claim("C", exactly())) == expected
@@ -164,7 +170,7 @@ def test_slices_with_groups_while_off(features: Features, expected: str | list[s
         pytest.param(OFF, False, ["r=p1/d"], id="not looked at"),
     ],
 )
-def test_devices_whose_driver_need_not_act(
+def test_skip_node_operations_device_needs_the_declared_node_feature(
     features: Features, declared: bool, expected: str | list[str]
 ) -> None:
     offered = resource_slice("s", [device("d")], skipNodeOperations=SKIPPED)
@@ -180,20 +186,20 @@ def test_devices_whose_driver_need_not_act(
         pytest.param(IN_1_36, False, "fits", id="not known"),
     ],
 )
-def test_allocated_devices_whose_driver_need_not_act(
+def test_allocated_skip_node_operations_device_needs_the_node_feature(
     features: Features, declared: bool, expected: str
 ) -> None:
     result = {"request": "r", "driver": "drv", "pool": "p1", "device": "d", "skipNodeOperations": SKIPPED}
     book = ledger(allocated("C", result), features=features)
-    assert reason(judge(book, pod("p", "C"), _node(declared))) == expected
+    assert reason(run_filters(book, pod("p", "C"), _node(declared))) == expected
 
 
-def test_the_result_says_what_is_skipped() -> None:
+def test_allocation_result_records_skip_node_operations() -> None:
     offered = resource_slice("s", [device("d")], skipNodeOperations=SKIPPED)
     book = ledger(offered, features=OPTIONAL)
-    cycle = book.allocator.cycle([claim("C", exactly())])
+    cycle = book.allocator.start_cycle([claim("C", exactly())])
     where = _node(True)
-    (result,) = cycle.results(cycle.allocate(where), where)  # type: ignore[arg-type]
+    (result,) = cycle.allocation_results(cycle.allocate(where), where)  # type: ignore[arg-type]
     assert result.devices.results[0].skip_node_operations == tuple(SKIPPED)
 
 

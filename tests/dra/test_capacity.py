@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from dra_builders import IN_1_36, device, resource_slice
 
-from kschedctl.dra.capacity import consumption, nano_text, shortage
-from kschedctl.dra.devices import DeviceEntry, SliceCompiler
-from kschedctl.objects.quantity import parse
+from kschedctl.dra.capacity import consumed_capacity, format_nano, shortage_reason
+from kschedctl.dra.devices import ParsedDevice, SliceCompiler
+from kschedctl.objects.quantity import parse_quantity
 
 STEPS = {"default": "1Gi", "validRange": {"min": "1Gi", "step": "512Mi"}}
 UP_TO_4 = {"default": "2", "validRange": {"min": "1", "max": "4"}}
@@ -15,7 +15,7 @@ HUGE_STEP = {"default": "1", "validRange": {"min": "1", "step": str(2**63 - 1)}}
 VALUES = {"default": "2", "validValues": ["2", "4", "8"]}
 
 
-def offering(value: str, policy: dict[str, object] | None) -> DeviceEntry:
+def offering(value: str, policy: dict[str, object] | None) -> ParsedDevice:
     offer = {"value": value} if policy is None else {"value": value, "requestPolicy": policy}
     entry = SliceCompiler(IN_1_36).compile(resource_slice("s", [device("d", capacity={"c": offer})]))
     return entry.devices[0]
@@ -49,23 +49,23 @@ def offering(value: str, policy: dict[str, object] | None) -> DeviceEntry:
         ("10", HUGE_STEP, "2", "10", "-9223372036854775808", ""),
     ],
 )
-def test_consumption(
+def test_consumed_capacity_follows_the_request_policy(
     value: str, policy: dict[str, object] | None, request_: str | None, used: str, consumed: str, problem: str
 ) -> None:
-    requested = {} if request_ is None else {"c": parse(request_).nano}
+    requested = {} if request_ is None else {"c": parse_quantity(request_).nano}
     offered = offering(value, policy)
-    assert shortage(offered, requested, {"c": parse(used).nano}) == problem
-    assert consumption(offered, requested) == {"c": parse(consumed).nano}
+    assert shortage_reason(offered, requested, {"c": parse_quantity(used).nano}) == problem
+    assert consumed_capacity(offered, requested) == {"c": parse_quantity(consumed).nano}
 
 
-def test_a_capacity_that_the_device_lacks() -> None:
-    assert shortage(offering("1", None), {"x": 1}) == "no capacity x"
+def test_requesting_a_capacity_the_device_lacks_is_reported() -> None:
+    assert shortage_reason(offering("1", None), {"x": 1}) == "no capacity x"
 
 
 @pytest.mark.parametrize(
     ("text", "expected"),
     [("1536Mi", "1536Mi"), ("2Gi", "2Gi"), ("7", "7"), ("0", "0"), ("1500m", "1500000000n")],
 )
-def test_amounts_as_quantities(text: str, expected: str) -> None:
-    assert nano_text(parse(text).nano) == expected
-    assert parse(expected) == parse(text)
+def test_capacity_amounts_round_trip_as_quantities(text: str, expected: str) -> None:
+    assert format_nano(parse_quantity(text).nano) == expected
+    assert parse_quantity(expected) == parse_quantity(text)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from kschedctl.dra import cel
-from kschedctl.dra.cel import DeviceSelectors, attribute_text
-from kschedctl.dra.devices import DeviceFacts
-from kschedctl.dra.problem import CelProblem
+from kschedctl.dra.cel import DeviceSelectors, format_referenced_attributes
+from kschedctl.dra.cel_problem import CelProblem
+from kschedctl.dra.devices import DeviceSelectorInput
 from kschedctl.errors import UnsupportedError
-from kschedctl.objects.quantity import parse
-from kschedctl.objects.resource import DeviceAttribute
+from kschedctl.objects.dra import DeviceAttribute
+from kschedctl.objects.quantity import parse_quantity
 
-GPU = DeviceFacts(
+GPU = DeviceSelectorInput(
     "gpu.example.com",
     {
         "model": DeviceAttribute(string_value="a100"),
@@ -21,7 +21,7 @@ GPU = DeviceFacts(
         "ecc": DeviceAttribute(bool_value=True),
         "other.example.com/slot": DeviceAttribute(int_value=7),
     },
-    {"memory": parse("80Gi")},
+    {"memory": parse_quantity("80Gi")},
     allow_multiple_allocations=False,
 )
 DOMAIN = 'device.attributes["gpu.example.com"]'
@@ -74,7 +74,7 @@ def selectors() -> DeviceSelectors:
         'cel.bind(all, device.attributes, has(all["gpu.example.com"].model))',
     ],
 )
-def test_selects(selectors: DeviceSelectors, expression: str) -> None:
+def test_supported_cel_expressions_match_the_device(selectors: DeviceSelectors, expression: str) -> None:
     assert selectors.matches(expression, GPU) is True
 
 
@@ -118,7 +118,9 @@ def test_selects(selectors: DeviceSelectors, expression: str) -> None:
         ),
     ],
 )
-def test_runtime_problem(selectors: DeviceSelectors, expression: str, text: str) -> None:
+def test_runtime_errors_have_the_upstream_message(
+    selectors: DeviceSelectors, expression: str, text: str
+) -> None:
     assert selectors.matches(expression, GPU) == CelProblem("runtime", text)
 
 
@@ -136,11 +138,13 @@ def test_runtime_problem(selectors: DeviceSelectors, expression: str, text: str)
         ("nofunction(1)", "compilation failed: ERROR: <input>:1:11: undeclared reference to 'nofunction'"),
     ],
 )
-def test_compile_problem(selectors: DeviceSelectors, expression: str, start: str) -> None:
+def test_compile_errors_have_the_upstream_message(
+    selectors: DeviceSelectors, expression: str, start: str
+) -> None:
     problem = selectors.matches(expression, GPU)
     assert isinstance(problem, CelProblem)
     assert problem.kind == "compile"
-    assert problem.text.startswith(start)
+    assert problem.message.startswith(start)
 
 
 @pytest.mark.parametrize(
@@ -154,10 +158,10 @@ def test_compile_problem(selectors: DeviceSelectors, expression: str, start: str
     ],
     ids=["list", "version"],
 )
-def test_every_attribute_must_be_convertible(
+def test_invalid_attribute_is_an_error_even_if_the_selector_ignores_it(
     selectors: DeviceSelectors, attribute: DeviceAttribute, text: str
 ) -> None:
-    odd = DeviceFacts("drv", {"odd": attribute}, {}, allow_multiple_allocations=False)
+    odd = DeviceSelectorInput("drv", {"odd": attribute}, {}, allow_multiple_allocations=False)
     assert selectors.matches("true", odd) == CelProblem("runtime", text)
 
 
@@ -169,7 +173,9 @@ def test_every_attribute_must_be_convertible(
         ('["a"].indexOf("a") == 0', "indexOf"),
     ],
 )
-def test_what_is_not_there_is_said(selectors: DeviceSelectors, expression: str, name: str) -> None:
+def test_unimplemented_cel_function_is_reported_as_unsupported(
+    selectors: DeviceSelectors, expression: str, name: str
+) -> None:
     with pytest.raises(UnsupportedError, match=f"function {name} is not supported"):
         selectors.matches(expression, GPU)
 
@@ -182,18 +188,20 @@ def test_what_is_not_there_is_said(selectors: DeviceSelectors, expression: str, 
         '(device.attributes)["unknown"].x == 1',
     ],
 )
-def test_what_is_looked_up_under_another_name_is_said(selectors: DeviceSelectors, expression: str) -> None:
+def test_aliased_attribute_domain_lookup_is_reported_as_unsupported(
+    selectors: DeviceSelectors, expression: str
+) -> None:
     with pytest.raises(UnsupportedError, match="cannot determine which domains"):
         selectors.matches(expression, GPU)
 
 
-def test_what_is_too_costly_is_said(selectors: DeviceSelectors) -> None:
+def test_too_costly_expression_is_reported_as_unsupported(selectors: DeviceSelectors) -> None:
     with pytest.raises(UnsupportedError, match="too costly"):
         selectors.matches("lists.range(200).all(x, lists.range(200).all(y, x + y >= 0))", GPU)
 
 
-def test_text_for_people_tells_what_the_expression_names() -> None:
-    assert attribute_text(GPU, f'{DOMAIN}.model == "h100"') == "model=a100"
+def test_explanation_shows_the_attributes_that_the_selector_reads() -> None:
+    assert format_referenced_attributes(GPU, f'{DOMAIN}.model == "h100"') == "model=a100"
 
 
 ODD = [
@@ -213,10 +221,14 @@ SEEN = [
     *ODD,
 ]
 DEVICES = [
-    DeviceFacts(driver, attributes, capacity, shared)
+    DeviceSelectorInput(driver, attributes, capacity, shared)
     for driver in ("gpu.example.com", "nic.example.com")
     for attributes in SEEN
-    for capacity in ({}, {"memory": parse("80Gi")}, {"gpu.example.com/memory": parse("1Gi")})
+    for capacity in (
+        {},
+        {"memory": parse_quantity("80Gi")},
+        {"gpu.example.com/memory": parse_quantity("1Gi")},
+    )
     for shared in (False, True)
 ]
 
@@ -241,15 +253,15 @@ DEVICES = [
         f"[{DOMAIN}].exists(own, has(own.extra))",
     ],
 )
-def test_devices_that_look_alike_to_a_selector_have_one_answer(
+def test_cached_selector_results_equal_per_device_evaluation(
     selectors: DeviceSelectors, expression: str
 ) -> None:
     """Whatever a selector reads, cached results equal the result for each device alone."""
     shared = [selectors.matches(expression, device) for device in DEVICES]
     alone = []
     for device in DEVICES:
-        selectors._alike.clear()
-        selectors._answers.clear()
+        selectors._results_by_values.clear()
+        selectors._results_by_device.clear()
         alone.append(selectors.matches(expression, device))
     assert shared == alone
     assert len({str(answer) for answer in alone}) > 1
@@ -258,27 +270,30 @@ def test_devices_that_look_alike_to_a_selector_have_one_answer(
     )
 
 
-def test_devices_that_differ_in_what_a_selector_does_not_read_are_asked_about_once(
+def test_selector_runs_once_for_devices_differing_in_unread_attributes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    asked: list[DeviceFacts] = []
-    answer = cel._answer
+    asked: list[DeviceSelectorInput] = []
+    answer = cel._evaluate_program
     monkeypatch.setattr(
-        cel, "_answer", lambda program, device, read: asked.append(device) or answer(program, device, read)
+        cel,
+        "_evaluate_program",
+        lambda program, device, read: asked.append(device) or answer(program, device, read),
     )
     own = [
         {"numa": DeviceAttribute(int_value=i % 2), "serial": DeviceAttribute(int_value=i)} for i in range(9)
     ]
     devices = [
-        DeviceFacts("gpu.example.com", attributes, {}, allow_multiple_allocations=False) for attributes in own
+        DeviceSelectorInput("gpu.example.com", attributes, {}, allow_multiple_allocations=False)
+        for attributes in own
     ]
     selectors = DeviceSelectors()
-    found = [selectors.matches(f"{DOMAIN}.numa == 1", device) for device in devices]
-    assert found == [i % 2 == 1 for i in range(9)]
+    result = [selectors.matches(f"{DOMAIN}.numa == 1", device) for device in devices]
+    assert result == [i % 2 == 1 for i in range(9)]
     assert asked == devices[:2]
 
 
-LISTED = DeviceFacts(
+LISTED = DeviceSelectorInput(
     "gpu.example.com",
     {
         "numa": DeviceAttribute(int_values=(0, 1)),
@@ -307,10 +322,10 @@ LISTED = DeviceFacts(
         (f"{DOMAIN}.on.includes(1)", False),
     ],
 )
-def test_attributes_that_are_lists(expression: str, selects: bool) -> None:
+def test_selectors_can_match_list_type_attributes(expression: str, selects: bool) -> None:
     assert DeviceSelectors(lists=True).matches(expression, LISTED) is selects
 
 
-def test_lists_are_no_attributes_without_the_gate(selectors: DeviceSelectors) -> None:
+def test_list_attribute_is_an_error_without_the_feature_gate(selectors: DeviceSelectors) -> None:
     problem = CelProblem("runtime", "attribute numa: unsupported attribute value")
     assert selectors.matches(f"{DOMAIN}.ecc", LISTED) == problem

@@ -7,12 +7,17 @@ from call_limit import max_calls
 
 from kschedctl.dra import cel_library
 from kschedctl.dra.cel import DeviceSelectors
-from kschedctl.dra.cel_budget import EXCEEDED, MAX_LIST_ITERATIONS, CostBudget, may_grow_beyond_memory
-from kschedctl.dra.devices import DeviceFacts
-from kschedctl.dra.problem import CelProblem
+from kschedctl.dra.cel_budget import (
+    COST_LIMIT_EXCEEDED,
+    MAX_LIST_ITERATIONS,
+    CostBudget,
+    may_grow_beyond_memory,
+)
+from kschedctl.dra.cel_problem import CelProblem
+from kschedctl.dra.devices import DeviceSelectorInput
 from kschedctl.errors import UnsupportedError
 
-GPU = DeviceFacts("gpu.example.com", {}, {}, allow_multiple_allocations=False)
+GPU = DeviceSelectorInput("gpu.example.com", {}, {}, allow_multiple_allocations=False)
 
 
 def binding(first, count, step="{0}+{0}"):
@@ -36,15 +41,17 @@ def binding(first, count, step="{0}+{0}"):
     ],
 )
 @pytest.mark.parametrize("context", ["{}", "{} || true", "!({} && false)", "[1, 2].exists(i, i == 2 || {})"])
-def test_a_function_stops_at_the_cost_limit(expression, context):
+def test_expensive_list_function_stops_at_the_cost_limit(expression, context):
     with max_calls(100_000 if ".map(" in expression else 5_000):
-        assert DeviceSelectors().matches(context.format(expression), GPU) == CelProblem("runtime", EXCEEDED)
+        assert DeviceSelectors().matches(context.format(expression), GPU) == CelProblem(
+            "runtime", COST_LIMIT_EXCEEDED
+        )
 
 
 def test_cost_is_charged_before_the_function_runs():
     function = Mock()
-    with pytest.raises(ValueError, match=EXCEEDED):
-        CostBudget().charged("distinct", function)([0] * 1_000)
+    with pytest.raises(ValueError, match=COST_LIMIT_EXCEEDED):
+        CostBudget().with_cost_tracking("distinct", function)([0] * 1_000)
     function.assert_not_called()
 
 
@@ -67,11 +74,11 @@ def test_loop_skips_its_body_after_the_cost_limit(monkeypatch, macro):
     monkeypatch.setattr(cel_library, "_compare", compare)
     loop = f"lists.range(100).{macro}(x, q.sign() == lists.range(2000000).size())"
     answer = DeviceSelectors().matches(f"cel.bind(q, quantity('1'), dyn({loop}))", GPU)
-    assert (answer, compare.call_count) == (CelProblem("runtime", EXCEEDED), 1)
+    assert (answer, compare.call_count) == (CelProblem("runtime", COST_LIMIT_EXCEEDED), 1)
 
 
 def test_cheap_calls_with_long_lists_count_as_work(monkeypatch):
-    monkeypatch.setattr("kschedctl.dra.cel_budget._MOST_WORK", 10_000)
+    monkeypatch.setattr("kschedctl.dra.cel_budget._MAX_STEPS", 10_000)
     with pytest.raises(UnsupportedError, match="too costly"):
         DeviceSelectors().matches("cel.bind(l, lists.range(200), l.all(x, l.slice(0, 1) == [0]))", GPU)
 
@@ -104,9 +111,9 @@ def test_counting_iterations_does_not_change_results(expression):
         pytest.param('"a".find("(") == ""', None, id="no expression"),
     ],
 )
-def test_what_is_usual_is_answered(expression, answer):
-    found = DeviceSelectors().matches(expression, GPU)
-    assert found is answer if answer is not None else isinstance(found, CelProblem)
+def test_ordinary_string_expressions_are_not_rejected_as_too_costly(expression, answer):
+    result = DeviceSelectors().matches(expression, GPU)
+    assert result is answer if answer is not None else isinstance(result, CelProblem)
 
 
 @pytest.mark.parametrize(
@@ -124,7 +131,7 @@ def test_what_is_usual_is_answered(expression, answer):
         ),
     ],
 )
-def test_what_could_fill_the_memory_is_refused(expression):
+def test_expression_that_could_exhaust_memory_is_rejected(expression):
     assert may_grow_beyond_memory(expression)
     with pytest.raises(UnsupportedError, match="too costly") as refused:
         DeviceSelectors().matches(expression, GPU)
@@ -140,18 +147,18 @@ def test_what_could_fill_the_memory_is_refused(expression):
         pytest.param("(" * 40 + "semver('1.0.0') == semver('1.0.0')" + ")" * 40, id="with versions"),
     ],
 )
-def test_what_is_nested_too_deeply_is_no_mistake_of_the_selector(expression):
+def test_deeply_nested_expression_is_unsupported_rather_than_invalid(expression):
     """kube-scheduler can compile these expressions."""
     with pytest.raises(UnsupportedError, match="nested too deeply"):
         DeviceSelectors().matches(expression, GPU)
 
 
 @pytest.mark.parametrize("kind", [KeyboardInterrupt, SystemExit])
-def test_an_interrupt_is_an_interrupt(monkeypatch, kind):
+def test_keyboard_interrupt_during_evaluation_propagates(monkeypatch, kind):
     def interrupted(*_):
         raise kind
 
-    monkeypatch.setattr(cel_library.regex, "find_all", interrupted)
+    monkeypatch.setattr(cel_library.go_regex, "find_all", interrupted)
     with pytest.raises(kind):
         DeviceSelectors().matches('"a".find("a") == "a"', GPU)
     monkeypatch.undo()
@@ -159,12 +166,12 @@ def test_an_interrupt_is_an_interrupt(monkeypatch, kind):
 
 
 @pytest.mark.parametrize("pattern", ["[[:alpha:]]+", "\\\\pL", "(?U)a+", "\\\\Qa\\\\E"])
-def test_syntax_of_re2_alone_is_searched_for(pattern):
+def test_find_supports_re2_specific_regex_syntax(pattern):
     assert DeviceSelectors().matches(f'"a".find("{pattern}") == "a"', GPU) is True
 
 
-def test_each_device_has_a_budget_of_its_own():
+def test_cost_budget_resets_for_each_device():
     selectors = DeviceSelectors()
     for name in ("a", "b", "c"):
-        device = DeviceFacts(name, {}, {}, allow_multiple_allocations=False)
+        device = DeviceSelectorInput(name, {}, {}, allow_multiple_allocations=False)
         assert selectors.matches("lists.range(400000).sum() > size(device.driver)", device) is True

@@ -3,12 +3,12 @@
 import pytest
 
 from kschedctl.dra.cel import DeviceSelectors
-from kschedctl.dra.cel_budget import COST_LIMIT, EXCEEDED
-from kschedctl.dra.cel_costs import cost_of
-from kschedctl.dra.devices import DeviceFacts
-from kschedctl.dra.problem import CelProblem
+from kschedctl.dra.cel_budget import COST_LIMIT, COST_LIMIT_EXCEEDED
+from kschedctl.dra.cel_costs import call_cost
+from kschedctl.dra.cel_problem import CelProblem
+from kschedctl.dra.devices import DeviceSelectorInput
 
-GPU = DeviceFacts("gpu.example.com", {}, {}, allow_multiple_allocations=False)
+GPU = DeviceSelectorInput("gpu.example.com", {}, {}, allow_multiple_allocations=False)
 QUANTITY = {0: "1"}
 
 
@@ -34,8 +34,8 @@ QUANTITY = {0: "1"}
         pytest.param("k8s_equal", ([b"1.0.0", b"1.0.1"],), 1, id="versions are one thing"),
     ],
 )
-def test_costs(function, arguments, cost):
-    assert cost_of(function, arguments) == cost
+def test_function_call_costs_match_the_api_server_table(function, arguments, cost):
+    assert call_cost(function, arguments) == cost
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_costs(function, arguments, cost):
         pytest.param("lists.range({}).map(x, 1).distinct().size() >= 0", 706, id="a list with itself"),
     ],
 )
-def test_the_limit_is_that_of_the_scheduler(expression, count):
+def test_cost_limit_is_exceeded_at_the_same_point_as_upstream(expression, count):
     selectors = DeviceSelectors()
     assert selectors.matches(expression.format(count), GPU) is True
-    assert selectors.matches(expression.format(count + 1), GPU) == CelProblem("runtime", EXCEEDED)
+    assert selectors.matches(expression.format(count + 1), GPU) == CelProblem("runtime", COST_LIMIT_EXCEEDED)

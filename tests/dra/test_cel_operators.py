@@ -6,12 +6,12 @@ import pytest
 
 from kschedctl.dra.cel import DeviceSelectors
 from kschedctl.dra.cel_operators import with_checked_operators
-from kschedctl.dra.devices import DeviceFacts
-from kschedctl.dra.problem import CelProblem
-from kschedctl.objects.resource import DeviceAttribute
+from kschedctl.dra.cel_problem import CelProblem
+from kschedctl.dra.devices import DeviceSelectorInput
+from kschedctl.objects.dra import DeviceAttribute
 
 DOMAIN = 'device.attributes["drv"]'
-DEVICE = DeviceFacts(
+DEVICE = DeviceSelectorInput(
     "drv",
     {
         "v": DeviceAttribute(version_value="1.0.0"),
@@ -48,7 +48,9 @@ ERROR = CelProblem("runtime", "no such overload")
         pytest.param("{d}[?'w'].orValue(3) == 3 && {d}.v != 1 // c", True, id="optional entry and comment"),
     ],
 )
-def test_versions_are_compared_with_versions_alone(expression: str, expected: bool | CelProblem) -> None:
+def test_semver_comparison_with_other_types_matches_upstream(
+    expression: str, expected: bool | CelProblem
+) -> None:
     assert DeviceSelectors().matches(expression.replace("{d}", DOMAIN), DEVICE) == expected
 
 
@@ -63,5 +65,5 @@ def test_versions_are_compared_with_versions_alone(expression: str, expected: bo
         pytest.param('s == "a==b"', 'k8s_equal([s , "a==b"])', id="text"),
     ],
 )
-def test_rewritten(expression: str, expected: str) -> None:
+def test_comparison_operators_are_rewritten_to_checked_functions(expression: str, expected: str) -> None:
     assert "".join(with_checked_operators(expression).split()) == "".join(expected.split())

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from dra_builders import IN_1_34, IN_1_36, claim, exactly, ledger, pod
 
-from kschedctl.dra.claims import DeviceClaimProblem, resolve, unresolvable
-from kschedctl.objects.resource import ResourceClaim
+from kschedctl.dra.claims import DeviceClaimProblem, resolve_pod_claims, unresolvable
+from kschedctl.objects.dra import ResourceClaim
 
 TEMPLATE = {"name": "e", "resourceClaimTemplateName": "t"}
 CREATED = {"resourceClaimStatuses": [{"name": "e", "resourceClaimName": "C"}]}
@@ -20,8 +20,8 @@ def resolved(
     entry: dict[str, Any], status: dict[str, Any], *claims: ResourceClaim
 ) -> tuple[str, ...] | DeviceClaimProblem:
     who = pod("p", spec={"resourceClaims": [entry]}, status=status)
-    found = resolve(who, ledger(*claims).find, IN_1_36.rules)
-    return found if isinstance(found, DeviceClaimProblem) else tuple(c.name for c in found)
+    result = resolve_pod_claims(who, ledger(*claims).find, IN_1_36.rules)
+    return result if isinstance(result, DeviceClaimProblem) else tuple(c.name for c in result)
 
 
 @pytest.mark.parametrize(
@@ -48,19 +48,19 @@ def resolved(
     ],
     ids=["name", "template", "no-claim", "not-created", "neither", "missing", "deleted", "not-owner"],
 )
-def test_resolve(
+def test_resource_claim_entry_resolves_or_gives_the_upstream_error(
     entry: dict[str, Any], status: dict[str, Any], meta: dict[str, Any], expected: str | tuple[str, ...]
 ) -> None:
-    found = resolved(entry, status, claim("C", exactly(), meta=meta))
-    assert found == (unresolvable(expected) if isinstance(expected, str) else expected)
+    result = resolved(entry, status, claim("C", exactly(), meta=meta))
+    assert result == (unresolvable(expected) if isinstance(expected, str) else expected)
 
 
-def test_how_1_34_writes_that_a_claim_is_of_another_pod() -> None:
+def test_not_owner_error_uses_lowercase_pod_in_1_34() -> None:
     who = pod("p", spec={"resourceClaims": [TEMPLATE]}, status=CREATED)
-    found = resolve(who, ledger(claim("C", exactly(), meta=FOREIGN)).find, IN_1_34.rules)
-    assert found == unresolvable("ResourceClaim d/C was not created for pod d/p (pod is not owner)")
+    result = resolve_pod_claims(who, ledger(claim("C", exactly(), meta=FOREIGN)).find, IN_1_34.rules)
+    assert result == unresolvable("ResourceClaim d/C was not created for pod d/p (pod is not owner)")
 
 
-def test_the_first_entry_with_a_problem_counts() -> None:
-    found = resolve(pod("p", "X", "Y"), ledger().find, IN_1_36.rules)
-    assert found == unresolvable('could not find ResourceClaim "d/X"')
+def test_only_the_first_missing_resource_claim_is_reported() -> None:
+    result = resolve_pod_claims(pod("p", "X", "Y"), ledger().find, IN_1_36.rules)
+    assert result == unresolvable('could not find ResourceClaim "d/X"')

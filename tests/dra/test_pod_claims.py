@@ -14,20 +14,20 @@ from dra_builders import (
     exactly,
     features_of,
     first_available,
-    judge,
     ledger,
     node,
     pod,
     reason,
     resource_slice,
+    run_filters,
 )
 
-from kschedctl.cluster.start_times import start_of
+from kschedctl.cluster.start_times import parse_start_time
 from kschedctl.dra.claims import DeviceClaimProblem, unresolvable
 from kschedctl.dra.devices import DeviceId
-from kschedctl.dra.explain import explain, holders
+from kschedctl.dra.explain import describe_holders, explain_rejection
 from kschedctl.dra.features import Features
-from kschedctl.dra.pod_claims import NodeMisfit, PodClaims, filter_node, pre_filter, score
+from kschedctl.dra.pod_claims import NodeRejection, PodClaims, filter_node, pre_filter, score
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 
 BINDING = {
@@ -67,7 +67,7 @@ STAMP = "2026-01-01T00:00:00Z"
     ],
     ids=["unknown", "no-class", "missing-class", "gate"],
 )
-def test_pre_filter_rejects(
+def test_pre_filter_rejects_unknown_request_types_and_missing_classes(
     request_: dict[str, Any], features: Features, expected: DeviceClaimProblem
 ) -> None:
     assert pre_filter(pod("p", "C"), {}, ledger(claim("C", request_), features=features)) == expected
@@ -78,7 +78,7 @@ def test_a_pod_without_claims_is_skipped() -> None:
 
 
 def test_a_claim_without_requests_fits_everywhere() -> None:
-    assert reason(judge(ledger(claim("C")), pod("p", "C"), node("n1"))) == "fits"
+    assert reason(run_filters(ledger(claim("C")), pod("p", "C"), node("n1"))) == "fits"
 
 
 @pytest.mark.parametrize(
@@ -86,9 +86,11 @@ def test_a_claim_without_requests_fits_everywhere() -> None:
     [(None, True), ({"nodeSelectorTerms": []}, False)],
     ids=["absent", "no-terms"],
 )
-def test_reach_of_an_allocation(selector: dict[str, Any] | None, fits: bool) -> None:
+def test_allocation_node_selector_decides_which_nodes_fit(
+    selector: dict[str, Any] | None, fits: bool
+) -> None:
     book = ledger(allocated("C", ("p1", "d"), node_selector=selector))
-    assert (reason(judge(book, pod("p", "C"), node("n1"))) == "fits") is fits
+    assert (reason(run_filters(book, pod("p", "C"), node("n1"))) == "fits") is fits
 
 
 @pytest.mark.parametrize(
@@ -101,7 +103,9 @@ def test_reach_of_an_allocation(selector: dict[str, Any] | None, fits: bool) -> 
     ],
     ids=["nothing-said", "waiting", "ready", "failed"],
 )
-def test_binding_conditions(conditions: dict[str, str], fits: bool, fits_late: bool) -> None:
+def test_binding_conditions_reject_the_node_on_failure_or_timeout(
+    conditions: dict[str, str], fits: bool, fits_late: bool
+) -> None:
     said = [{"type": kind, "status": value} for kind, value in conditions.items()]
     status = {"devices": [{"driver": "drv", "pool": "p1", "device": "d", "conditions": said}]}
     held = allocated("C", BINDING)
@@ -111,12 +115,12 @@ def test_binding_conditions(conditions: dict[str, str], fits: bool, fits_late: b
     claims = pre_filter(pod("p", "C"), {}, book)
     assert isinstance(claims, PodClaims)
     for minutes, expected in ((1, fits), (11, fits_late)):
-        now = start_of(f"2026-01-01T00:{minutes:02}:00Z")
+        now = parse_start_time(f"2026-01-01T00:{minutes:02}:00Z")
         answer = filter_node(claims, node("n1"), {}, book, now=now)
         assert (reason(answer) == "fits") is expected
 
 
-def test_scores_count_alternatives_of_allocated_claims_too() -> None:
+def test_score_includes_subrequests_of_already_allocated_claims() -> None:
     wanted = first_available("r", exactly("s0"), exactly("s1"))
     held = {"request": "r/s1", "driver": "drv", "pool": "p9", "device": "x"}
     book = ledger(
@@ -127,7 +131,7 @@ def test_scores_count_alternatives_of_allocated_claims_too() -> None:
     claims = pre_filter(pod("p", "A", "B"), {}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)
-    assert not isinstance(answer, NodeMisfit)
+    assert not isinstance(answer, NodeRejection)
     assert score(claims, answer, IN_1_36.rules) == 7 + 8
     earlier = features_of(V1_36.at_patch(1)).rules
     text = "number of allocations 1 is smaller than number of claims"
@@ -158,63 +162,63 @@ def test_explanation_names_taint_and_counter_and_omits_unselected_devices() -> N
     claims = pre_filter(pod("p", "C"), {}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)
-    assert isinstance(answer, NodeMisfit)
-    (found,) = explain(claims, node("n1"), answer, holders(book.claims.values()))
-    assert found.text.split(". Cannot use ") == [
+    assert isinstance(answer, NodeRejection)
+    (result,) = explain_rejection(claims, node("n1"), answer, describe_holders(book.claims.values()))
+    assert result.text.split(". Cannot use ") == [
         "ResourceClaim d/C, request r: needs 1 device of class any",
         'device "p1/held": in use by claim d/used',
         'device "p1/tainted": untolerated taint k:NoSchedule',
         'device "p1/hungry": needs 3Gi of shared counter set/mem, 1Gi free',
     ]
-    assert found.subject.split(". Cannot use ")[1:] == [
+    assert result.group_key.split(". Cannot use ")[1:] == [
         "1 device: in use by another claim",
         "1 device: untolerated taint k:NoSchedule",
         "1 device: needs 3Gi of shared counter set/mem, 1Gi free",
     ]
 
 
-def test_explanation_of_devices_that_do_not_go_together() -> None:
+def test_explanation_names_the_violated_match_attribute_constraint() -> None:
     offered = [device(name, attributes={"numa": numa}) for numa, name in enumerate(("a", "b"))]
     together = [{"matchAttribute": "drv/numa"}]
     book = ledger(resource_slice("s", offered), claim("C", exactly("r", 2), constraints=together))
     claims = pre_filter(pod("p", "C"), {}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)
-    assert isinstance(answer, NodeMisfit)
-    (found,) = explain(claims, node("n1"), answer, {})
-    assert found.text == (
+    assert isinstance(answer, NodeRejection)
+    (result,) = explain_rejection(claims, node("n1"), answer, {})
+    assert result.text == (
         'ResourceClaim d/C, request r: needs 2 devices of class any; can allocate devices "p1/a", "p1/b"; but not '
         'together: device "p1/b": drv/numa is 1, but the devices already chosen have 0'
     )
 
 
-def test_who_holds_a_device_is_not_told_of_admins() -> None:
+def test_admin_access_claims_are_not_listed_as_device_holders() -> None:
     seen = {"request": "r", "driver": "drv", "pool": "p1", "device": "d", "adminAccess": True}
     claims = [allocated("x", ("p1", "d")), allocated("y", ("p1", "d")), allocated("admin", seen)]
-    assert holders(claims) == {DeviceId("drv", "p1", "d"): ["d/x", "d/y"]}
+    assert describe_holders(claims) == {DeviceId("drv", "p1", "d"): ["d/x", "d/y"]}
 
 
-def test_explanation_of_a_claim_that_is_elsewhere() -> None:
+def test_explanation_names_the_node_where_the_claim_is_allocated() -> None:
     book = ledger(allocated("C", ("p1", "d"), on="n2", reserved_for=("q",)))
     claims = pre_filter(pod("p", "C"), {}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)
-    assert isinstance(answer, NodeMisfit)
-    (found,) = explain(claims, node("n1"), answer, {})
+    assert isinstance(answer, NodeRejection)
+    (result,) = explain_rejection(claims, node("n1"), answer, {})
     assert (
-        found.text
+        result.text
         == "ResourceClaim d/C has p1/d; usable from nodes with metadata.name In [n2]; reserved for q"
     )
 
 
 @pytest.mark.parametrize("on", [None, "n1"], ids=["from-everywhere", "from-the-node"])
-def test_explanation_of_devices_that_are_not_ready(on: str | None) -> None:
+def test_explanation_reports_devices_with_failed_binding_conditions(on: str | None) -> None:
     failed = {"driver": "drv", "pool": "p1", "device": "d", "conditions": [BROKEN]}
     held = allocated("C", BINDING, on=on, reserved_for=("q",), status={"devices": [failed]})
     book = ledger(held)
     claims = pre_filter(pod("p", "C"), {}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)
-    assert isinstance(answer, NodeMisfit)
-    (found,) = explain(claims, node("n1"), answer, {})
-    assert found.text == "ResourceClaim d/C has p1/d; they are not ready; reserved for q"
+    assert isinstance(answer, NodeRejection)
+    (result,) = explain_rejection(claims, node("n1"), answer, {})
+    assert result.text == "ResourceClaim d/C has p1/d; they are not ready; reserved for q"

@@ -12,14 +12,14 @@ from kschedctl.dra.errors import AllocationError
 from kschedctl.dra.features import Features
 from kschedctl.dra.pools import PoolView, SliceIndex
 from kschedctl.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.objects.resource import DeviceTaintRule, ResourceSlice
+from kschedctl.objects.dra import DeviceTaintRule, ResourceSlice
 
 SETS = [{"name": "set", "counters": {"mem": {"value": "1"}}}]
 
 
 def pools(*slices: ResourceSlice, on: str = "n1", features: Features = IN_1_36) -> tuple[PoolView, ...]:
     compiler = SliceCompiler(features)
-    return SliceIndex(features, [compiler.compile(s) for s in slices]).pools(node(on, {"zone": "a"}))
+    return SliceIndex(features, [compiler.compile(s) for s in slices]).pools_for_node(node(on, {"zone": "a"}))
 
 
 def consuming(counter_set: str, counter: str) -> dict[str, Any]:
@@ -81,21 +81,23 @@ def consuming(counter_set: str, counter: str) -> dict[str, Any]:
         "no-set-elsewhere",
     ],
 )
-def test_status(slices: list[ResourceSlice], incomplete: str, invalid: str) -> None:
+def test_incomplete_and_invalid_pools_are_detected_with_a_reason(
+    slices: list[ResourceSlice], incomplete: str, invalid: str
+) -> None:
     (view,) = pools(*slices)
-    assert (view.incomplete, view.invalid) == (incomplete, invalid)
+    assert (view.incomplete_reason, view.invalid_reason) == (incomplete, invalid)
 
 
-def test_a_newer_generation_elsewhere_makes_a_pool_obsolete() -> None:
+def test_newer_generation_on_another_node_makes_a_pool_obsolete() -> None:
     stale = resource_slice("s", devices("a"), count=2)
     newer = resource_slice("t", devices("b"), generation=2, count=2, on="n2")
     assert pools(stale, newer) == ()
 
 
-def test_a_whole_pool_does_not_look_elsewhere() -> None:
+def test_complete_pool_ignores_newer_slices_on_other_nodes() -> None:
     newer = resource_slice("t", devices("b"), generation=2, on="n2")
     (view,) = pools(resource_slice("s", devices("a")), newer)
-    assert view.usable
+    assert view.is_usable
 
 
 @pytest.mark.parametrize(
@@ -110,11 +112,11 @@ def test_a_whole_pool_does_not_look_elsewhere() -> None:
     ],
     ids=["own", "other", "all", "nothing-set", "empty-term", "per-device"],
 )
-def test_relevance(spec: dict[str, Any], seen: bool) -> None:
+def test_pool_is_visible_only_to_nodes_that_its_slices_select(spec: dict[str, Any], seen: bool) -> None:
     assert bool(pools(resource_slice("s", devices("a"), **spec))) is seen
 
 
-def test_a_bad_selector_is_an_error() -> None:
+def test_invalid_slice_node_selector_is_an_allocation_error() -> None:
     bad = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "Near"}]}]}
     with pytest.raises(
         AllocationError, match="failed to perform node selection for slice s: failed to parse"
@@ -122,7 +124,7 @@ def test_a_bad_selector_is_an_error() -> None:
         pools(resource_slice("s", devices("a"), on=None, nodeSelector=bad))
 
 
-def test_order_is_driver_then_pool_and_binding_conditions_last() -> None:
+def test_pools_sort_by_driver_and_name_with_binding_conditions_last() -> None:
     binding = [device("d", bindingConditions=["ready"])]
     views = pools(
         resource_slice("1", binding, pool="a", driver="a"),
@@ -132,7 +134,7 @@ def test_order_is_driver_then_pool_and_binding_conditions_last() -> None:
     assert [str(view.id) for view in views] == ["a/c", "b/b", "a/a"]
 
 
-def test_slices_that_are_switched_off_are_not_there() -> None:
+def test_partitionable_slices_are_ignored_if_the_gate_is_off() -> None:
     off = features_of(DRAPartitionableDevices=False)
     per_device = resource_slice("s", [device("a", allNodes=True)], on=None, perDeviceNodeSelection=True)
     counters = resource_slice("c", [], sharedCounters=SETS)
@@ -150,7 +152,7 @@ def test_slices_that_are_switched_off_are_not_there() -> None:
     ],
     ids=["all", "driver", "device", "other-pool"],
 )
-def test_taint_rules_add_taints(selector: dict[str, str] | None, hit: bool) -> None:
+def test_device_taint_rule_taints_the_selected_devices(selector: dict[str, str] | None, hit: bool) -> None:
     spec: dict[str, Any] = {"taint": {"key": "k", "effect": "NoExecute"}}
     rule = make(
         DeviceTaintRule, "rule", spec=spec if selector is None else {**spec, "deviceSelector": selector}

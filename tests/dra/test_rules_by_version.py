@@ -11,6 +11,7 @@ from dra_builders import (
     allocate,
     allocated,
     claim,
+    counter_device,
     device,
     devices,
     every,
@@ -20,7 +21,6 @@ from dra_builders import (
     ledger,
     node,
     resource_slice,
-    taking,
 )
 
 from kschedctl.dra.features import Features
@@ -29,7 +29,7 @@ from kschedctl.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.objects.resource import ResourceClaim, ResourceSlice
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 
 IN_1_35, IN_1_37 = features_of(V1_35), features_of(V1_37)
 PARTS = {"DRAPartitionableDevices": True, "DRADeviceTaints": True}
@@ -66,7 +66,7 @@ def slices_of(pool: str, offered: list[dict[str, Any]], driver: str = "drv") -> 
     ]
 
 
-LEAKY = [taking("d1", "10", taints=TAINTED), taking("d2", "10")]
+LEAKY = [counter_device("d1", "10", taints=TAINTED), counter_device("d2", "10")]
 CAPACITY = {"capacity": {"requests": {"c": "1"}}}
 DISTINCT = [{"distinctAttribute": "drv/n"}]
 BINDING = {"bindingConditions": ["ready"]}
@@ -82,15 +82,19 @@ USED_UP = {"request": "r", "driver": "drv", "pool": "p1", "device": "a", "shareI
         pytest.param(IN_1_37, ["r=p1/d2"], id="1.37"),
     ],
 )
-def test_counters_of_a_refused_device(features: Features, expected: str | list[str]) -> None:
+def test_rejected_device_leaks_shared_counters_before_1_36_3(
+    features: Features, expected: str | list[str]
+) -> None:
     assert allocate(ledger(*slices_of("p1", LEAKY), features=features), claim("C", exactly())) == expected
 
 
-def test_counters_stand_in_the_slice_of_the_devices_in_1_34() -> None:
+def test_shared_counters_are_scoped_to_their_slice_in_1_34() -> None:
     """Counters consumed in slice a do not affect slice b, which has a counter set of the same name."""
     offered = [
         resource_slice(
-            name, [taking(f"{name}1", "6"), taking(f"{name}2", "6")], sharedCounters=counters("10")
+            name,
+            [counter_device(f"{name}1", "6"), counter_device(f"{name}2", "6")],
+            sharedCounters=counters("10"),
         )
         for name in ("a", "b")
     ]
@@ -102,7 +106,7 @@ def test_counters_stand_in_the_slice_of_the_devices_in_1_34() -> None:
 def _of_two(item: ResourceSlice) -> ResourceSlice:
     return resource_slice(
         item.name,
-        [taking(d.name, "6") for d in item.spec.devices],
+        [counter_device(d.name, "6") for d in item.spec.devices],
         count=2,
         sharedCounters=counters("10"),
     )
@@ -266,14 +270,20 @@ def _of_two(item: ResourceSlice) -> ResourceSlice:
         ),
         pytest.param(
             IN_1_36,
-            [*slices_of("p", [taking("a", "6")], "x"), *slices_of("p", [taking("b", "6")], "y")],
+            [
+                *slices_of("p", [counter_device("a", "6")], "x"),
+                *slices_of("p", [counter_device("b", "6")], "y"),
+            ],
             [claim("C", exactly("r", 2))],
             "none",
             id="pools of one name share counters in 1.36",
         ),
         pytest.param(
             IN_1_37,
-            [*slices_of("p", [taking("a", "6")], "x"), *slices_of("p", [taking("b", "6")], "y")],
+            [
+                *slices_of("p", [counter_device("a", "6")], "x"),
+                *slices_of("p", [counter_device("b", "6")], "y"),
+            ],
             [claim("C", exactly("r", 2))],
             ["r=p/a", "r=p/b"],
             id="pools of one name have counters of their own in 1.37",
@@ -355,7 +365,7 @@ def _of_two(item: ResourceSlice) -> ResourceSlice:
         ),
     ],
 )
-def test_what_is_found(
+def test_allocation_reproduces_the_quirks_of_each_kubernetes_version(
     features: Features,
     slices: list[ResourceSlice],
     claims: list[ResourceClaim],
@@ -382,7 +392,9 @@ LISTS = {"DRAListTypeAttributes": True}
         ),
     ],
 )
-def test_constraints_on_lists(features: Features, constraint: str, expected: str | list[str]) -> None:
+def test_constraints_compare_list_attribute_elements_only_in_1_37(
+    features: Features, constraint: str, expected: str | list[str]
+) -> None:
     book = ledger(resource_slice("s", LISTED), features=features)
     asked = claim("C", exactly("r", 2), constraints=[{f"{constraint}Attribute": "drv/n"}])
     assert allocate(book, asked) == expected
@@ -395,7 +407,9 @@ def test_constraints_on_lists(features: Features, constraint: str, expected: str
         pytest.param(IN_1_37, "none", id="1.37 wants it too"),
     ],
 )
-def test_all_and_a_device_that_others_have_used_up(features: Features, expected: str | list[str]) -> None:
+def test_all_mode_skips_an_exhausted_device_in_1_36_but_fails_in_1_37(
+    features: Features, expected: str | list[str]
+) -> None:
     whole = {"c": {"value": "4"}}
     book = ledger(
         resource_slice("s", [shared("a", capacity=whole), shared("b", capacity=whole)]),
@@ -412,9 +426,13 @@ def test_all_and_a_device_that_others_have_used_up(features: Features, expected:
         pytest.param(IN_1_36, "none", id="1.36 counts it"),
     ],
 )
-def test_counters_of_a_device_that_others_share(features: Features, expected: str | list[str]) -> None:
+def test_counters_of_a_shared_device_are_not_counted_in_1_36_1(
+    features: Features, expected: str | list[str]
+) -> None:
     held = allocated("old", USED_UP)
-    offered = slices_of("p1", [taking("a", "6", allowMultipleAllocations=True), taking("b", "6")])
+    offered = slices_of(
+        "p1", [counter_device("a", "6", allowMultipleAllocations=True), counter_device("b", "6")]
+    )
     pick = claim("C", exactly("r", 1, "!device.allowMultipleAllocations"))
     assert allocate(ledger(*offered, held, features=features), pick) == expected
 
@@ -431,7 +449,7 @@ SHARING_1_35 = features_of(V1_35, DRAConsumableCapacity=True)
         pytest.param(SHARING_1_35, ("40", "80"), ["r=p1/d1"], id="1.35-first-too-small"),
     ],
 )
-def test_1_34_takes_the_capacity_of_the_nth_device_for_the_nth_one(
+def test_capacity_check_reads_the_wrong_device_in_1_34(
     features: Features, sizes: tuple[str, ...], found: str | list[str]
 ) -> None:
     offered = [shared(f"d{i}", capacity={"c": size}) for i, size in enumerate(sizes)]
@@ -439,7 +457,7 @@ def test_1_34_takes_the_capacity_of_the_nth_device_for_the_nth_one(
     assert allocate(ledger(resource_slice("s", offered), features=features), wanted) == found
 
 
-def test_what_1_34_would_die_of_is_not_answered() -> None:
+def test_request_that_would_panic_1_34_is_reported_as_unsupported() -> None:
     one = resource_slice("s", [shared("d", capacity={"c": "80"})])
     wanted = claim("C", exactly("r", 2, capacity={"requests": {"c": "5"}}))
     with pytest.raises(UnsupportedError, match="device 2 of"):

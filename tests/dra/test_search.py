@@ -13,6 +13,7 @@ from dra_builders import (
     allocate,
     allocated,
     claim,
+    counter_device,
     device,
     device_class,
     devices,
@@ -22,13 +23,12 @@ from dra_builders import (
     ledger,
     node,
     resource_slice,
-    taking,
 )
 
 from kschedctl.dra import allocator, search
 from kschedctl.dra.cel import DeviceSelectors
 from kschedctl.dra.features import Features
-from kschedctl.objects.resource import ResourceClaim, ResourceSlice
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 
 CASES = 500
 IS = [f'device.attributes["drv"].m == {value}' for value in (0, 1)]
@@ -46,24 +46,24 @@ def pool(total: str, *offered: dict[str, Any], name: str = "p1", driver: str = "
     ]
 
 
-def test_counters_are_given_back_when_the_search_goes_back() -> None:
-    offered = pool("10", taking("d1", "10"), taking("d2", "4", attributes={"ok": True}))
+def test_counters_are_released_on_backtracking() -> None:
+    offered = pool("10", counter_device("d1", "10"), counter_device("d2", "4", attributes={"ok": True}))
     pick = 'has(device.attributes["drv"].ok)'
     assert allocate(ledger(*offered), claim("C", exactly("r", 1, pick))) == ["r=p1/d2"]
     two = claim("C", exactly("a"), exactly("b", 1, pick))
     assert allocate(ledger(*offered), two) == "none"
 
 
-def test_counters_of_pools_with_one_name_are_confused() -> None:
-    first = pool("10", taking("a", "10"), driver="drv-a")
-    second = pool("20", taking("b", "5"), driver="drv-b")
+def test_same_named_pools_of_different_drivers_share_counters() -> None:
+    first = pool("10", counter_device("a", "10"), driver="drv-a")
+    second = pool("20", counter_device("b", "5"), driver="drv-b")
     both = claim("C", exactly("r", 2))
     assert allocate(ledger(*first, *second), both) == "none"
-    renamed = pool("20", taking("b", "5"), driver="drv-b", name="p2")
+    renamed = pool("20", counter_device("b", "5"), driver="drv-b", name="p2")
     assert allocate(ledger(*first, *renamed), both) == ["r=p1/a", "r=p2/b"]
 
 
-def test_a_later_request_moves_an_earlier_alternative() -> None:
+def test_later_request_forces_an_earlier_one_to_its_next_subrequest() -> None:
     book = ledger(resource_slice("s", [device("a", attributes={"fast": True}), device("b")]))
     fast = 'has(device.attributes["drv"].fast)'
     wanted = claim(
@@ -72,7 +72,7 @@ def test_a_later_request_moves_an_earlier_alternative() -> None:
     assert allocate(book, wanted) == ["r/any=p1/b", "q=p1/a"]
 
 
-def test_one_request_needs_different_devices_two_requests_share_one() -> None:
+def test_shared_device_can_serve_two_requests_but_not_one_twice() -> None:
     shared = resource_slice("s", [device("d", capacity={"c": "10"}, allowMultipleAllocations=True)])
     one = {"requests": {"c": "1"}}
     assert allocate(ledger(shared), claim("C", exactly("r", 2, capacity=one))) == "none"
@@ -88,7 +88,9 @@ def test_one_request_needs_different_devices_two_requests_share_one() -> None:
     ],
     ids=["admin-last", "admin-first"],
 )
-def test_admin_access_within_a_pod(first: bool, second: bool, expected: str | list[str]) -> None:
+def test_admin_access_shares_a_device_only_if_requested_last(
+    first: bool, second: bool, expected: str | list[str]
+) -> None:
     book = ledger(resource_slice("s", devices("d")))
     claims = [
         claim(name, exactly(**({"adminAccess": True} if admin else {})))
@@ -97,20 +99,20 @@ def test_admin_access_within_a_pod(first: bool, second: bool, expected: str | li
     assert allocate(book, *claims) == expected
 
 
-def test_admin_results_hold_nothing() -> None:
+def test_admin_access_allocation_leaves_the_device_free() -> None:
     held = {"driver": "drv", "pool": "p1", "device": "d", "adminAccess": True}
     book = ledger(resource_slice("s", devices("d")), allocated("used", held))
     assert allocate(book, claim("C", exactly())) == ["r=p1/d"]
 
 
-def test_all_devices_must_meet_the_constraints() -> None:
+def test_all_mode_fails_if_a_device_violates_a_constraint() -> None:
     book = ledger(resource_slice("s", [device("a", attributes={"x": 1}), device("b", attributes={"x": 2})]))
     wanted = claim("C", every(), constraints=[{"matchAttribute": "drv/x"}])
     text = "cannot add device drv/p1/b because a claim constraint would not be satisfied"
     assert allocate(book, wanted) == f"claim d/C, request r: {text}"
 
 
-def test_a_constraint_names_its_requests() -> None:
+def test_constraint_applies_only_to_its_listed_requests() -> None:
     book = ledger(resource_slice("s", [device("a", attributes={"x": 1}), device("b", attributes={"x": 2})]))
     same = [{"matchAttribute": "drv/x", "requests": ["r1"]}]
     assert allocate(book, claim("C", exactly("r1"), exactly("r2"), constraints=same)) == [
@@ -119,7 +121,7 @@ def test_a_constraint_names_its_requests() -> None:
     ]
 
 
-def test_the_limit_prunes_an_alternative() -> None:
+def test_subrequest_over_the_32_device_limit_is_skipped() -> None:
     book = ledger(resource_slice("s", devices(*(f"d{i:02}" for i in range(40)))))
     wanted = claim("C", exactly("a", 20), first_available("b", exactly("many", 20), exactly("few", 2)))
     taken = allocate(book, wanted)
@@ -178,32 +180,32 @@ def random_offer(rng: random.Random) -> list[ResourceSlice | ResourceClaim]:
 
 
 @pytest.mark.parametrize("features", [IN_1_36, IN_1_36_2, IN_1_34], ids=["1.36", "1.36.2", "1.34"])
-def test_leaving_out_equal_devices_changes_no_answer(
+def test_pruning_equivalent_devices_does_not_change_the_allocation(
     monkeypatch: pytest.MonkeyPatch, features: Features
 ) -> None:
     selectors = DeviceSelectors()  # one shared instance, for speed
     monkeypatch.setattr(allocator, "DeviceSelectors", lambda **_: selectors)
     for seed in range(CASES):
         rng = random.Random(seed)
-        if features.allocator.alternatives_are_mixed_up:
+        if features.allocator_rules.confuses_all_mode_subrequests:
             offer = [resource_slice("s", [device(f"d{i}", **rng.choice(KINDS[:3])) for i in range(4)])]
         else:
             offer = random_offer(rng)
         claims = [random_claim(rng, name) for name in rng.choice(["A", "A", "AB"])]
         with monkeypatch.context() as patch:
-            patch.setattr(search, "order_is_indifferent", lambda *_: False)
+            patch.setattr(search, "is_pruning_safe", lambda *_: False)
             expected = allocate(ledger(*offer, features=features), *claims)
         assert allocate(ledger(*offer, features=features), *claims) == expected, seed
 
 
-def test_an_admin_takes_the_equal_device_that_nobody_else_could_have() -> None:
+def test_backtracking_gives_the_admin_request_the_in_use_device() -> None:
     """Only the admin request can use d1, so backtracking gives it d1 and leaves d0 for the next request."""
     book = ledger(resource_slice("s", devices("d0", "d1")), allocated("held", ("p1", "d1")))
     both = claim("C", exactly("r0", adminAccess=True), exactly("r1"))
     assert allocate(book, both) == ["r0=p1/d1", "r1=p1/d0"]
 
 
-def test_which_equal_device_is_free_decides_between_failure_and_error() -> None:
+def test_pruning_preserves_the_constraint_error_of_an_all_request() -> None:
     """With d0 taken, the All request fails at once. With d1 taken, d0 is free and violates the constraint."""
     book = ledger(resource_slice("s", devices("d0", "d1")))
     later = first_available("r1", exactly("s0", 1, "false"), every("s1"))
@@ -212,47 +214,49 @@ def test_which_equal_device_is_free_decides_between_failure_and_error() -> None:
     assert allocate(book, asked) == f"claim d/C, request s1: {text}"
 
 
-def test_each_equal_device_leaves_the_leaks_of_its_own_branch_behind() -> None:
+def test_pruning_preserves_counter_leaks_from_tainted_devices() -> None:
     """In the branch of each of three equal devices, x leaks 10 four times before its taint rejects it.
 
     With a total of 60, that exhausts the counter and x no longer fits.
     """
     offered = [device(f"d{i}") for i in range(3)]
     asked = claim("c", exactly("r0", tolerations=[{"operator": "Exists"}]), exactly("r1", 3))
-    found = {
+    result = {
         total: allocate(
-            ledger(*pool(total, *offered, taking("x", "10", taints=NO_SCHEDULE)), features=IN_1_36_2), asked
+            ledger(*pool(total, *offered, counter_device("x", "10", taints=NO_SCHEDULE)), features=IN_1_36_2),
+            asked,
         )
         for total in ("60", "130")
     }
-    assert found == {"60": "none", "130": ["r0=p1/x", "r1=p1/d0", "r1=p1/d1", "r1=p1/d2"]}
+    assert result == {"60": "none", "130": ["r0=p1/x", "r1=p1/d0", "r1=p1/d1", "r1=p1/d2"]}
 
 
-def test_a_forgotten_value_depends_on_which_equal_device_is_gone() -> None:
+def test_pruning_preserves_order_dependent_distinct_attribute_results() -> None:
     """The values 1, 0, 1 are accepted but 0, 1, 1 are not, because a request remembers only one value."""
     offered = [device(f"d{i}", attributes={"n": n}) for i, n in enumerate((1, 0, 1, 1))]
     three = claim("B", exactly("r", 3), constraints=[{"distinctAttribute": "drv/n"}])
-    found = allocate(ledger(resource_slice("s", offered)), claim("A", exactly()), three)
-    assert found == ["r=p1/d2", "r=p1/d0", "r=p1/d1", "r=p1/d3"]
+    result = allocate(ledger(resource_slice("s", offered)), claim("A", exactly()), three)
+    assert result == ["r=p1/d2", "r=p1/d0", "r=p1/d1", "r=p1/d3"]
 
 
-def test_1_34_goes_on_with_the_first_alternative_if_the_right_equal_device_is_free() -> None:
+def test_pruning_preserves_the_subrequest_fallback_bug_of_1_34() -> None:
     book = ledger(resource_slice("s", devices("d0", "d1")), features=IN_1_34)
     later = first_available("r1", exactly("s0", 1, "false"), every("s1"))
     assert allocate(book, claim("C", exactly("r0"), later)) == ["r0=p1/d1", "r1/s1=p1/d0"]
 
 
-def test_equal_devices_of_two_pools_take_from_counters_of_their_own() -> None:
+def test_equivalent_devices_in_different_pools_use_separate_counters() -> None:
     """The small device in p1 leaves too little for the large one, so the equal small device in p2 is used."""
     small, large = (
-        taking(name, amount, attributes={"m": m}) for name, amount, m in (("s", "3", 0), ("l", "8", 1))
+        counter_device(name, amount, attributes={"m": m})
+        for name, amount, m in (("s", "3", 0), ("l", "8", 1))
     )
     offered = [*pool("10", small, large), *pool("10", small, name="p2")]
     both = claim("C", exactly("r0", 1, IS[0]), exactly("r1", 1, IS[1]))
     assert allocate(ledger(*offered), both) == ["r0=p2/s", "r1=p1/l"]
 
 
-def test_an_equal_device_with_a_share_left_over_leaves_the_other_to_the_next() -> None:
+def test_partly_consumed_device_is_not_equivalent_to_a_free_one() -> None:
     """d1 has enough capacity for the first request's default, but only d0 has enough for the second request."""
     policy = {"c": {"value": "3", "requestPolicy": {"default": "1"}}}
     left = {"request": "r", "driver": "drv", "pool": "p1", "device": "d1"}
@@ -264,7 +268,7 @@ def test_an_equal_device_with_a_share_left_over_leaves_the_other_to_the_next() -
     assert allocate(book, asked) == ["r0=p1/d1", "r1=p1/d0"]
 
 
-def test_a_note_of_consuming_nothing_is_taken_back_once() -> None:
+def test_backtracking_over_zero_capacity_requests_does_not_crash() -> None:
     """Two requests share a device and consume none of its capacity. Backtracking undoes both."""
     nothing = {"c": {"value": "4", "requestPolicy": {"default": "0"}}}
     shared = device("d", capacity=nothing, allowMultipleAllocations=True)
@@ -280,19 +284,21 @@ def test_a_note_of_consuming_nothing_is_taken_back_once() -> None:
         pytest.param("30", ["r0=p0/d3", "r1=p1/x"], id="room for a third try"),
     ],
 )
-def test_each_equal_device_leaves_its_leak_behind(total: str, expected: str | list[str]) -> None:
+def test_pruning_preserves_counter_leaks_from_constraint_violations(
+    total: str, expected: str | list[str]
+) -> None:
     """In the branch of d1, and again in that of the equal d2, x consumes counters and then violates the constraint."""
     first = [device(f"d{i}", attributes={"a": a, "m": 0}) for i, a in ((1, 1), (2, 1), (3, 2))]
     offered = [
         resource_slice("s0", first, pool="p0"),
-        *pool(total, taking("x", "10", attributes={"a": 2, "m": 1})),
+        *pool(total, counter_device("x", "10", attributes={"a": 2, "m": 1})),
     ]
     same = [{"matchAttribute": "drv/a"}]
     asked = claim("c", exactly("r0", 1, IS[0]), exactly("r1", 1, IS[1]), constraints=same)
     assert allocate(ledger(*offered, features=IN_1_36_2), asked) == expected
 
 
-def test_equal_devices_do_not_multiply_the_search() -> None:
+def test_search_over_many_equivalent_devices_fails_quickly() -> None:
     book = ledger(
         resource_slice("s", devices(*(f"d{i:02}" for i in range(30)))), device_class("none", "false")
     )
@@ -300,7 +306,7 @@ def test_equal_devices_do_not_multiply_the_search() -> None:
     assert allocate(book, wanted) == "none"
 
 
-def test_devices_of_a_slice_for_several_nodes() -> None:
+def test_per_device_node_selection_skips_devices_of_other_nodes() -> None:
     here = node("n1", {"zone": "a"})
     term = {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["b"]}]}
     mixed = resource_slice(
@@ -325,7 +331,9 @@ def test_devices_of_a_slice_for_several_nodes() -> None:
     ],
     ids=["1.36", "1.34"],
 )
-def test_all_in_a_later_alternative(features: Features, expected: str | list[str]) -> None:
+def test_all_mode_in_a_later_subrequest_works_in_1_36_but_not_1_34(
+    features: Features, expected: str | list[str]
+) -> None:
     """After the first device of a later alternative in All mode, 1.34 continues with the first alternative."""
     book = ledger(resource_slice("s", [device("one", attributes={"m": 1})]), features=features)
     same = 'device.attributes["drv"].m == 1'
@@ -353,7 +361,9 @@ def test_all_in_a_later_alternative(features: Features, expected: str | list[str
     ],
     ids=["class", "mode", "selector", "alternative", "count"],
 )
-def test_requests_are_checked_first(request_: dict[str, Any], text: str | None) -> None:
+def test_invalid_device_request_fails_with_the_upstream_message(
+    request_: dict[str, Any], text: str | None
+) -> None:
     expected = f"claim d/C, {text}"
     if text is None:
         expected = "claim d/C: number of requested devices 33 exceeds the claim limit of 32"

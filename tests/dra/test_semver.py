@@ -9,7 +9,7 @@ import pytest
 from kschedctl.dra.semver import SemverError, parse
 
 
-def test_precedence_is_that_of_the_standard() -> None:
+def test_precedence_follows_the_semver_specification() -> None:
     texts = (
         "1.0.0-alpha 1.0.0-alpha.1 1.0.0-alpha.beta 1.0.0-beta.2 1.0.0-beta.11 1.0.0-rc.1 1.0.0 1.0.1 1.10.0"
     )
@@ -18,7 +18,7 @@ def test_precedence_is_that_of_the_standard() -> None:
     assert all(a <= b and a <= a and not b <= a for a, b in pairwise(versions))
 
 
-def test_build_metadata_does_not_count() -> None:
+def test_build_metadata_is_ignored_in_comparisons() -> None:
     assert parse("1.2.3+a") == parse("1.2.3+b")
 
 
@@ -26,7 +26,7 @@ def test_build_metadata_does_not_count() -> None:
     ("text", "expected"),
     [("v1", "1.0.0"), ("1.2", "1.2.0"), ("v01.02.03", "1.2.3"), ("1.2.3-rc.1", "1.2.3-rc.1")],
 )
-def test_normalize(text: str, expected: str) -> None:
+def test_normalize_pads_versions_and_strips_v_and_leading_zeros(text: str, expected: str) -> None:
     assert str(parse(text, normalize=True)) == expected
 
 
@@ -39,7 +39,7 @@ def test_normalize(text: str, expected: str) -> None:
         ("1.02.3", 'Minor number must not contain leading zeroes "02"'),
     ],
 )
-def test_strict(text: str, problem: str) -> None:
+def test_strict_parsing_rejects_malformed_versions(text: str, problem: str) -> None:
     with pytest.raises(SemverError) as failure:
         parse(text)
     assert str(failure.value) == problem
@@ -47,13 +47,13 @@ def test_strict(text: str, problem: str) -> None:
 
 @pytest.mark.parametrize("number", ["18446744073709551616", "9" * 5_000])
 @pytest.mark.parametrize("version", ["{}.0.0", "1.2.{}", "1.0.0-rc.{}"])
-def test_numbers_have_64_bits(number: str, version: str) -> None:
+def test_version_numbers_beyond_64_bits_are_rejected(number: str, version: str) -> None:
     assert parse(version.format(2**64 - 1)) > parse("1.0.0-alpha")
     with pytest.raises(SemverError, match=r"^strconv\.ParseUint: parsing .* value out of range$"):
         parse(version.format(number))
 
 
 @pytest.mark.parametrize("text", ["1.2-rc", "1+b"])
-def test_short_versions_with_more_are_refused(text: str) -> None:
+def test_short_version_with_prerelease_or_build_is_rejected(text: str) -> None:
     with pytest.raises(SemverError):
         parse(text, normalize=True)

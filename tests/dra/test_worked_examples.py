@@ -14,19 +14,19 @@ from dra_builders import (
     every,
     exactly,
     first_available,
-    judge,
     ledger,
     node,
     pod,
     reason,
     resource_slice,
+    run_filters,
 )
 
-from kschedctl.dra.allocator import Solution
-from kschedctl.dra.assume import bind, post_filter
+from kschedctl.dra.allocator import DeviceSolution
 from kschedctl.dra.claims import DeviceClaimProblem
-from kschedctl.dra.pod_claims import NodeFit, NodeMisfit, PodClaims, filter_node, pre_filter, score
-from kschedctl.objects.resource import ResourceClaim, ResourceSlice
+from kschedctl.dra.pod_claims import NodeFit, NodeRejection, PodClaims, filter_node, pre_filter, score
+from kschedctl.dra.reserve_and_bind import bind_claims, post_filter
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 
 BIG_ENOUGH = 'device.capacity["drv"].mem.compareTo(quantity("60Gi")) >= 0'
 NUMA = {"matchAttribute": "drv/numa"}
@@ -268,24 +268,24 @@ POLICY = resource_slice(
         ),
     ],
 )
-def test_search(
+def test_allocator_picks_the_expected_devices_in_each_example(
     objects: list[ResourceSlice | ResourceClaim], claims: list[ResourceClaim], expected: str | list[str]
 ) -> None:
     assert allocate(ledger(*objects), *claims) == expected
 
 
-def test_2_the_allocation_is_for_its_node() -> None:
+def test_node_local_allocation_gets_a_node_selector_for_its_node() -> None:
     book = ledger(TWO_SIZES)
-    cycle = book.allocator.cycle([claim("C", exactly())])
+    cycle = book.allocator.start_cycle([claim("C", exactly())])
     here = node("n1")
     solution = cycle.allocate(here)
-    assert isinstance(solution, Solution)
-    selector = cycle.results(solution, here)[0].node_selector
+    assert isinstance(solution, DeviceSolution)
+    selector = cycle.allocation_results(solution, here)[0].node_selector
     assert selector is not None
     assert selector.node_selector_terms[0].match_fields[0].values == ("n1",)
 
 
-def test_6_first_available_and_its_score() -> None:
+def test_earlier_first_available_subrequest_scores_higher() -> None:
     book = ledger(
         resource_slice("s1", [device("a", attributes={"model": "a100"})], pool="n1", on="n1"),
         resource_slice(
@@ -308,11 +308,11 @@ def test_6_first_available_and_its_score() -> None:
     assert reason(answers[2]) == "cannot allocate all claims"
 
 
-def test_11_without_a_request_the_default_is_consumed() -> None:
-    cycle = ledger(POLICY).allocator.cycle([claim("C", bandwidth(None))])
+def test_default_capacity_is_consumed_if_none_is_requested() -> None:
+    cycle = ledger(POLICY).allocator.start_cycle([claim("C", bandwidth(None))])
     solution = cycle.allocate(node("n1"))
-    assert isinstance(solution, Solution)
-    result = cycle.results(solution, node("n1"))[0].devices.results[0]
+    assert isinstance(solution, DeviceSolution)
+    result = cycle.allocation_results(solution, node("n1"))[0].devices.results[0]
     assert result.consumed_capacity == {"bw": "2"}
     assert result.share_id is not None
 
@@ -330,7 +330,9 @@ IN_ZONE_A = {
         (("p1",), "still not schedulable"),
     ],
 )
-def test_14_network_device(reserved_for: tuple[str, ...], text: str) -> None:
+def test_zonal_claim_is_deallocated_unless_another_pod_reserves_it(
+    reserved_for: tuple[str, ...], text: str
+) -> None:
     network = resource_slice("s", devices("d"), on=None, nodeSelector=IN_ZONE_A)
     book = ledger(network, claim("C", exactly()))
     first = pre_filter(pod("p1", "C"), {}, book)
@@ -338,8 +340,8 @@ def test_14_network_device(reserved_for: tuple[str, ...], text: str) -> None:
     here = node("n1", {"zone": "a"})
     fit = filter_node(first, here, {}, book)
     assert isinstance(fit, NodeFit)
-    assert not isinstance(bind(first, fit, here, book), DeviceClaimProblem)
-    assert reason(judge(book, pod("p2", "C"), node("n3", {"zone": "a"}))) == "fits"
+    assert not isinstance(bind_claims(first, fit, here, book), DeviceClaimProblem)
+    assert reason(run_filters(book, pod("p2", "C"), node("n3", {"zone": "a"}))) == "fits"
 
     elsewhere = ledger(
         network, allocated("C", ("p1", "d"), node_selector=IN_ZONE_A, reserved_for=reserved_for)
@@ -348,19 +350,19 @@ def test_14_network_device(reserved_for: tuple[str, ...], text: str) -> None:
     assert isinstance(second, PodClaims)
     answer = filter_node(second, node("n2", {"zone": "b"}), {}, elsewhere)
     assert reason(answer) == "resourceclaim not available on the node"
-    assert isinstance(answer, NodeMisfit)
-    assert post_filter(second, answer.unavailable, pod("p2", "C")).text == text
+    assert isinstance(answer, NodeRejection)
+    assert post_filter(second, answer.unavailable_claims, pod("p2", "C")).message == text
 
 
-def test_15_a_failed_allocation_hides_the_claim_that_is_elsewhere() -> None:
+def test_allocation_failure_is_reported_before_claim_on_another_node() -> None:
     book = ledger(allocated("X", ("p2", "x"), on="n2"), claim("Y", exactly()))
-    answer = judge(book, pod("p", "X", "Y"), node("n1"))
+    answer = run_filters(book, pod("p", "X", "Y"), node("n1"))
     assert reason(answer) == "cannot allocate all claims"
-    assert isinstance(answer, NodeMisfit)
-    assert answer.unavailable == ()
+    assert isinstance(answer, NodeRejection)
+    assert answer.unavailable_claims == ()
 
 
-def test_18_pods_in_sequence() -> None:
+def test_binding_pods_uses_up_devices_and_undo_frees_them() -> None:
     book = ledger(resource_slice("s", devices("d1", "d2")), *(claim(f"c{i}", exactly()) for i in range(3)))
     here = node("n1")
     undo = []
@@ -369,15 +371,15 @@ def test_18_pods_in_sequence() -> None:
         assert isinstance(claims, PodClaims)
         fit = filter_node(claims, here, {}, book)
         assert isinstance(fit, NodeFit)
-        done = bind(claims, fit, here, book)
+        done = bind_claims(claims, fit, here, book)
         assert not isinstance(done, DeviceClaimProblem)
         undo.append(done)
-    assert reason(judge(book, pod("p2", "c2"), here)) == "cannot allocate all claims"
+    assert reason(run_filters(book, pod("p2", "c2"), here)) == "cannot allocate all claims"
     undo.pop()()
     assert allocate(book, claim("c2", exactly())) == ["r=p1/d2"]
 
 
-def test_19_missing_class() -> None:
+def test_missing_device_class_is_unresolvable() -> None:
     book = ledger(claim("C", exactly(deviceClassName="nope")))
     problem = pre_filter(pod("p", "C"), {}, book)
     assert problem == DeviceClaimProblem("unresolvable", "request r: device class nope does not exist")
@@ -394,7 +396,9 @@ def test_19_missing_class() -> None:
     ],
     ids=["all", "exact"],
 )
-def test_20_broken_partitions_of_another_node(request_: dict[str, object], expected: str | list[str]) -> None:
+def test_incomplete_pool_on_another_node_fails_only_all_mode(
+    request_: dict[str, object], expected: str | list[str]
+) -> None:
     counters = [{"name": "set", "counters": memory(mem="1")}]
     book = ledger(
         resource_slice("s", devices("d")),
@@ -404,7 +408,7 @@ def test_20_broken_partitions_of_another_node(request_: dict[str, object], expec
     assert allocate(book, claim("C", request_)) == expected
 
 
-def test_class_selectors_come_before_those_of_the_request() -> None:
+def test_device_class_selectors_run_before_request_selectors() -> None:
     book = ledger(resource_slice("s", devices("d")), device_class("picky", 'device.driver == "other"'))
     fails = exactly("r", 1, 'device.attributes["drv"].missing', deviceClassName="picky")
     assert allocate(book, claim("C", fails)) == "none"

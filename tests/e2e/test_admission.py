@@ -17,7 +17,7 @@ def first_node(cluster):
 
 
 @pytest.mark.parametrize("case", r.APPLIES)
-def test_apply(cluster, case):
+def test_predicts_whether_kubectl_apply_is_rejected(cluster, case):
     live, applied, rejected = r.APPLIES[case]
     cluster.apply(*live)
     path = cluster.write(*applied, m.pod("extra", r.SPEC))
@@ -30,7 +30,7 @@ def test_apply(cluster, case):
     prediction.check_caveat("apply-rejected", expected=rejected)
 
 
-def test_missing_namespace(cluster):
+def test_predicts_rejection_for_missing_namespace(cluster):
     path = cluster.write(m.deployment("web", 1, r.SPEC) | {"metadata": {"name": "web"}})
     prediction = cluster.snapshot().predict("simulate", "-f", path, "-n", "typo")
     with pytest.raises(RuntimeError, match='"typo" not found'):
@@ -39,7 +39,7 @@ def test_missing_namespace(cluster):
 
 
 @pytest.mark.parametrize("level", ["baseline", "restricted"])
-def test_pod_security(cluster, level):
+def test_predicts_pod_security_admission_rejections(cluster, level):
     cluster.kubectl("label", "namespace", cluster.namespace, f"pod-security.kubernetes.io/enforce={level}")
     snapshot, path = cluster.snapshot(), f"{POD_PATH.format(cluster.namespace)}?dryRun=All"
     for strictest, specs in r.SECURITY_LEVELS.items():
@@ -79,7 +79,7 @@ def expect_event(cluster, text):
         pytest.param(r.limit_range("PersistentVolumeClaim", min={"storage": "2Gi"}), "minimum", 1, id="size"),
     ],
 )
-def test_policy_blocks_a_rollout(cluster, policy, message, pending):
+def test_quota_or_limit_range_blocks_a_rollout(cluster, policy, message, pending):
     volumes = {"volumes": [m.EPHEMERAL_VOLUME]}
     cluster.apply(m.storage_class(), m.deployment("web", 1, r.SPEC | volumes))
     cluster.expect(web=Pods(running=1))
@@ -92,7 +92,7 @@ def test_policy_blocks_a_rollout(cluster, policy, message, pending):
     prediction.check(passed=False)
 
 
-def test_limit_to_request_ratio(cluster):
+def test_max_limit_request_ratio_error_matches_api_server(cluster):
     cluster.apply(r.limit_range(maxLimitRequestRatio={"cpu": "1.5"}))
     path = cluster.write(m.pod("web", r.with_resources(requests={"cpu": "1"}, limits={"cpu": "2"})))
     message = r"cpu max limit to request ratio per Container is 1500m, but provided ratio is 2\.000000"
@@ -105,7 +105,7 @@ def test_limit_to_request_ratio(cluster):
 @pytest.mark.parametrize(
     "hard", [{"hugepages-2Mi": "2Mi"}, {"limits.cpu": "2"}], ids=["huge-pages", "overhead"]
 )
-def test_quota_counts(cluster, hard):
+def test_quota_counts_huge_pages_and_runtime_class_overhead(cluster, hard):
     fields = {"handler": "kata", "overhead": {"podFixed": {"cpu": "250m"}}}
     cluster.apply(m.quota(hard), m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", **fields))
     spec = r.with_resources(limits={"cpu": "2", "hugepages-2Mi": "4Mi"}) | {"runtimeClassName": "kata"}
@@ -125,20 +125,20 @@ def drain_fails(cluster, event, **pods):
     prediction.check(passed=False)
 
 
-def test_replacement_needs_its_priority_class(cluster):
+def test_drain_fails_if_priority_class_was_deleted(cluster):
     cluster.apply(m.priority_class("high", 1), m.deployment("web", 1, r.SPEC | {"priorityClassName": "high"}))
     cluster.expect(web=Pods(running=1))
     cluster.kubectl("delete", "priorityclass", "high")
     drain_fails(cluster, "no PriorityClass")
 
 
-def test_replacement_violates_a_new_limit_range(cluster):
+def test_drain_fails_if_replacement_violates_new_limit_range(cluster):
     cluster.apply(m.deployment("web", 1, m.pod_spec(1000)))
     cluster.apply(r.limit_range(default={"cpu": "500m"}))
     drain_fails(cluster, "must be less than or equal to cpu limit")
 
 
-def test_replacement_gets_the_current_default_request(cluster):
+def test_replacement_pod_gets_current_limit_range_default(cluster):
     cluster.apply(r.limit_range(defaultRequest={"cpu": "1"}))
     cluster.apply(m.deployment("web", 1, r.with_resources()))
     cluster.apply(r.limit_range(defaultRequest={"cpu": "3"}))
@@ -146,7 +146,7 @@ def test_replacement_gets_the_current_default_request(cluster):
 
 
 @pytest.mark.parametrize("case", r.EVICTED_JOBS)
-def test_eviction_counts_toward_the_backoff_limit(cluster, case):
+def test_eviction_counts_toward_job_backoff_limit(cluster, case):
     fields, fails = r.EVICTED_JOBS[case]
     cluster.apply(r.job(**fields))
     cluster.expect(batch=Pods(running=1))
@@ -166,7 +166,7 @@ def test_eviction_counts_toward_the_backoff_limit(cluster, case):
     [r.limit_range("Pod", max={"cpu": "1"}), m.quota({"count/deployments.apps": "0"})],
     ids=["pod-level-limit", "exceeded-unrelated-quota"],
 )
-def test_replacement_is_admitted(cluster, policy):
+def test_replacement_is_admitted_under_satisfied_or_unrelated_policy(cluster, policy):
     cluster.apply(m.deployment("web", 1, r.SPEC | {"resources": {"limits": {"cpu": "1"}}}))
     cluster.apply(policy)
     cluster.add_nodes("b1")
@@ -176,7 +176,7 @@ def test_replacement_is_admitted(cluster, policy):
     prediction.check(passed=True)
 
 
-def test_replacement_needs_its_runtime_class(cluster):
+def test_drain_warns_if_runtime_class_was_deleted(cluster):
     cluster.apply(m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="kata"))
     cluster.apply(m.deployment("web", 1, r.SPEC | {"runtimeClassName": "kata"}))
     cluster.kubectl("delete", "runtimeclass", "kata")

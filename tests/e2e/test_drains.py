@@ -32,7 +32,7 @@ def test_pods_move_and_the_daemon_set_pod_stays(cluster):
     prediction.check_nodes("web", ["b1", "b1"])
 
 
-def test_replacement_does_not_fit(cluster):
+def test_drain_leaves_pod_pending_if_replacement_does_not_fit(cluster):
     start(cluster, WEB, spare_cpu=1500)
     prediction = drain(cluster, "drained")
     cluster.expect(web=Pods(running=1, pending=1))
@@ -58,14 +58,14 @@ def test_pdb_blocks_while_a_replacement_is_pending(cluster):
 @pytest.mark.parametrize(
     "rule", [{"minAvailable": 2}, {"minAvailable": "51%"}, {}], ids=["all", "rounded-up", "no-rule"]
 )
-def test_pdb_allows_no_eviction(cluster, rule):
+def test_pdb_with_zero_allowed_disruptions_blocks_drain(cluster, rule):
     start(cluster, WEB, m.pdb("web", **rule))
     prediction = drain(cluster, "blocked")
     assert cluster.nodes_of("web") == ["a1", "a1"]
     prediction.check(passed=False, pending=0)
 
 
-def test_pdb_with_a_zero_status_blocks(cluster):
+def test_pdb_that_fails_to_sync_blocks_drain(cluster):
     """maxUnavailable needs the scale subresource, which a Job lacks, so the PDB fails to sync."""
     template = {"metadata": {"labels": {"app": "batch"}}, "spec": m.pod_spec(500, restartPolicy="Never")}
     start(
@@ -92,7 +92,7 @@ def test_pod_selected_by_two_pdbs_cannot_be_evicted(cluster):
 
 
 @pytest.mark.parametrize(("policy", "outcome"), [("IfHealthyBudget", "blocked"), ("AlwaysAllow", "drained")])
-def test_unhealthy_pod_eviction_policy(cluster, policy, outcome):
+def test_unhealthy_pod_eviction_policy_decides_if_unready_pods_drain(cluster, policy, outcome):
     web = m.deployment("web", 2, m.pod_spec(1000, image=UNREADY_IMAGE))
     start(cluster, web, m.pdb("web", minAvailable=1, unhealthyPodEvictionPolicy=policy))
     prediction = drain(cluster, outcome)

@@ -73,7 +73,7 @@ def injector(cluster, webhook_url):
     plane.request("DELETE", f"{WEBHOOKS}/{name}")
 
 
-def test_hpa_minimum(cluster):
+def test_hpa_min_replicas_sets_predicted_pod_count(cluster):
     cluster.add_nodes("a1")
     release = (
         m.deployment("web", 1, m.pod_spec(1000)),
@@ -93,7 +93,7 @@ def test_hpa_minimum(cluster):
     cluster.kubectl("delete", "hpa", "web")
 
 
-def test_sidecar_from_a_webhook(cluster, injector):
+def test_webhook_injected_sidecar_counts_toward_pod_requests(cluster, injector):
     cluster.add_nodes("a1", "b1")
     cluster.apply(m.deployment("web", 2, m.pod_spec(1000)))
     release = m.deployment("web", 8, m.pod_spec(1000))
@@ -103,7 +103,7 @@ def test_sidecar_from_a_webhook(cluster, injector):
     prediction.check(passed=False, pending=2)
 
 
-def test_extended_resource_toleration(cluster):
+def test_gpu_pod_gets_extended_resource_toleration(cluster):
     cluster.add_nodes("a1", "b1")
     cluster.plane.request(
         "PATCH", "/api/v1/nodes/b1/status", {"status": {"capacity": {GPU: "2"}, "allocatable": {GPU: "2"}}}

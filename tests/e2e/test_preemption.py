@@ -66,7 +66,7 @@ def test_pdb_steers_preemption_to_another_node(cluster):
     simulate.check_nodes("web", ["c1"])
 
 
-def test_preemption_policy_never(cluster):
+def test_pod_with_preemption_policy_never_stays_pending(cluster):
     preempt, simulate = create_urgent_pod(cluster, "patient")
     cluster.expect(urgent=Pods(pending=1), web=Pods(running=1), batch=Pods(running=1))
     preempt.check(passed=False)

@@ -28,7 +28,7 @@ def test_quota_limits_scaling(cluster):
 @pytest.mark.parametrize(
     ("cpu", "pods"), [("4500m", Pods(running=4)), ("20", Pods(running=8, pending=1))], ids=["quota", "nodes"]
 )
-def test_capacity_is_limited_by(cluster, cpu, pods):
+def test_capacity_is_limited_by_quota_or_nodes(cluster, cpu, pods):
     prediction = start(cluster, {"requests.cpu": cpu}).predict(
         "capacity", "deployment/web", "-n", cluster.namespace
     )
@@ -38,7 +38,7 @@ def test_capacity_is_limited_by(cluster, cpu, pods):
 
 
 @pytest.mark.parametrize("limit", [2, 1], ids=["full", "exceeded"])
-def test_drain_with_a_quota_that_is(cluster, limit):
+def test_drain_passes_with_full_quota_and_fails_with_exceeded_quota(cluster, limit):
     snapshot = start(cluster, {"pods": str(limit)})
     drain, drainable = snapshot.predict("drain", "a1"), snapshot.gate({"drainable": "a1"})
     assert cluster.drain("a1") == "drained"

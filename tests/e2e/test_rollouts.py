@@ -58,7 +58,7 @@ def test_deployment_rolls_out(cluster, cpu, strategy):
         pytest.param(("--rollout", "rolling"), id="rolling"),
     ],
 )
-def test_surge_pod_does_not_fit(cluster, flags):
+def test_rollout_is_stuck_if_surge_pod_does_not_fit(cluster, flags):
     cluster.apply(m.deployment("web", 2, m.pod_spec(3000)))
     prediction = roll_out(cluster, m.deployment("web", 2, m.pod_spec(3000, image=NEW_IMAGE)), *flags)
     cluster.expect(web=Pods(running=2, pending=1))
@@ -66,7 +66,7 @@ def test_surge_pod_does_not_fit(cluster, flags):
     prediction.check(passed=False, pending=1)
 
 
-def test_surge_pod_has_anti_affinity_to_its_predecessors(cluster):
+def test_rollout_is_stuck_on_anti_affinity_to_old_pods(cluster):
     cluster.apply(m.deployment("web", 2, m.pod_spec(100, **m.one_per_node("web"))))
     prediction = roll_out(
         cluster, m.deployment("web", 2, m.pod_spec(100, image=NEW_IMAGE, **m.one_per_node("web")))
@@ -119,7 +119,7 @@ def test_unchanged_manifest_starts_no_rollout(cluster, source):
     prediction.check(passed=True, pending=0)
 
 
-def test_recreate_with_a_larger_request(cluster):
+def test_recreate_with_larger_request_leaves_pods_pending(cluster):
     cluster.apply(m.deployment("web", 4, m.pod_spec(2000), strategy={"type": "Recreate"}))
     prediction = roll_out(cluster, m.deployment("web", 4, m.pod_spec(2500), strategy={"type": "Recreate"}))
     cluster.expect(web=Pods(running=2, pending=2))
@@ -135,7 +135,7 @@ def test_daemon_set_rolls_out_on_full_nodes(cluster):
     prediction.check_nodes("agent", cluster.nodes_of("agent"))
 
 
-def test_daemon_set_surge_pod_does_not_fit(cluster):
+def test_daemon_set_rollout_is_stuck_if_surge_pod_does_not_fit(cluster):
     cluster.apply(m.workload("DaemonSet", "agent", m.pod_spec(3000), updateStrategy=SURGE_ONLY))
     updated = m.workload("DaemonSet", "agent", m.pod_spec(3000, image=NEW_IMAGE), updateStrategy=SURGE_ONLY)
     prediction = roll_out(cluster, updated)
@@ -163,7 +163,7 @@ def test_stateful_set_partition_limits_the_rollout(cluster):
 
 
 @pytest.mark.parametrize("case", WITH_UNREACHABLE_NODE)
-def test_rollout_with_an_unreachable_node(cluster, case):
+def test_predicts_whether_unreachable_node_stalls_rollout(cluster, case):
     kind, fields, stuck = WITH_UNREACHABLE_NODE[case]
     spread = m.zone_spread("web", nodeTaintsPolicy="Honor")
     cluster.apply(m.workload(kind, "web", m.pod_spec(500, **spread), **fields))

@@ -23,7 +23,7 @@ def scale(cluster, replicas):
     return prediction
 
 
-def test_drained_replica_follows_its_volume(cluster):
+def test_drained_replica_is_rescheduled_in_its_volume_zone(cluster):
     start(cluster)
     cluster.add_nodes("a2", cpu=1500)
     prediction = cluster.snapshot().predict("drain", "a1")
@@ -34,7 +34,7 @@ def test_drained_replica_follows_its_volume(cluster):
     prediction.check_nodes("db", ["a2"])
 
 
-def test_drained_replicas_have_no_node_in_their_zone(cluster):
+def test_drained_replicas_stay_pending_without_node_in_volume_zone(cluster):
     # With OrderedReady, the number of pending pods would depend on which eviction finishes first.
     start(cluster, replicas=2, podManagementPolicy="Parallel")
     prediction = cluster.snapshot().predict("drain", "a1")
@@ -44,7 +44,7 @@ def test_drained_replicas_have_no_node_in_their_zone(cluster):
 
 
 @pytest.mark.parametrize(("policy", "pending"), [("OrderedReady", 1), ("Parallel", 2)])
-def test_scaling_past_the_capacity(cluster, policy, pending):
+def test_pending_count_past_capacity_follows_pod_management_policy(cluster, policy, pending):
     start(cluster, cpu=3000, podManagementPolicy=policy)
     prediction = scale(cluster, 4)
     cluster.expect(db=Pods(running=2, pending=pending))

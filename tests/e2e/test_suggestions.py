@@ -51,7 +51,7 @@ def backups(cluster):
 
 
 @pytest.mark.parametrize("kind", KINDS[:4])
-def test_lower_request(cluster, kind):
+def test_lower_request_fix_schedules_the_pod(cluster, kind):
     cluster.add_nodes("a1", cpu=2800)
     cluster.apply(web(kind, m.pod_spec(3000, env={"KEEP": "me"})))
     run_fix(cluster, "request")
@@ -72,7 +72,7 @@ def test_lower_request(cluster, kind):
         ("selector-drop", "ReplicaSet", {"disk": "ssd"}),
     ],
 )
-def test_node_selection(cluster, fix, kind, selector):
+def test_taint_label_and_selector_fixes_schedule_the_pod(cluster, fix, kind, selector):
     cluster.add_nodes("a1", "b1")
     cluster.kubectl("cordon", "b1")
     cluster.add_nodes("c1", tainted=True)
@@ -82,7 +82,7 @@ def test_node_selection(cluster, fix, kind, selector):
     assert cluster.nodes_of("web") == [node]
 
 
-def test_widen_node_affinity(cluster):
+def test_widen_node_affinity_fix_schedules_all_replicas(cluster):
     cluster.add_nodes("a1")
     terms = [{"matchExpressions": [{"key": m.ZONE, "operator": "In", "values": ["b"]}]}]
     affinity = {
@@ -107,7 +107,7 @@ def test_widen_node_affinity(cluster):
         ),
     ],
 )
-def test_rollout_of_a_template_change_completes(cluster, kinds, spec):
+def test_pod_template_fix_completes_its_rollout(cluster, kinds, spec):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", 2, spec))
     run_fix(cluster, *kinds)
@@ -116,7 +116,7 @@ def test_rollout_of_a_template_change_completes(cluster, kinds, spec):
 
 
 @pytest.mark.parametrize("fix", ["affinity-drop", "affinity-relax"])
-def test_weaken_anti_affinity(cluster, fix):
+def test_relax_anti_affinity_fix_schedules_all_replicas(cluster, fix):
     cluster.add_nodes("a1", "a2")
     cluster.apply(m.pod("db", m.pod_spec(100)))
     apart = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.ZONE))
@@ -125,7 +125,7 @@ def test_weaken_anti_affinity(cluster, fix):
     cluster.expect(web=Pods(running=2), db=Pods(running=1))
 
 
-def test_stuck_rollout(cluster):
+def test_rollout_fix_unblocks_stuck_deployment(cluster):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", 2, m.pod_spec(2000)))
     cluster.apply(m.deployment("web", 2, m.pod_spec(2000, image="app:2")))
@@ -137,7 +137,7 @@ def test_stuck_rollout(cluster):
 @pytest.mark.parametrize(
     ("fix", "kind", "others"), [("move", "Job", 2), ("scale-down", "Pod", 1), ("priority", "Deployment", 2)]
 )
-def test_free_capacity(cluster, fix, kind, others):
+def test_move_scale_down_and_priority_fixes_schedule_the_pod(cluster, fix, kind, others):
     cluster.add_nodes("a1", "b1", cpu=3000)
     cluster.apply(
         m.priority_class("high", 9), m.deployment("api", 2, m.pod_spec(2000)), m.pdb("api", minAvailable=1)
@@ -148,7 +148,7 @@ def test_free_capacity(cluster, fix, kind, others):
     cluster.expect(web=Pods(running=1), api=Pods(running=others))
 
 
-def test_evicted_bare_pod_is_saved(cluster):
+def test_evict_fix_backs_up_the_bare_pod(cluster):
     cluster.add_nodes("a1")
     cluster.apply(m.pod("debug", m.pod_spec(4000)))
     cluster.apply(web("DaemonSet", m.pod_spec(500)))
@@ -160,7 +160,7 @@ def test_evicted_bare_pod_is_saved(cluster):
 @pytest.mark.parametrize(
     ("fix", "storage_class"), [("claim", None), ("typo", "zonl"), ("storage-class", "fast")]
 )
-def test_pvc(cluster, fix, storage_class):
+def test_pvc_and_storage_class_fixes_schedule_the_pod(cluster, fix, storage_class):
     cluster.add_nodes("a1")
     claim = m.manifest(
         "v1",
@@ -178,7 +178,7 @@ def test_pvc(cluster, fix, storage_class):
 
 
 @pytest.mark.parametrize("fix", ["data-loss", "new-claim"])
-def test_volume_in_a_lost_zone(cluster, fix):
+def test_fix_for_volume_in_lost_zone_works_and_is_marked_disruptive(cluster, fix):
     cluster.add_nodes("a1")
     claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
     if fix == "data-loss":
@@ -205,13 +205,13 @@ def run_drain_fix(cluster, kind):
 
 
 @pytest.mark.parametrize(("fix", "replicas", "minimum"), [("scale-up", 1, 1), ("pdb", 2, "100%")])
-def test_pdb_that_blocks_a_drain(cluster, fix, replicas, minimum):
+def test_scale_up_or_pdb_fix_unblocks_drain(cluster, fix, replicas, minimum):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", replicas, m.pod_spec(500)), m.pdb("web", minAvailable=minimum))
     run_drain_fix(cluster, fix)
 
 
-def test_raise_hpa_minimum(cluster):
+def test_raising_hpa_min_replicas_unblocks_drain(cluster):
     cluster.add_nodes("a1")
     spec = {
         "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
@@ -222,13 +222,13 @@ def test_raise_hpa_minimum(cluster):
     assert "minReplicas" in run_drain_fix(cluster, "scale-up")
 
 
-def test_always_allow_unready_pods(cluster):
+def test_always_allow_policy_fix_unblocks_drain_of_unready_pods(cluster):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", 2, m.pod_spec(500, image=UNREADY_IMAGE)), m.pdb("web", minAvailable=1))
     assert "AlwaysAllow" in run_drain_fix(cluster, "pdb")
 
 
-def test_absolute_rule_for_pods_without_a_replica_count(cluster):
+def test_min_available_fix_unblocks_drain_of_job_pods(cluster):
     cluster.add_nodes("a1")
     job = web("Job", m.pod_spec(500))
     job["spec"]["parallelism"] = 2
@@ -236,14 +236,14 @@ def test_absolute_rule_for_pods_without_a_replica_count(cluster):
     assert "minAvailable" in run_drain_fix(cluster, "pdb")
 
 
-def test_other_profile(cluster):
+def test_scheduler_name_fix_schedules_the_pod(cluster):
     cluster.add_nodes("a1")
     cluster.apply(web("DaemonSet", m.pod_spec(500, schedulerName="batch")))
     run_fix(cluster, "profile", flags=("--scheduler-config", str(cluster.plane.scheduler_config)))
     cluster.expect(web=Pods(running=1))
 
 
-def test_cordon_rival_node(cluster):
+def test_cordon_fix_steers_pod_to_requested_node(cluster):
     cluster.add_nodes("a1", cpu=16000)
     cluster.add_nodes("b1")
     pod = web("Pod", m.pod_spec(2000))
@@ -256,7 +256,7 @@ def test_cordon_rival_node(cluster):
 
 
 @pytest.mark.parametrize("kind", ["Pod", "Job", "StatefulSet"])
-def test_patch_local_manifest(cluster, kind):
+def test_local_manifest_patch_schedules_the_pod(cluster, kind):
     cluster.add_nodes("a1")
     manifest, path = (
         web(kind, m.pod_spec(500, nodeSelector={"pool": "genral"})),
@@ -273,7 +273,7 @@ def test_patch_local_manifest(cluster, kind):
 @pytest.mark.parametrize(
     ("kind", "source"), [("Job", "ResourceClaim"), *((kind, "ResourceClaimTemplate") for kind in KINDS[:3])]
 )
-def test_fewer_devices(cluster, kind, source):
+def test_fewer_devices_fix_schedules_dra_pod(cluster, kind, source):
     cluster.add_nodes("a1")
     api, pool = "resource.k8s.io/v1", {"name": "a1", "generation": 1, "resourceSliceCount": 1}
     devices = {"driver": "gpu.example.com", "nodeName": "a1", "pool": pool, "devices": [{"name": "gpu-0"}]}
@@ -296,7 +296,7 @@ def wait_for_phase(cluster, name, phase):
 
 
 @pytest.mark.parametrize("problem", ["Released", "Available"])
-def test_reuse_persistent_volume(cluster, problem):
+def test_fix_binds_pvc_to_existing_persistent_volume(cluster, problem):
     """The volume still refers to a deleted PVC, or lacks the label that the PVC selects."""
     cluster.add_nodes("a1")
     claim = m.manifest("v1", "PersistentVolumeClaim", "data", cluster.namespace, spec=dict(m.CLAIM_SPEC))
@@ -313,7 +313,7 @@ def test_reuse_persistent_volume(cluster, problem):
     wait_for_phase(cluster, "pv/pvc-old", "Bound")
 
 
-def test_lost_pvc(cluster):
+def test_fix_for_lost_pvc_backs_it_up_and_schedules_the_pod(cluster):
     cluster.add_nodes("a1")
     claim = m.manifest(
         "v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "gone"}
@@ -328,7 +328,7 @@ def test_lost_pvc(cluster):
 
 
 @pytest.mark.parametrize(("fix", "scheduled"), [("min-count", 3), ("topology-key", 4)])
-def test_pod_group(cluster, fix, scheduled):
+def test_min_count_and_topology_fixes_schedule_pod_group(cluster, fix, scheduled):
     """This control plane predates PodGroups, so kubectl patches the manifest and kschedctl schedules it."""
     cluster.add_nodes("a1", "a2")
     snapshot, path = cluster.snapshot(), cluster.directory / "group.yaml"
@@ -352,7 +352,7 @@ def test_pod_group(cluster, fix, scheduled):
     )
 
 
-def test_raise_node_pool_limit(cluster):
+def test_raising_karpenter_node_pool_limit_schedules_the_pods(cluster):
     """No Karpenter runs here, so a minimal CRD stores the NodePool and kschedctl scales the patched one."""
     cluster.add_nodes("a1")
     name, path = "nodepools.karpenter.sh", cluster.directory / "eks.json"

@@ -13,7 +13,7 @@ from .cluster import Pods
     "change", [{"image": "example.com/app:2"}, {"env": {"A": "b"}}], ids=["image", "env"]
 )
 @pytest.mark.parametrize("pending", [0, 1], ids=["quota", "nodes"])
-def test_stuck_rollout_is_applied_again(cluster, change, pending):
+def test_reapplying_stuck_rollout_is_still_predicted_to_fail(cluster, change, pending):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", 2, m.pod_spec(1500)))
     cluster.apply(m.quota({"pods": str(2 + pending)}))

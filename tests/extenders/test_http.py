@@ -10,8 +10,8 @@ from builders import column, decide, feasible, node, pod, session
 from extender_builders import extender, names, with_extenders
 from extender_server import NO_RESPONSE
 
-from kschedctl.extenders.http import _left as real_time_left
-from kschedctl.extenders.http import hosts
+from kschedctl.extenders.http import _seconds_left as real_time_left
+from kschedctl.extenders.http import extender_hosts
 from kschedctl.scheduling.decision import Outcome
 
 from .conftest import TLS
@@ -22,13 +22,13 @@ NODES = [node("n1"), node("n2")]
 @pytest.fixture
 def decision_of(transport):
     def decided(url, **fields):
-        asked = session(NODES, config=with_extenders(extender(url, **fields)), transport=transport)
-        return decide(asked, pod("a", cpu="1"))
+        loaded = session(NODES, config=with_extenders(extender(url, **fields)), transport=transport)
+        return decide(loaded, pod("a", cpu="1"))
 
     return decided
 
 
-def test_a_server_narrows_and_scores(server, decision_of):
+def test_http_extender_filters_and_scores_over_one_connection(server, decision_of):
     server.answers = {"filter": names("n2", "n1"), "prioritize": [{"Host": "n2", "Score": 3}]}
     decision = decision_of(f"{server.url}/", weight=2)
     assert (decision.selected_node, column(decision, f"{server.url}/", "weighted")) == (
@@ -41,20 +41,20 @@ def test_a_server_narrows_and_scores(server, decision_of):
     assert server.connections == 1, "the connection is used again"
 
 
-def test_nodes_are_sent_as_objects_to_those_that_keep_none(server, decision_of):
+def test_full_node_objects_are_sent_if_not_node_cache_capable(server, decision_of):
     server.answers = {"filter": lambda body: {"Nodes": body["Nodes"]}, "prioritize": []}
     assert feasible(decision_of(server.url, nodeCacheCapable=False)) == ["n1", "n2"]
     [item, _] = server.requests[0][1]["Nodes"]["items"]
     assert (item["metadata"]["name"], item["status"]["allocatable"]["cpu"]) == ("n1", "4")
 
 
-def test_a_connection_that_the_server_closes_is_opened_again(server, transport):
+def test_closed_connection_is_reopened(server, transport):
     server.answers = {"filter": names("n1", "n2"), "prioritize": []}
-    asked = session(NODES, config=with_extenders(extender(server.url)), transport=transport)
-    decide(asked, pod("a"))
-    for connection in transport._open.values():
+    loaded = session(NODES, config=with_extenders(extender(server.url)), transport=transport)
+    decide(loaded, pod("a"))
+    for connection in transport._connections.values():
         connection._client.sock.shutdown(socket.SHUT_RDWR)
-    assert decide(asked, pod("b")).outcome is Outcome.SCHEDULED
+    assert decide(loaded, pod("b")).outcome is Outcome.SCHEDULED
     assert server.connections == 2
 
 
@@ -77,8 +77,10 @@ def test_a_connection_that_the_server_closes_is_opened_again(server, transport):
         ),
     ],
 )
-def test_a_server_without_a_usable_answer(server, answer, message, decision_of, monkeypatch):
-    monkeypatch.setattr("kschedctl.extenders.http._left", real_time_left)
+def test_http_error_timeout_or_bad_response_fails_the_cycle(
+    server, answer, message, decision_of, monkeypatch
+):
+    monkeypatch.setattr("kschedctl.extenders.http._seconds_left", real_time_left)
     server.answers = {"filter": answer}
     decision = decision_of(server.url, httpTimeout="50ms" if answer is NO_RESPONSE else "1h")
     assert (decision.outcome, decision.message) == (
@@ -87,14 +89,14 @@ def test_a_server_without_a_usable_answer(server, answer, message, decision_of, 
     )
 
 
-def test_nobody_listens(server, decision_of):
+def test_unreachable_extender_reports_connection_refused(server, decision_of):
     server.close()
     message = f'Post "{server.url}/filter": connect: connection refused'
     assert decision_of(server.url).message == message
 
 
 @pytest.mark.parametrize("url", ["ftp://x/y", "nowhere"])
-def test_a_url_that_cannot_be_asked(url, decision_of):
+def test_non_http_url_reports_unsupported_protocol_scheme(url, decision_of):
     assert "unsupported protocol scheme" in decision_of(url).message
 
 
@@ -119,7 +121,7 @@ def inline(name):
         ),
     ],
 )
-def test_a_server_with_a_certificate(tls_server, tls, decision_of):
+def test_tls_works_with_certificate_files_or_inline_data(tls_server, tls, decision_of):
     tls_server.answers = {"filter": names("n2"), "prioritize": []}
     decision = decision_of(tls_server.url, enableHTTPS=True, tlsConfig=tls | {"serverName": "extender.test"})
     assert feasible(decision) == ["n2"]
@@ -135,7 +137,7 @@ def test_a_server_with_a_certificate(tls_server, tls, decision_of):
         pytest.param({"tlsConfig": {"caFile": str(TLS / "nowhere.pem")}}, False, id="no such file"),
     ],
 )
-def test_which_certificates_are_taken(tls_server, fields, works, decision_of):
+def test_tls_fails_on_unverified_server_or_missing_client_certificate(tls_server, fields, works, decision_of):
     tls_server.answers = {"filter": names("n2"), "prioritize": []}
     decision = decision_of(tls_server.url, **fields)
     if tls_server.asks_for_certificate or not works:
@@ -145,18 +147,18 @@ def test_which_certificates_are_taken(tls_server, fields, works, decision_of):
         assert feasible(decision) == ["n2"]
 
 
-def test_connections_stay_behind_when_a_transport_travels(server, transport):
+def test_pickled_transport_drops_its_open_connections(server, transport):
     server.answers = {"filter": names("n1"), "prioritize": []}
     decide(session(NODES, config=with_extenders(extender(server.url)), transport=transport), pod("a"))
-    assert pickle.loads(pickle.dumps(transport))._open == {}
+    assert pickle.loads(pickle.dumps(transport))._connections == {}
 
 
-def test_hosts_are_named_once():
-    asked = session([], config=with_extenders(*(extender(f"http://h:1/{path}") for path in "ab"))).scheduler
-    assert hosts(asked.configuration.extenders) == ["h:1"]
+def test_extenders_on_the_same_host_list_it_once():
+    loaded = session([], config=with_extenders(*(extender(f"http://h:1/{path}") for path in "ab"))).scheduler
+    assert extender_hosts(loaded.configuration.extenders) == ["h:1"]
 
 
-def test_the_certificates_of_these_tests_are_here():
+def test_tls_fixture_files_exist():
     assert {path.name for path in Path(TLS).iterdir()} == {
         "ca.pem", "client.key", "client.pem", "server.key", "server.pem",
     }  # fmt: skip

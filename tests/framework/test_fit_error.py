@@ -3,7 +3,7 @@
 import pytest
 from builders import decide, node, pod, profile, session
 
-from kschedctl.framework.fit_error import fit_error
+from kschedctl.framework.fit_error import fit_error_message
 
 CPU, TAINT = "Insufficient cpu", "node(s) had untolerated taint(s)"
 
@@ -44,11 +44,11 @@ CPU, TAINT = "Insufficient cpu", "node(s) had untolerated taint(s)"
         pytest.param(2, {}, {"post_filter": "then"}, "0/2 nodes are available: then", id="afterwards alone"),
     ],
 )
-def test_text(nodes, reasons, parts, text):
-    assert fit_error(nodes, reasons, **parts) == text
+def test_fit_error_lists_reason_counts_in_upstream_format(nodes, reasons, parts, text):
+    assert fit_error_message(nodes, reasons, **parts) == text
 
 
-def test_the_whole_event():
+def test_event_joins_filter_dra_and_preemption_messages():
     nodes = [node("n1", taints=["k=v:NoSchedule"]), node("n2", cpu="1"), node("n3", cpu="1")]
     pods = [pod("old", "n2", cpu="1", priority=5)]
     assert decide(session(nodes, pods), pod("p", cpu="1", memory="9Gi", priority=5)).event == (
@@ -58,7 +58,7 @@ def test_the_whole_event():
     )
 
 
-def test_the_event_with_nodes_that_preemption_cannot_help():
+def test_event_counts_nodes_where_preemption_cannot_help():
     nodes = [node("n1", taints=["k=v:NoSchedule"]), node("n2"), node("n3")]
     pods = [pod("a", "n2", cpu="4", priority=7), pod("b", "n3", cpu="4", priority=7)]
     assert decide(session(nodes, pods), pod("p", cpu="1", priority=5)).event == (
@@ -68,14 +68,14 @@ def test_the_event_with_nodes_that_preemption_cannot_help():
     )
 
 
-def test_room_by_preemption_ends_the_event_after_the_filters():
+def test_event_has_only_filter_reasons_if_preemption_succeeds():
     pods = [pod("a", "n1", cpu="4", priority=1)]
     assert decide(session(node("n1"), pods), pod("p", cpu="1", priority=5)).event == (
         f"0/1 nodes are available: 1 {CPU}."
     )
 
 
-def test_no_nodes():
+def test_empty_cluster_reports_no_nodes_available():
     assert decide(session(), pod("p")).event == "no nodes available to schedule pods"
 
 
@@ -85,7 +85,7 @@ def confined(*names):
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
 
 
-def test_nodes_outside_the_set_are_counted():
+def test_event_counts_nodes_excluded_by_pre_filter():
     decision = decide(session([node(f"n{i}") for i in range(4)]), pod("p", affinity=confined("gone")))
     assert decision.event == (
         "0/4 nodes are available: 4 node(s) didn't satisfy plugin(s) [NodeAffinity]. no new claims to deallocate, "
@@ -93,7 +93,7 @@ def test_nodes_outside_the_set_are_counted():
     )
 
 
-def test_a_nominated_node_that_refuses_stands_among_the_plugins():
+def test_plugin_rejecting_the_nominated_node_is_listed_in_the_event():
     nodes = [node("n0", cpu="1"), node("n1"), node("n2"), node("n3", taints=["k=v:NoSchedule"])]
     decision = decide(session(nodes), pod("p", cpu="2", affinity=confined("n0"), nominated="n3"))
     assert decision.event.startswith(
@@ -102,13 +102,13 @@ def test_a_nominated_node_that_refuses_stands_among_the_plugins():
     )
 
 
-def test_without_dynamic_resources_its_text_vanishes():
+def test_event_omits_dra_message_if_its_post_filter_is_disabled():
     config = profile(plugins={"postFilter": {"disabled": [{"name": "DynamicResources"}]}})
     decision = decide(session(node("n1"), config=config), pod("p", cpu="9"))
     assert decision.event.startswith(f"0/1 nodes are available: 1 {CPU}. preemption: 0/1 nodes")
 
 
-def test_without_post_filter_the_event_ends():
+def test_event_has_only_filter_reasons_without_post_filter_plugins():
     config = profile(plugins={"postFilter": {"disabled": [{"name": "*"}]}})
     decision = decide(session(node("n1"), config=config), pod("p", cpu="9"))
     assert decision.event == f"0/1 nodes are available: 1 {CPU}."

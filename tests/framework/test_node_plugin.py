@@ -65,7 +65,7 @@ class InColumns(Plugin):
         return np.maximum(0, 100 * (whole - used) // np.maximum(whole, 1))
 
 
-def told(plugin, objects, candidate):
+def decision_summary(plugin, objects, candidate):
     decision = decide(session(objects, plugins=[plugin]), candidate)
     preemption = decision.preemption
     victims = {} if preemption is None else {row: c.victims for row, c in preemption.candidates.items()}
@@ -78,7 +78,7 @@ running = st.lists(st.tuples(st.integers(0, 3), amounts, st.integers(-2, 2)), ma
 
 
 @given(sizes=st.lists(amounts, min_size=1, max_size=4), pods=running, cpu=amounts)
-def test_both_decide_alike(sizes, pods, cpu):
+def test_per_node_and_vectorized_plugins_make_the_same_decision(sizes, pods, cpu):
     nodes = [node(f"n{i}", cpu=size) for i, size in enumerate(sizes)]
     there = [
         pod(f"p{i}", f"n{on}", cpu=asked, priority=priority)
@@ -86,10 +86,12 @@ def test_both_decide_alike(sizes, pods, cpu):
         if on < len(sizes)
     ]
     candidate = pod("x", cpu=cpu, priority=1)
-    assert told(OneByOne, [*nodes, *there], candidate) == told(InColumns, [*nodes, *there], candidate)
+    assert decision_summary(OneByOne, [*nodes, *there], candidate) == decision_summary(
+        InColumns, [*nodes, *there], candidate
+    )
 
 
-def test_only_nodes_are_asked_about_whose_verdict_somebody_reads():
+def test_filter_node_is_not_called_for_already_rejected_nodes():
     asked = []
 
     class Counts(NodePlugin):
@@ -112,7 +114,7 @@ def test_only_nodes_are_asked_about_whose_verdict_somebody_reads():
         ("example.com/none", (0, 0, 0)),
     ],
 )
-def test_what_a_node_has(resource, amounts):
+def test_plugin_sees_node_resources_labels_and_pods(resource, amounts):
     seen = []
 
     class Looks(NodePlugin):

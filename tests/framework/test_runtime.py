@@ -1,7 +1,7 @@
 """The runner: PreFilter merging, first and all failures, nominated pods, and partly enabled plugins."""
 
 import pytest
-from builders import ZONE, U, decide, feasible, node, pod, profile, rejections, session, told
+from builders import ZONE, U, decide, feasible, format_status, node, pod, profile, rejections, session
 
 from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec
@@ -34,21 +34,21 @@ def ran(*answers):
         def args(self, name):
             return None
 
-        def points_of(self, name):
+        def enabled_points(self, name):
             return frozenset()
 
     made = {name: plugin(name, answer) for name, answer in zip(names, answers, strict=True)}
     gates = feature_gates(V1_36)
-    return Framework(Points(), made, V1_36, gates).run_pre_filter(None, None)
+    return Framework(Points(), made, V1_36, gates).run_pre_filter_plugins(None, None)
 
 
-def refusal(code, text):
+def rejection(code, text):
     return PreFilterResult(status=Status(code, (text,)))
 
 
 SKIP, PASS = PreFilterResult(skip=True), PreFilterResult("state")
-SOFT, SOFTER = refusal(Code.UNSCHEDULABLE, "soft"), refusal(Code.UNSCHEDULABLE, "softer")
-FINAL, BROKEN = refusal(Code.UNRESOLVABLE, "final"), refusal(Code.ERROR, "broken")
+SOFT, SOFTER = rejection(Code.UNSCHEDULABLE, "soft"), rejection(Code.UNSCHEDULABLE, "softer")
+FINAL, BROKEN = rejection(Code.UNRESOLVABLE, "final"), rejection(Code.ERROR, "broken")
 
 
 def only(*nodes):
@@ -80,47 +80,47 @@ def only(*nodes):
         ),
     ],
 )
-def test_pre_filter_outcome(answers, status):
-    assert told(ran(*answers).status) == status
+def test_pre_filter_statuses_are_merged_like_upstream(answers, status):
+    assert format_status(ran(*answers).status) == status
 
 
-def test_node_sets_are_intersected():
+def test_pre_filter_node_sets_are_intersected():
     phase = ran(only("n1", "n2"), PASS, only("n2", "n3"))
     assert phase.nodes == {"n2"}
     assert phase.narrowed_by == {"A", "C"}
 
 
-def test_skip_turns_the_filter_off():
+def test_pre_filter_skip_disables_the_filter_of_that_plugin():
     phase = ran(SKIP, PASS)
     assert phase.skipped == {"A"}
     assert phase.states["B"] == "state"
 
 
-def test_unresolvable_leaves_later_plugins_without_state():
+def test_unresolvable_status_stops_later_pre_filter_plugins():
     assert "C" not in ran(PASS, FINAL, PASS).states
 
 
 NOWHERE = node("n1", cpu="1", taints=["k=v:NoSchedule"], cordoned=True)
 
 
-def test_first_failure_in_profile_order():
+def test_node_reports_the_first_failing_filter_in_profile_order():
     assert rejections(decide(session(NOWHERE), pod("p", cpu="2"))) == {
         "n1": "UnschedulableAndUnresolvable NodeUnschedulable: node(s) were unschedulable"
     }
 
 
-def test_every_failure():
+def test_every_failure_option_collects_all_failing_filters():
     decision = decide(session(NOWHERE, every_failure=True), pod("p", cpu="2"))
-    assert [s.plugin for s in decision.failures_of(0)] == [
+    assert [s.plugin for s in decision.row_failures(0)] == [
         "NodeUnschedulable",
         "TaintToleration",
         "NodeResourcesFit",
     ]
-    assert told(decision.status_of(0)).startswith("UnschedulableAndUnresolvable NodeUnschedulable")
+    assert format_status(decision.row_status(0)).startswith("UnschedulableAndUnresolvable NodeUnschedulable")
     assert decision.event.startswith("0/1 nodes are available: 1 node(s) were unschedulable.")
 
 
-def test_profile_order_is_the_order_of_the_configuration():
+def test_filters_run_in_the_configured_order():
     order = [{"name": "NodeResourcesFit"}, {"name": "TaintToleration"}]
     config = profile(plugins={"filter": {"enabled": order}})
     assert rejections(decide(session(NOWHERE, config=config), pod("p", cpu="2"))) == {
@@ -136,7 +136,7 @@ def test_profile_order_is_the_order_of_the_configuration():
         pytest.param(5, ["n1"], id="lower priority is not seen"),
     ],
 )
-def test_nominated_pods_take_their_room(priority, fits):
+def test_nominated_pod_of_equal_or_higher_priority_reserves_capacity(priority, fits):
     rival = pod("rival", cpu="3", priority=priority, nominated="n1")
     assert feasible_or_none(decide(session(node("n1"), rival), pod("p", cpu="2", priority=10))) == fits
 
@@ -148,7 +148,7 @@ def test_nominated_pods_take_their_room(priority, fits):
         pytest.param({"schedulingGates": [{"name": "quota"}]}, id="gated"),
     ],
 )
-def test_nominations_of_pods_that_are_not_queued_are_not_seen(fields):
+def test_nominations_of_gated_or_other_scheduler_pods_are_ignored(fields):
     rival = pod("rival", cpu="3", priority=10, nominated="n1", **fields)
     assert feasible(decide(session(node("n1"), rival), pod("p", cpu="2", priority=10))) == ["n1"]
 
@@ -157,14 +157,14 @@ def feasible_or_none(decision):
     return feasible(decision) if decision.outcome is Outcome.SCHEDULED else []
 
 
-def test_nominated_pods_are_seen_on_their_node_alone():
+def test_nominated_pod_reserves_capacity_only_on_its_node():
     rival = pod("rival", cpu="3", priority=10, nominated="n1")
     decision = decide(session(node("n1", "z"), node("n2", "z"), rival), pod("p", cpu="2", priority=10))
     assert feasible(decision) == ["n2"]
     assert rejections(decision) == {"n1": f"{U} NodeResourcesFit: Insufficient cpu"}
 
 
-def test_a_nominated_pod_must_not_be_what_makes_the_node_fit():
+def test_nominated_pod_cannot_satisfy_required_pod_affinity():
     """Both passes must succeed: with the nominated pod, and without it."""
     affinity = {
         "podAffinity": {
@@ -199,27 +199,27 @@ def test_filter_without_its_pre_filter_fails_the_pod(name, inner):
     assert decision.message == f'running "{name}" filter plugin: {inner}'
 
 
-def test_a_node_that_fails_earlier_never_reaches_the_half_plugin():
-    asked = session(node("n1", cordoned=True), config=disabled("preFilter", "NodePorts"))
-    assert decide(asked, pod("p")).outcome is Outcome.UNSCHEDULABLE
+def test_node_rejected_earlier_skips_the_filter_lacking_its_pre_filter():
+    loaded = session(node("n1", cordoned=True), config=disabled("preFilter", "NodePorts"))
+    assert decide(loaded, pod("p")).outcome is Outcome.UNSCHEDULABLE
 
 
 def test_node_affinity_works_without_its_pre_filter():
-    asked = session(node("n1"), node("n2"), config=disabled("preFilter", "NodeAffinity"))
+    loaded = session(node("n1"), node("n2"), config=disabled("preFilter", "NodeAffinity"))
     names = {"key": "metadata.name", "operator": "In", "values": ["n1"]}
     terms = {"nodeSelectorTerms": [{"matchFields": [names]}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-    assert rejections(decide(asked, pod("p", affinity=affinity))) == {
+    assert rejections(decide(loaded, pod("p", affinity=affinity))) == {
         "n2": "UnschedulableAndUnresolvable NodeAffinity: node(s) didn't match Pod's node affinity/selector"
     }
 
 
-def test_no_profile():
+def test_unknown_scheduler_name_gives_the_no_profile_outcome():
     decision = decide(session(node("n1")), pod("p", schedulerName="other"))
     assert decision.outcome is Outcome.NO_PROFILE
 
 
-def test_a_pod_that_is_being_deleted_is_not_scheduled():
+def test_terminating_pod_is_not_scheduled():
     decision = decide(session(node("n1")), pod("p", terminating=True))
     assert (decision.outcome, decision.message) == (
         Outcome.TERMINATING,
@@ -227,7 +227,7 @@ def test_a_pod_that_is_being_deleted_is_not_scheduled():
     )
 
 
-def test_the_plugin_base_does_nothing():
+def test_default_plugin_methods_accept_every_pod_and_node():
     context = PluginContext(V1_36, feature_gates(V1_36), None)
 
     class Bare(Plugin):
@@ -239,10 +239,10 @@ def test_the_plugin_base_does_nothing():
 
 
 @pytest.mark.parametrize("plugin", ["VolumeBinding", "NodePorts", "NodeResourcesFit", "InterPodAffinity"])
-def test_a_plugin_without_its_state_explains_its_error(plugin):
+def test_filter_lacking_its_pre_filter_is_listed_in_failure_details(plugin):
     config = profile(plugins={"preFilter": {"disabled": [{"name": plugin}]}})
-    asked = session(node("n1", cordoned=True), config=config, every_failure=True)
-    decision = decide(asked, pod("p"))
+    loaded = session(node("n1", cordoned=True), config=config, every_failure=True)
+    decision = decide(loaded, pod("p"))
 
-    assert [detail.plugin for detail in decision.details_of(0)] == ["NodeUnschedulable", plugin]
-    assert [failure.plugin for failure in decision.failures_of(0)] == ["NodeUnschedulable", plugin]
+    assert [detail.plugin for detail in decision.row_details(0)] == ["NodeUnschedulable", plugin]
+    assert [failure.plugin for failure in decision.row_failures(0)] == ["NodeUnschedulable", plugin]

@@ -3,7 +3,7 @@
 import numpy as np
 
 from kschedctl.framework.status import Code, Status
-from kschedctl.framework.verdicts import PASS, Verdicts, first_of
+from kschedctl.framework.verdicts import PASS, Verdicts, first_failures
 
 U, UU = int(Code.UNSCHEDULABLE), int(Code.UNRESOLVABLE)
 
@@ -14,33 +14,33 @@ def mask(*rows):
     return made
 
 
-def test_nothing_rejected_is_pass():
+def test_rejecting_no_nodes_returns_pass():
     assert Verdicts.reject(mask(), Code.UNSCHEDULABLE, "no") is PASS
 
 
-def test_rejected_rows_have_code_and_reason():
-    found = Verdicts.reject(mask(1, 3), Code.UNRESOLVABLE, "no")
-    assert found.codes.tolist() == [0, UU, 0, UU]
-    assert [found.reasons_of(row) for row in range(4)] == [(), ("no",), (), ("no",)]
+def test_rejected_nodes_have_a_status_code_and_reason():
+    result = Verdicts.reject(mask(1, 3), Code.UNRESOLVABLE, "no")
+    assert result.codes.tolist() == [0, UU, 0, UU]
+    assert [result.reasons_of(row) for row in range(4)] == [(), ("no",), (), ("no",)]
 
 
-def test_reasons_can_be_made_on_demand():
-    found = Verdicts.reject(mask(2), Code.UNSCHEDULABLE, lambda row: f"row {row}")
-    assert found.reasons_of(2) == ("row 2",)
+def test_rejection_reason_can_be_computed_lazily():
+    result = Verdicts.reject(mask(2), Code.UNSCHEDULABLE, lambda row: f"row {row}")
+    assert result.reasons_of(2) == ("row 2",)
 
 
-def test_each_row_reports_its_first_failing_step():
+def test_each_node_reports_its_first_failing_check():
     skew = Verdicts.reject(mask(0, 1), Code.UNSCHEDULABLE, "skew")
     label = Verdicts.reject(mask(1, 2), Code.UNRESOLVABLE, "label")
-    found = first_of(skew, PASS, label)
-    assert found.codes.tolist() == [U, U, UU, 0]
-    assert [found.reasons_of(row) for row in range(4)] == [("skew",), ("skew",), ("label",), ()]
+    result = first_failures(skew, PASS, label)
+    assert result.codes.tolist() == [U, U, UU, 0]
+    assert [result.reasons_of(row) for row in range(4)] == [("skew",), ("skew",), ("label",), ()]
 
 
-def test_steps_that_all_pass():
-    assert first_of(PASS, PASS) is PASS
+def test_combining_passing_checks_returns_pass():
+    assert first_failures(PASS, PASS) is PASS
 
 
-def test_messages_are_joined():
+def test_status_message_joins_reasons_with_commas():
     assert Status(Code.UNSCHEDULABLE, ("a", "b")).message == "a, b"
     assert Code.UNRESOLVABLE.upstream == "UnschedulableAndUnresolvable"

@@ -79,7 +79,7 @@ def _tell(tally: Tally, kinds: Counter[str]) -> None:
 
 
 if __name__ == "__main__":
-    program.root = cache(program.root)  # build the CLI once, not for every input
+    program.root_command = cache(program.root_command)  # build the CLI once, not for every input
     sys.path.append(str(ROOT / "tests"))  # for the API server of the client tests
     resource.setrlimit(resource.RLIMIT_AS, (_MOST_MEMORY, _MOST_MEMORY))
     raise SystemExit(main())

@@ -19,7 +19,7 @@ import yaml
 from kschedctl.errors import KschedError
 from kschedctl.sources.load import load
 
-from .asks import ASKS, arguments_of, whole, write_files
+from .invocations import ASKS, arguments_of, whole, write_files
 from .mutation import damaged_bytes, damaged_tree
 from .program import SECONDS, OutOfTimeError, limited, run, violations
 from .seeds import ROOT, Seed, seeds

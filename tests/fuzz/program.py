@@ -112,7 +112,7 @@ def violations(done: Done, output: str) -> list[str]:
     if len(done.out) + len(done.err) > BYTES:
         found.append(f"prints {len(done.out) + len(done.err)} bytes")
     # File content is data, not terminal output, so it need not be escaped.
-    if output != "-" and (raw := safe_text(done.out + done.err, lines=True)) != done.out + done.err:
+    if output != "-" and (raw := safe_text(done.out + done.err, keep_newlines=True)) != done.out + done.err:
         found.append(f"prints {_UNSAFE_SHOWN.findall(raw)[0]} unescaped")
     if done.out and (problem := _unparsed(done.out, output)):
         found.append(problem)

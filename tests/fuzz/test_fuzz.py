@@ -23,7 +23,7 @@ def _without_time_limits(monkeypatch, retry_clock):
 
 
 @pytest.mark.parametrize("name", generators())
-def test_nothing_breaks(tmp_path, monkeypatch, sample_size, name):
+def test_fuzzed_inputs_cause_no_crash_or_invariant_violation(tmp_path, monkeypatch, sample_size, name):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "80")
     count = sample_size(INPUTS[name])
@@ -33,7 +33,7 @@ def test_nothing_breaks(tmp_path, monkeypatch, sample_size, name):
 
 
 @pytest.mark.parametrize("name", ["typed", "damaged"])
-def test_inputs_reach_an_answer(tmp_path, monkeypatch, name):
+def test_enough_fuzzed_inputs_pass_validation(tmp_path, monkeypatch, name):
     """What is refused at the door tries little. These inputs are the last ones, which the quick sample omits."""
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.chdir(tmp_path)
@@ -42,7 +42,7 @@ def test_inputs_reach_an_answer(tmp_path, monkeypatch, name):
     assert tally.findings == []
 
 
-def test_a_number_is_always_the_same_input():
+def test_same_seed_generates_same_input():
     def made(number):
         rng = random.Random(number)
         seed = rng.choice(seeds())
@@ -53,7 +53,7 @@ def test_a_number_is_always_the_same_input():
     assert made(7) != made(8)
 
 
-def test_fields_of_a_type_without_any_are_left_as_they_are():
+def test_mutator_handles_struct_types_without_fields():
     group = {
         "apiVersion": "scheduling.k8s.io/v1alpha2",
         "kind": "PodGroup",
@@ -79,11 +79,11 @@ def test_fields_of_a_type_without_any_are_left_as_they_are():
         pytest.param(Done(124, "", "x", 20.0), "table", ["does not finish within 20 s"], id="no end"),
     ],
 )
-def test_what_counts_as_broken(done, output, what):
+def test_fuzzer_detects_crashes_hangs_and_unescaped_output(done, output, what):
     assert violations(done, output) == what
 
 
-def test_by_hand(tmp_path, monkeypatch, capsys):
+def test_fuzzer_cli_reruns_a_single_input_by_number(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     assert main(["--only", "bytes", "--number", "17"]) == 0
     assert "1 inputs in" in capsys.readouterr().out

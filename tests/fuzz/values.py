@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
-from kschedctl.objects.kinds import BY_GVK, KINDS, Kind
+from kschedctl.objects.kinds import KIND_BY_GVK, KINDS, Kind
 from kschedctl.objects.meta import TopLevel
 
 from .seeds import observed
@@ -289,7 +289,7 @@ class Maker:
 
 def _kind_of(given: dict[str, Any]) -> Kind | None:
     named = given.get("apiVersion"), given.get("kind")
-    return BY_GVK.get(named) if all(isinstance(one, str) for one in named) else None
+    return KIND_BY_GVK.get(named) if all(isinstance(one, str) for one in named) else None
 
 
 @cache

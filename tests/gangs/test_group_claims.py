@@ -7,9 +7,9 @@ from builders import Data, node, pod
 from gang_builders import group, members
 from gang_builders import play as play_in
 
-from kschedctl.framework.versions import version_of
+from kschedctl.framework.versions import get_version
 
-V1_36, V1_37 = version_of("1.36"), version_of("1.37")
+V1_36, V1_37 = get_version("1.36"), get_version("1.37")
 SHARED = {"name": "shared", "resourceClaimName": "shared"}
 ON = {"DRAWorkloadResourceClaims": True}
 
@@ -59,7 +59,7 @@ def claiming(count: int, *own: str) -> list[Data]:
 
 
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=str)
-def test_one_device_serves_all_members(version):
+def test_one_shared_device_serves_all_pods_of_the_group(version):
     objects = [*CLUSTER, gpus("b", 1), claim("shared")]
     objects.append(group("g", 3, version=version.minor, resourceClaims=[SHARED]))
     [line] = play(objects, claiming(3), version=version)
@@ -67,17 +67,17 @@ def test_one_device_serves_all_members(version):
     assert sorted(line.partition("; ")[2].split(", "))[-1].endswith(" b")
 
 
-def test_members_stay_where_the_device_is_since_1_37():
+def test_group_pods_stay_on_the_node_of_the_shared_device_since_1_37():
     objects = [*CLUSTER, gpus("b", 1), claim("shared"), group("g", version="1.37", resourceClaims=[SHARED])]
     assert play(objects, claiming(3), version=V1_37) == ["g: Scheduled; g-0 b, g-1 b, g-2 b"]
 
 
-def test_members_go_anywhere_in_1_36():
+def test_group_pods_ignore_the_node_of_the_shared_device_in_1_36():
     objects = [*CLUSTER, gpus("b", 1), claim("shared"), group("g", resourceClaims=[SHARED])]
     assert play(objects, claiming(3), version=V1_36) == ["g: Scheduled; g-0 b, g-1 a, g-2 a"]
 
 
-def test_what_stands_before_a_claim_in_flight_is_mixed_up():
+def test_upstream_bug_gives_per_pod_claims_the_shared_claim_devices():
     """Three devices serve any number of members, because each new claim gets the shared claim's devices."""
     objects = [*CLUSTER, gpus("b", 3), claim("shared"), *(claim(f"own{i}") for i in range(4))]
     objects.append(group("g", 4, version="1.37", resourceClaims=[SHARED]))
@@ -85,7 +85,7 @@ def test_what_stands_before_a_claim_in_flight_is_mixed_up():
     assert play(objects, pods, version=V1_37) == ["g: Scheduled; g-0 b, g-1 b, g-2 b, g-3 b"]
 
 
-def test_a_group_that_cannot_reach_its_claim_gives_it_up():
+def test_unreachable_pod_group_claim_is_deallocated():
     on_c = {
         "devices": {"results": [{"request": "r", "driver": "gpu.example.com", "pool": "c", "device": "d0"}]},
         "nodeSelector": {
@@ -102,7 +102,7 @@ def test_a_group_that_cannot_reach_its_claim_gives_it_up():
     assert "deallocation of PodGroup ResourceClaim completed" in line
 
 
-def test_without_the_gate_the_claim_is_the_pods():
+def test_claim_is_shared_as_a_normal_pod_claim_if_the_gate_is_off():
     objects = [*CLUSTER, gpus("b", 1), claim("shared"), group("g", version="1.37", resourceClaims=[SHARED])]
     lines = play(objects, claiming(2), version=V1_37, gates={})
     assert lines == ["g: Scheduled; g-0 b, g-1 b"]

@@ -54,17 +54,17 @@ NO_QUORUM = "pod group is unschedulable"
         ),
     ],
 )
-def test_a_gang_is_placed_together_or_not_at_all(objects, pods, lines):
+def test_gang_is_scheduled_only_if_min_count_pods_fit(objects, pods, lines):
     assert play(objects, pods) == lines
 
 
-def test_without_the_plugin_one_placed_member_is_enough():
+def test_min_count_is_not_enforced_without_the_gang_scheduling_gate():
     lines = play([*TWO, group("g", 5)], members("g", 6, cpu="3"), gates={"GangScheduling": False})
     assert lines == ["g: Scheduled; g-0 a, g-1 b, g-2 -, g-3 -, g-4 -, g-5 -"]
 
 
 class TestPreemption:
-    def test_members_preempt_one_by_one_and_wait_for_each_other(self):
+    def test_gang_pods_preempt_individually_then_bind_together(self):
         waits = "pod group is unschedulable, pod group is waiting for preemption to complete"
         assert play(
             [*TWO, *FULL, group("g", 2), HIGH], members("g", 2, cpu="4", priorityClassName="high")
@@ -73,7 +73,7 @@ class TestPreemption:
             "g: Scheduled; g-1 a, g-0 b",
         ]
 
-    def test_a_group_preempts_as_one_where_the_gate_is_on(self):
+    def test_group_preempts_as_a_whole_with_workload_aware_preemption(self):
         gang = group("g", 3, priorityClassName="high")
         pods = members("g", 3, cpu="2", priorityClassName="high")
         assert play([*TWO, *FULL, gang, HIGH], pods, gates={"WorkloadAwarePreemption": True}) == [
@@ -81,7 +81,7 @@ class TestPreemption:
             "g: Scheduled; g-2 b, g-0 a, g-1 b",
         ]
 
-    def test_pods_of_a_group_that_is_disrupted_together_all_go(self):
+    def test_pod_group_disruption_mode_evicts_the_whole_victim_group(self):
         lower = group("low", disruptionMode="PodGroup")
         held = [p | {"spec": p["spec"] | {"schedulingGroup": {"podGroupName": "low"}}} for p in FULL]
         gang = group("g", 1, priorityClassName="high")
@@ -89,7 +89,7 @@ class TestPreemption:
         [first, _] = play([*TWO, *held, lower, gang, HIGH], pods, gates={"WorkloadAwarePreemption": True})
         assert first == "g: WaitingForPreemption (pod group is unschedulable) evicts a0 a1 b0 b1; g-0 -"
 
-    def test_never_is_said_for_the_whole_group(self):
+    def test_preemption_policy_never_applies_to_the_whole_group(self):
         gang = group("g", 1, priorityClassName="high")
         pods = members("g", 1, cpu="2", priorityClassName="high", preemptionPolicy="Never")
         never = HIGH | {"preemptionPolicy": "Never"}
@@ -102,35 +102,35 @@ class TestTopology:
     ZONES: ClassVar = (node("a1", "a"), node("a2", "a", cpu="2"), node("b1", "b"), node("b2", "b"))
     ON: ClassVar = {"TopologyAwareWorkloadScheduling": True}
 
-    def test_a_group_stays_in_one_domain(self):
+    def test_group_is_placed_in_a_single_topology_domain(self):
         lines = play([*self.ZONES, group("g", 4, key=ZONE)], members("g", 4, cpu="2"), gates=self.ON)
         assert lines == ["g: Scheduled; g-3 b1, g-0 b2, g-1 b1, g-2 b2"]
 
-    def test_members_that_run_already_fix_the_domain(self):
+    def test_running_group_pod_pins_the_topology_domain(self):
         running = pod("g-r", "a1", cpu="1", schedulingGroup={"podGroupName": "g"})
         lines = play([*self.ZONES, group("g", 1, key=ZONE), running], members("g", 1), gates=self.ON)
         assert lines == ["g: Scheduled; g-0 a2"]
 
-    def test_a_group_that_runs_in_two_domains_ends_in_an_error(self):
+    def test_group_already_running_in_two_domains_is_an_error(self):
         running = [pod(f"g-{on}", on, cpu="1", schedulingGroup={"podGroupName": "g"}) for on in ("a1", "b1")]
         [line] = play([*self.ZONES, group("g", 1, key=ZONE), *running], members("g", 1), gates=self.ON)
         assert "more than 1 domain found for pod group: a, b" in line
 
-    def test_where_no_domain_has_room_the_first_one_is_told(self):
+    def test_first_placement_status_is_reported_if_no_domain_fits(self):
         lines = play([*self.ZONES, group("g", 5, key=ZONE)], members("g", 5, cpu="2"), gates=self.ON)
         text = "0/2 placements are available, first placement status: pod group is unschedulable"
         assert lines == [f"g: Unschedulable ({text}); g-4 -, g-0 -, g-1 -, g-2 -, g-3 -"]
 
-    def test_a_label_that_no_node_has_leaves_nothing(self):
+    def test_group_is_unschedulable_if_no_node_has_the_topology_key(self):
         lines = play([*self.ZONES, group("g", 1, key="rack")], members("g", 1), gates=self.ON)
         assert lines == ["g: Unschedulable (no feasible placements found); g-0 -"]
 
-    def test_without_the_gate_the_constraint_is_dropped(self):
+    def test_topology_constraint_is_ignored_if_the_gate_is_off(self):
         lines = play([*self.ZONES, group("g", 5, key=ZONE)], members("g", 5, cpu="2"))
         assert lines[0].startswith("g: Scheduled")
 
 
-def test_nominations_of_the_group_hold_nothing_for_its_own_members():
+def test_nomination_reserves_no_capacity_against_pods_of_same_group():
     nominated = [
         p | {"status": {"nominatedNodeName": "a"}} for p in members("g", 1, cpu="4", priorityClassName="high")
     ]
@@ -141,7 +141,7 @@ def test_nominations_of_the_group_hold_nothing_for_its_own_members():
 
 
 @pytest.mark.parametrize("names", [("default-scheduler", "other"), ("other", "default-scheduler")])
-def test_members_of_two_schedulers_end_in_an_error(names):
+def test_group_pods_with_different_scheduler_names_are_an_error(names):
     pods = [
         p | {"spec": p["spec"] | {"schedulerName": n}} for p, n in zip(members("g", 2), names, strict=True)
     ]
@@ -155,7 +155,7 @@ def test_members_of_two_schedulers_end_in_an_error(names):
     assert f'{text}, got: "{names[0]}" and "{names[1]}"' in line
 
 
-def test_affinity_of_members_placed_in_the_cycle_is_overlooked():
+def test_affinity_of_pods_placed_in_the_same_group_cycle_is_ignored():
     """kube-scheduler 1.36 does not add their nodes to its list of nodes that have pods with affinity."""
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "web"}}}
     affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}

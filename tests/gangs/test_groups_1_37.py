@@ -7,9 +7,9 @@ from builders import ZONE, node, pod
 from gang_builders import composite, group, members
 from gang_builders import play as play_in
 
-from kschedctl.framework.versions import version_of
+from kschedctl.framework.versions import get_version
 
-V1_37 = version_of("1.37")
+V1_37 = get_version("1.37")
 TWO = [node("a"), node("b")]
 FULL = [pod(f"{n}{i}", n, cpu="2", priority=0, start="2026-01-01T00:00:00Z") for n in "ab" for i in range(2)]
 HIGH = {
@@ -29,19 +29,19 @@ gang = partial(group, version="1.37")
 class TestWorkedExamples:
     """Worked examples of gang scheduling."""
 
-    def test_what_is_more_than_enough_has_a_second_cycle_at_once(self):
+    def test_pods_beyond_min_count_are_retried_in_a_second_cycle(self):
         assert play([*TWO, gang("g", 3)], members("g", 6, cpu="2")) == [
             "g: Scheduled; g-0 a, g-1 b, g-2 a, g-3 b, g-4 -, g-5 -",
             f"g: Unschedulable (pod group is unschedulable, {NO_VICTIMS}); g-4 -, g-5 -",
         ]
 
-    def test_less_than_enough_is_given_up_once_that_is_sure(self):
+    def test_gang_fails_as_soon_as_min_count_is_unreachable(self):
         text = f"minCount (5) cannot be satisfied: 4 scheduled, 0 remaining, {NO_VICTIMS}"
         assert play([*TWO, gang("g", 5)], members("g", 6, cpu="2")) == [
             f"g: Unschedulable ({text}); g-0 -, g-1 -, g-2 -, g-3 -, g-4 -, g-5 -"
         ]
 
-    def test_a_group_preempts_for_all_its_members(self):
+    def test_group_preempts_for_all_its_pods_at_once(self):
         objects = [*TWO, *FULL, gang("g", 3, priorityClassName="high"), HIGH]
         text = "minCount (3) cannot be satisfied: 0 scheduled, 2 remaining"
         assert play(objects, members("g", 3, cpu="2", priorityClassName="high")) == [
@@ -51,13 +51,13 @@ class TestWorkedExamples:
         ]
 
 
-def test_the_priority_of_the_group_decides_its_place():
+def test_high_priority_group_is_scheduled_before_an_earlier_pod():
     objects = [*TWO, HIGH, gang("late", 2, priorityClassName="high")]
     pods = [pod("p", cpu="1"), *members("late", 2, cpu="4", priorityClassName="high")]
     assert play(objects, pods)[0] == "late: Scheduled; late-0 a, late-1 b"
 
 
-def test_one_gated_member_keeps_all_others_back():
+def test_one_gated_pod_blocks_the_whole_group():
     gated = members("g", 1, schedulingGates=[{"name": "wait"}])
     assert play([*TWO, gang("g", 1)], [*gated, *members("g", 3)[1:]]) == []
 
@@ -77,7 +77,7 @@ def test_one_gated_member_keeps_all_others_back():
         ),
     ],
 )
-def test_members_that_differ_end_in_an_error(spec, text):
+def test_group_pods_with_mismatched_priority_or_policy_are_an_error(spec, text):
     never = HIGH | {"metadata": {"name": "never"}, "value": 0, "preemptionPolicy": "Never"}
     pods = [*members("g", 1), *members("g", 2, **spec)[1:]]
     [line] = play([*TWO, HIGH, never, gang("g", 2)], pods)
@@ -85,12 +85,12 @@ def test_members_that_differ_end_in_an_error(spec, text):
 
 
 class TestComposite:
-    def test_children_are_placed_together(self):
+    def test_child_groups_are_scheduled_together(self):
         objects = [*TWO, composite("root", 2), gang("l", 2, parent="root"), gang("m", 1, parent="root")]
         pods = [*members("l", 2, cpu="2"), *members("m", 1, cpu="2")]
         assert play(objects, pods, gates=TREES) == ["root: Scheduled; l-0 a, l-1 b, m-0 a"]
 
-    def test_without_enough_children_nothing_is_placed(self):
+    def test_nothing_is_scheduled_if_too_few_child_groups_fit(self):
         objects = [*TWO, composite("root", 2), gang("l", 2, parent="root"), gang("m", 1, parent="root")]
         [line] = play(objects, [*members("l", 2, cpu="2"), *members("m", 1, cpu="9")], gates=TREES)
         assert line.startswith(
@@ -98,12 +98,12 @@ class TestComposite:
         )
         assert line.endswith("; l-0 -, l-1 -, m-0 -")
 
-    def test_a_child_that_is_not_needed_may_fail(self):
+    def test_child_group_beyond_min_group_count_may_stay_pending(self):
         objects = [*TWO, composite("root", 1), gang("l", 2, parent="root"), gang("m", 1, parent="root")]
         [first, *_] = play(objects, [*members("l", 2, cpu="2"), *members("m", 1, cpu="9")], gates=TREES)
         assert first == "root: Scheduled; l-0 a, l-1 b, m-0 -"
 
-    def test_a_domain_holds_for_the_whole_tree(self):
+    def test_all_child_groups_share_one_topology_domain(self):
         zones = [node("a", "za"), node("b", "zb"), node("c", "zb")]
         objects = [*zones, composite("root", 2, key=ZONE)]
         objects += [gang("l", 2, parent="root"), gang("m", 2, parent="root")]
@@ -118,15 +118,15 @@ class TestComposite:
             pytest.param([composite("root", 1), gang("l", 2, parent="root")], id="a member is missing"),
         ],
     )
-    def test_an_incomplete_tree_waits(self, objects):
+    def test_composite_group_waits_for_missing_groups_or_pods(self, objects):
         assert play([*TWO, *objects], members("l", 1), gates=TREES) == []
 
-    def test_without_the_gate_children_are_groups_of_their_own(self):
+    def test_child_groups_are_independent_if_the_gate_is_off(self):
         objects = [*TWO, composite("root", 2), gang("l", 1, parent="root")]
         assert play(objects, members("l", 1)) == ["l: Scheduled; l-0 a"]
 
 
-def test_a_group_of_which_no_member_is_evaluated_ends_in_an_error():
+def test_group_that_fails_before_any_pod_is_evaluated_is_an_error():
     """DynamicResources looks for the PreFilter state of a member and finds none."""
     waiting = members("g", 2)[1:]
     leaving = members("g", 1)

@@ -4,8 +4,8 @@ import threading
 
 import pytest
 
-from kschedctl.live import take
-from kschedctl.live.patience import PatientReader
+from kschedctl.live import snapshot
+from kschedctl.live.retry import RetryingReader
 
 NEVER = 3600.0
 """A timeout in seconds that outlasts the watchdog for hanging tests."""
@@ -53,16 +53,16 @@ def install(monkeypatch: pytest.MonkeyPatch) -> RetryClock:
             clock.pause(timeout)
             return self.is_set()
 
-    class Reader(PatientReader):
+    class Reader(RetryingReader):
         def __init__(self, *args, **kwargs):
             super().__init__(*args, clock=clock.now, **kwargs)
             self._stop = StopEvent()
 
-        def _time_for_one(self, path):
-            seconds = super()._time_for_one(path)
+        def _request_timeout(self, path):
+            seconds = super()._request_timeout(path)
             clock.request_timeouts.setdefault(path, seconds)
             clock.advance(clock.latency)
             return seconds if path in clock.expiring else NEVER
 
-    monkeypatch.setattr(take, "PatientReader", Reader)
+    monkeypatch.setattr(snapshot, "RetryingReader", Reader)
     return clock

@@ -9,7 +9,7 @@ from kschedctl.live.connection import Response
 from kschedctl.live.listing import list_kind
 from kschedctl.live.parallel import run_all
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.pod import Pod
 
 TYPES = (Pod, Deployment, StatefulSet, Job)
@@ -32,7 +32,7 @@ class Reader:
 def decode_in_threads() -> None:
     sys.setswitchinterval(1e-6)
     reader = Reader()
-    jobs = [partial(list_kind, reader, BY_TYPE[type_], 0, lambda done, total: None) for type_ in TYPES]
+    jobs = [partial(list_kind, reader, KIND_BY_TYPE[type_], 0, lambda done, total: None) for type_ in TYPES]
     for listing in run_all(jobs, len(TYPES), lambda: None):
         assert [obj.name for obj in listing.objects] == ["a"]
 

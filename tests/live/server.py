@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from kschedctl.live.parallel import READER
+from kschedctl.live.parallel import READER_THREAD_NAME
 
 DATA = Path(__file__).parent / "data"
 CERTIFICATE = DATA / "server-cert.pem"
@@ -189,7 +189,7 @@ def running(recording: str = "responses") -> Iterator[ApiServer]:
 def _wait_for_clients() -> None:
     """Let abandoned readers finish their last request, because a reset would leak their socket."""
     for thread in threading.enumerate():
-        if thread.name == READER:
+        if thread.name == READER_THREAD_NAME:
             thread.join(60)  # bounded, because the watchdog does not cover the teardown of a failed test
 
 

@@ -26,10 +26,14 @@ def load(path):
     return configuration
 
 
-def test_connection_from_api_client(configure, server):
+def test_connection_can_be_built_from_kubernetes_api_client(configure, server):
     connection = Connection(ApiClient(load(configure())), "admin", as_user="jo", as_groups=["dev"])
     assert connection.get("/version", {}, NEVER).status == 200
-    assert (connection.server, connection.context, connection.acts_as) == (server.url, "admin", "jo, dev")
+    assert (connection.server, connection.context, connection.impersonated) == (
+        server.url,
+        "admin",
+        "jo, dev",
+    )
     headers = server.seen[-1].headers
     assert (headers["authorization"], headers["impersonate-user"]) == (f"Bearer {TOKENS['admin']}", "jo")
 
@@ -43,7 +47,7 @@ def test_rotated_token_is_sent_and_masked(configure, server, tmp_path):
     assert server.seen[-1].headers["authorization"] == f"Bearer {SECRET}"
 
 
-def test_invalid_token_is_not_quoted(configure):
+def test_invalid_token_does_not_appear_in_traceback(configure):
     configuration = load(configure({}))
     configuration.api_key["authorization"] = f"Bearer {SECRET}\n"
     with pytest.raises(ClusterError) as caught:
@@ -69,7 +73,7 @@ def test_client_certificate_is_loaded(configure, server):
         ),
     ],
 )
-def test_plugin_runs_in_the_given_directory(tmp_path, output, expected):
+def test_exec_plugin_runs_in_the_given_directory(tmp_path, output, expected):
     (tmp_path / "output").write_text(json.dumps({"apiVersion": VERSION, "status": output}))
     settings = {"apiVersion": VERSION, "command": "cat", "args": ["output"], "env": None}
     assert exec_plugin.credentials_of(settings, {}, str(tmp_path), 10) == expected
@@ -78,7 +82,7 @@ def test_plugin_runs_in_the_given_directory(tmp_path, output, expected):
 @pytest.mark.parametrize(
     "args", [SECRET, ["-c", "echo $1", "--token", SECRET], ["-c", "echo $1 >&2; exit 1", "--token", SECRET]]
 )
-def test_plugin_errors_omit_credentials(tmp_path, args):
+def test_exec_plugin_errors_omit_credentials(tmp_path, args):
     with pytest.raises(ClusterError) as caught:
         exec_plugin.credentials_of(
             {"apiVersion": VERSION, "command": "sh", "args": args}, {}, str(tmp_path), 10

@@ -5,7 +5,7 @@ import pytest
 from tests.autoscaling.cluster_autoscaler.clusters import deployment, group, status
 
 from .server import Reply
-from .test_take import take
+from .test_snapshot import take
 
 STATUS = "/api/v1/namespaces/{}/configmaps/cluster-autoscaler-status"
 
@@ -21,7 +21,7 @@ def test_status_is_read_from_the_autoscalers_namespace(admin, server, deployment
     assert not any(request.path.endswith("/configmaps") for request in server.seen)
 
 
-def test_forbidden_status_is_recorded_with_the_narrow_rule(admin, server):
+def test_forbidden_status_config_map_records_minimal_rbac_rule(admin, server):
     server.always(STATUS.format("kube-system"), Reply(403, {}))
     (missing,) = (entry for entry in take(admin).header.missing if entry.weakens)
     assert (missing.resource, missing.rule.verbs) == ("configmaps", ("get",))

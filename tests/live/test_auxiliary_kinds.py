@@ -10,13 +10,13 @@ from tests.mutation.clusters import hpa, nodes, running, scaled_object
 from tests.whatif.builders import CONFIGURATION, objects
 
 from .server import Reply
-from .test_take import take
+from .test_snapshot import take
 
 HPAS = "/apis/autoscaling/v2/horizontalpodautoscalers"
 
 
 @pytest.mark.parametrize("namespace", ["", "default"])
-def test_role_without_the_kinds_matters_only_for_replica_bounds(admin, server, namespace):
+def test_forbidden_hpas_are_a_caveat_only_when_scaling_to_max_replicas(admin, server, namespace):
     for kind in (kind for kind in KINDS if kind.auxiliary):
         server.always(f"/apis/{kind.api_versions[0]}/{kind.plural}", Reply(403, {}))
     server.always(HPAS.replace("v2/", "v2/namespaces/default/"), Reply(200, {"metadata": {}, "items": []}))
@@ -32,7 +32,7 @@ def test_role_without_the_kinds_matters_only_for_replica_bounds(admin, server, n
         assert [caveat.code for caveat in report.cluster.caveats if caveat.may_change_answer] == codes
 
 
-def test_malformed_object_is_skipped_with_a_note(admin, server):
+def test_malformed_hpa_is_skipped_with_a_note(admin, server):
     server.always(HPAS, Reply(200, {"metadata": {}, "items": [hpa(1, 2), hpa("x", 2, name="bad")]}))
     snapshot = take(admin)
     assert [obj.name for obj in snapshot.objects if obj.kind == "HorizontalPodAutoscaler"] == ["web"]

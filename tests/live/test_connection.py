@@ -42,15 +42,15 @@ def nodes_seen_by(connection):
 
 
 class TestCredentials:
-    def test_the_current_context_is_taken(self, kubeconfig, server):
+    def test_current_context_is_used_by_default(self, kubeconfig, server):
         connection = connect(str(kubeconfig))
         assert (connection.context, connection.server) == ("admin", server.url)
         assert str(connection) == f"context admin ({server.url})"
 
-    def test_another_context_can_be_asked_for(self, kubeconfig):
+    def test_context_can_be_selected_by_name(self, kubeconfig):
         assert connect(str(kubeconfig), "viewer").context == "viewer"
 
-    def test_a_token_file_gives_a_token(self, edit, tmp_path):
+    def test_token_file_authenticates(self, edit, tmp_path):
         (tmp_path / "token").write_text(TOKENS["admin"])
 
         def change(cluster, user):
@@ -59,7 +59,7 @@ class TestCredentials:
 
         assert nodes_seen_by(connect(edit(change))) == 45
 
-    def test_a_pod_uses_its_service_account(self, monkeypatch, tmp_path, server):
+    def test_in_cluster_service_account_is_used_without_kubeconfig(self, monkeypatch, tmp_path, server):
         from kubernetes import config
         from kubernetes.config import incluster_config
 
@@ -77,17 +77,17 @@ class TestCredentials:
         assert nodes_seen_by(connection) == 45
 
 
-class TestRefusals:
-    def test_a_file_that_is_not_there(self):
+class TestConnectionErrors:
+    def test_missing_kubeconfig_is_an_error(self):
         with pytest.raises(ClusterError, match="kubeconfig absent not found"):
             connect("absent")
 
-    def test_a_context_that_is_not_there(self, kubeconfig):
+    def test_unknown_context_error_lists_available_contexts(self, kubeconfig):
         with pytest.raises(ClusterError, match="context 'prod' not found") as caught:
             connect(str(kubeconfig), "prod")
         assert caught.value.hint == "use --context with one of admin, invalid, viewer"
 
-    def test_neither_a_kubeconfig_nor_a_pod(self, monkeypatch, tmp_path):
+    def test_no_kubeconfig_or_service_account_is_an_error(self, monkeypatch, tmp_path):
         from kubernetes import config
 
         monkeypatch.setattr(config, "KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "absent"))
@@ -96,7 +96,7 @@ class TestRefusals:
             connect()
         assert caught.value.hint == "name a cluster with --kubeconfig FILE or --context NAME"
 
-    def test_a_context_without_any_kubeconfig(self, monkeypatch, tmp_path):
+    def test_context_without_kubeconfig_is_an_error(self, monkeypatch, tmp_path):
         from kubernetes import config
 
         monkeypatch.setattr(config, "KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "absent"))
@@ -104,13 +104,13 @@ class TestRefusals:
             connect(context="prod")
 
     @pytest.mark.parametrize("content", ["", "[1, 2]", "{", "kind: Config\n", "\x00"])
-    def test_a_file_that_is_no_kubeconfig(self, tmp_path, content):
+    def test_malformed_kubeconfig_is_an_error(self, tmp_path, content):
         path = tmp_path / "broken"
         path.write_text(content)
         with pytest.raises(ClusterError):
             connect(str(path))
 
-    def test_a_certificate_that_nobody_vouches_for(self, edit):
+    def test_untrusted_server_certificate_fails_with_hint(self, edit):
         connection = connect(edit(lambda cluster, user: cluster.pop("certificate-authority")))
         with pytest.raises(ClusterError, match="TLS handshake failed") as caught:
             take_snapshot(connection, NOW)
@@ -138,7 +138,7 @@ class TestRefusals:
         ):
             take_snapshot(connection, NOW)
 
-    def test_an_auth_provider_that_fails(self, edit, closed):
+    def test_failing_oidc_provider_is_an_error_with_login_hint(self, edit, closed):
         """The client must not continue anonymously, because the server would then only report missing permissions."""
         expired = ".".join(
             base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b"{}", b'{"exp":1}', b"s")
@@ -155,7 +155,7 @@ class TestRefusals:
 
 
 class TestImpersonation:
-    def test_without_the_right_to_it_that_is_what_is_said(self, kubeconfig, server):
+    def test_forbidden_impersonation_is_reported_with_rbac_hint(self, kubeconfig, server):
         refusal = (
             'users "jane" is forbidden: User "admin" cannot impersonate resource "users" in API group ""'
         )
@@ -166,13 +166,13 @@ class TestImpersonation:
             take_snapshot(connection, NOW)
         assert "impersonate verb" in caught.value.hint
 
-    def test_whoever_is_impersonated_may_lack_rights_of_another_kind(self, kubeconfig, server):
+    def test_impersonated_user_without_list_permission_gets_list_error(self, kubeconfig, server):
         server.always("/api/v1/nodes", status(403, "Forbidden", 'User "jane" cannot list resource "nodes"'))
         with pytest.raises(ClusterError, match="cannot list nodes"):
             take_snapshot(connect(str(kubeconfig), as_user="jane"), NOW)
 
 
-def test_nothing_but_get_can_be_sent():
+def test_source_code_sends_only_get_requests():
     """Only one call site sends requests, and it sends GET."""
     sources = [path.read_text() for path in Path(kschedctl.live.__file__).parent.glob("*.py")]
     calls = [source.split(".request(", 1)[1].lstrip() for source in sources if ".request(" in source]

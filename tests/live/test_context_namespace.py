@@ -50,23 +50,23 @@ def cli(configure, server, tmp_path, monkeypatch, capsys):
         ("bare.json -c nodes.json", {"default"}),
     ],
 )
-def test_explain(cli, arguments, namespaces):
+def test_explain_defaults_to_context_namespace(cli, arguments, namespaces):
     report = json.loads(cli(f"explain {arguments}"))
     assert {item["pod"]["namespace"] for item in report.get("items", [report])} == namespaces
 
 
 @pytest.mark.parametrize("arguments", ["simulate bare.json --delete pod/web", "capacity web --limit 1"])
-def test_other_commands(cli, arguments):
+def test_simulate_and_capacity_default_to_context_namespace(cli, arguments):
     assert "shop" in cli(arguments)
 
 
-def test_namespace_is_listed_if_the_cluster_is_forbidden(cli, server):
+def test_falls_back_to_namespace_if_cluster_wide_list_is_forbidden(cli, server):
     server.always("/api/v1/pods", status(403, "Forbidden", "pods is forbidden"))
     server.always("/api/v1/namespaces/shop/pods", items("Pod", pod("web", namespace="shop")))
     assert "only namespace shop" in cli("explain web")
 
 
-def test_kubeconfig_from_process_substitution(cli, kubeconfig):
+def test_kubeconfig_can_be_read_from_a_pipe(cli, kubeconfig):
     reader, writer = os.pipe()
     with open(writer, "wb") as pipe:
         pipe.write(kubeconfig.read_bytes())

@@ -43,28 +43,30 @@ def nodes_seen_by(connection):
     return sum(obj.kind == "Node" for obj in take_snapshot(connection, NOW).objects)
 
 
-class TestGood:
-    def test_a_token(self, with_plugin):
+class TestWorkingPlugin:
+    def test_token_from_plugin_authenticates(self, with_plugin):
         assert nodes_seen_by(connect(with_plugin(f"echo '{credential(token=TOKENS['admin'])}'"))) == 45
 
-    def test_a_certificate_and_its_key(self, with_plugin):
-        found = credential(clientCertificateData="CERTIFICATE", clientKeyData="KEY")
+    def test_certificate_from_plugin_is_passed_to_tls(self, with_plugin):
+        result = credential(clientCertificateData="CERTIFICATE", clientKeyData="KEY")
         with pytest.raises(ClusterError, match="PEM"):  # passed to the TLS library unchanged
-            nodes_seen_by(connect(with_plugin(f"echo '{found}'")))
+            nodes_seen_by(connect(with_plugin(f"echo '{result}'")))
 
-    def test_a_token_of_the_kubeconfig_goes_first(self, with_plugin, kubeconfig):
+    def test_kubeconfig_token_takes_precedence_over_plugin(self, with_plugin, kubeconfig):
         with_plugin("exit 1")
         data = json.loads(kubeconfig.read_text())
         data["users"][0]["user"]["token"] = TOKENS["admin"]
         kubeconfig.write_text(json.dumps(data))
         assert nodes_seen_by(connect(str(kubeconfig))) == 45
 
-    def test_a_command_is_looked_for_beside_the_kubeconfig(self, with_plugin, tmp_path, monkeypatch):
+    def test_relative_command_is_resolved_against_kubeconfig_directory(
+        self, with_plugin, tmp_path, monkeypatch
+    ):
         path = with_plugin(f"echo '{credential(token=TOKENS['admin'])}'", command="./plugin")
         monkeypatch.chdir("/")
         assert nodes_seen_by(connect(path)) == 45
 
-    def test_it_is_told_what_kubectl_tells_it(self, with_plugin, tmp_path, server):
+    def test_plugin_receives_exec_info_args_and_env(self, with_plugin, tmp_path, server):
         path = with_plugin(
             f"echo \"$KUBERNETES_EXEC_INFO\" > info; echo $WHO $1 > given; echo '{credential(token='t')}'",
             args=["login"],
@@ -108,21 +110,21 @@ BAD = [
 ]
 
 
-class TestBad:
+class TestFailingPlugin:
     @pytest.mark.parametrize(("body", "message"), BAD)
-    def test_nothing_is_asked_without_credentials(self, with_plugin, server, body, message):
+    def test_no_request_is_sent_if_plugin_returns_no_credentials(self, with_plugin, server, body, message):
         with pytest.raises(ClusterError, match=f"credential plugin `.*/plugin` {message}") as caught:
             connect(with_plugin(body, args=["login"]))
         assert "kubectl get nodes" in caught.value.hint
         assert server.seen == []
 
-    def test_a_plugin_that_is_not_there_says_how_it_is_installed(self, with_plugin):
+    def test_missing_plugin_shows_install_hint(self, with_plugin):
         path = with_plugin("", command="no-such-plugin", installHint="brew install no-such-plugin")
         with pytest.raises(ClusterError, match="`no-such-plugin` cannot be run: No such file") as caught:
             connect(path)
         assert caught.value.hint == "brew install no-such-plugin"
 
-    def test_one_that_hangs_is_ended_with_all_that_it_has_started(self, with_plugin, tmp_path, monkeypatch):
+    def test_hanging_plugin_is_killed_with_its_children(self, with_plugin, tmp_path, monkeypatch):
         os.mkfifo(tmp_path / "pipe")
         path = with_plugin("sleep 3600 > pipe & wait")
         communicate, pipes = subprocess.Popen.communicate, []
@@ -138,7 +140,7 @@ class TestBad:
             assert pipe.read() == ""  # blocks while the child lives
 
 
-def test_the_environment_is_passed_on(with_plugin, monkeypatch):
+def test_plugin_inherits_environment_variables(with_plugin, monkeypatch):
     monkeypatch.setitem(os.environ, "SESSION", TOKENS["admin"])
     body = f"echo '{credential(token='TOKEN')}' | sed s/TOKEN/$SESSION/"
     assert nodes_seen_by(connect(with_plugin(body))) == 45

@@ -10,7 +10,7 @@ from kschedctl.objects.kinds import KINDS
 from kschedctl.sources.snapshot import Snapshot
 
 from .server import Reply, items, status
-from .test_take import NOW, OLD_TOKEN, PDBS, PODS
+from .test_snapshot import NOW, OLD_TOKEN, PDBS, PODS
 
 FAULTS = {
     "410": status(410, "Expired", "the provided continue parameter is too old"),
@@ -63,23 +63,23 @@ def outcome(retry_clock):
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("fault", FAULTS)
-def test_once(admin, server, outcome, place, fault):
+def test_single_api_server_fault_gives_snapshot_or_clean_error(admin, server, outcome, place, fault):
     server.plan(place, FAULTS[fault])
     assert isinstance(outcome(admin), Snapshot | ClusterError)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_for_ever(admin, server, outcome, fault):
+def test_persistent_api_server_fault_gives_clean_error(admin, server, outcome, fault):
     for kind in KINDS:
         for version in kind.api_versions:
             server.always(f"/{'apis' if kind.group else 'api'}/{version}/{kind.plural}", FAULTS[fault])
-    found = outcome(admin)
-    assert isinstance(found, ClusterError) or fault in ("half of a pair", "a Status")
-    assert len(str(found)) < 2_000 or isinstance(found, Snapshot)
+    result = outcome(admin)
+    assert isinstance(result, ClusterError) or fault in ("half of a pair", "a Status")
+    assert len(str(result)) < 2_000 or isinstance(result, Snapshot)
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_in_any_order(admin, server, outcome, seed):
+def test_random_api_server_faults_give_snapshot_or_clean_error(admin, server, outcome, seed):
     rng = Random(seed)
     for kind in KINDS:
         path = f"/{'apis' if kind.group else 'api'}/{kind.api_versions[0]}/{kind.plural}"

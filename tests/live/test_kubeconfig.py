@@ -35,7 +35,7 @@ def merged(*paths):
     return connect(environment={"KUBECONFIG": os.pathsep.join(map(str, paths))})
 
 
-def test_first_file_wins(kubeconfig, tmp_path, headers):
+def test_first_file_wins_when_merging_kubeconfigs(kubeconfig, tmp_path, headers):
     other, empty = tmp_path / "other", tmp_path / "empty"
     other.write_text("current-context: viewer\nclusters: null\nusers: [{name: viewer, user: {as: jane}}]")
     empty.touch()
@@ -46,7 +46,7 @@ def test_first_file_wins(kubeconfig, tmp_path, headers):
     assert merged(other, kubeconfig, other).context == "admin"
 
 
-def test_empty_variable_means_the_home_directory(kubeconfig, tmp_path, monkeypatch):
+def test_empty_kubeconfig_variable_falls_back_to_home_directory(kubeconfig, tmp_path, monkeypatch):
     (tmp_path / ".kube").mkdir()
     kubeconfig.rename(tmp_path / ".kube/config")
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -55,7 +55,7 @@ def test_empty_variable_means_the_home_directory(kubeconfig, tmp_path, monkeypat
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
 @pytest.mark.parametrize("dump", [yaml.safe_dump, lambda data: json.dumps(data, indent="\t")])
-def test_windows_encodings(kubeconfig, encoding, dump):
+def test_kubeconfig_with_bom_utf16_or_crlf_is_read(kubeconfig, encoding, dump):
     kubeconfig.write_text("\ufeff" + dump(json.loads(kubeconfig.read_text())), encoding, newline="\r\n")
     assert connect(str(kubeconfig)).context == "admin"
 
@@ -77,7 +77,7 @@ def test_token_file_is_relative_trimmed_and_reread(kubeconfig, tmp_path, headers
         ({}, None),
     ],
 )
-def test_other_credentials(configure, headers, user, expected):
+def test_basic_auth_and_oidc_set_authorization_header(configure, headers, user, expected):
     assert headers(connect(configure(user))).get("authorization") == expected
 
 
@@ -101,7 +101,7 @@ def test_client_certificate_and_token_are_both_sent(configure, server, headers, 
     assert headers(connect(configure(users[source])))["authorization"] == "Bearer t"
 
 
-def test_server_name_is_verified(configure, headers):
+def test_tls_server_name_is_verified(configure, headers):
     with pytest.raises(ClusterError, match="TLS handshake failed"):
         headers(connect(configure(cluster={"tls-server-name": "other.test"})))
 
@@ -155,7 +155,7 @@ def test_proxy_url_with_password_overrides_no_proxy(configure, server, headers, 
         ("[2001:db8::1]", "[2001:db8::1]:443", True),
     ],
 )
-def test_no_proxy(host, no_proxy, direct):
+def test_no_proxy_matches_hosts_domains_ports_and_cidrs(host, no_proxy, direct):
     environment = {"HTTPS_PROXY": "upper:3128", "https_proxy": "lower", "no_proxy": no_proxy}
     proxy = proxy_for(urlsplit(f"https://{host}"), "", environment)
     assert (proxy and proxy.geturl()) == (None if direct else "http://upper:3128")

@@ -46,13 +46,13 @@ def prints(**fields):
 
 
 @pytest.mark.parametrize("value", ['"{}', "{}: x", "*{}", "!{} x", "!!int {}", "!!bool {}", "[{}]", "{}\0"])
-def test_malformed_kubeconfig(tmp_path, fails, value):
+def test_malformed_kubeconfig_error_does_not_leak_token(tmp_path, fails, value):
     path = tmp_path / "config"
     path.write_text(f"users:\n- name: a\n  user:\n    token: {value.format(SECRET)}\n")
     fails(str(path), str(path))
 
 
-def test_content_in_place_of_a_path(fails):
+def test_kubeconfig_content_passed_as_path_is_not_echoed(fails):
     fails(f"users:\n- user:\n    token: {SECRET}", "not as its content")
 
 
@@ -82,7 +82,7 @@ USERS = [
 
 
 @pytest.mark.parametrize(("user", "message"), USERS)
-def test_unusable_credentials(configure, fails, server, user, message):
+def test_invalid_credentials_are_not_leaked_in_errors(configure, fails, server, user, message):
     fails(configure(user), message)
     assert not server.seen
 
@@ -99,29 +99,29 @@ def test_unusable_credentials(configure, fails, server, user, message):
         ("https://jane:{}@[{}", "not a valid"),
     ],
 )
-def test_password_in_a_url(configure, fails, field, url, message):
+def test_password_in_server_or_proxy_url_is_not_leaked(configure, fails, field, url, message):
     with closed_port() as address:
         fails(configure(cluster={field: url.format(SECRET, address)}), message)
 
 
 @pytest.mark.parametrize(("scheme", "message"), [("http", "407"), ("socks5", "authentication failed")])
-def test_proxy_rejects_the_password(configure, fails, server, scheme, message):
+def test_rejected_proxy_password_is_not_leaked(configure, fails, server, scheme, message):
     with proxy_to(server, scheme, deny=True) as (address, _):
         fails(configure(cluster={"proxy-url": f"{scheme}://jane:{SECRET}@{address}"}), message)
 
 
 @pytest.mark.parametrize("code", [200, 302, 400, 401, 403, 503])
-def test_gateway_echoes_the_token(configure, fails, server, code):
+def test_token_echoed_by_server_is_not_leaked(configure, fails, server, code):
     for path in ("/api/v1/pods", "/api/v1/nodes"):
         server.always(path, Reply(code, {"message": f"bad token {SECRET}"}))
     fails(configure({"token": SECRET}), str(code))
 
 
-def test_untrusted_server(configure, fails):
+def test_tls_error_does_not_leak_token(configure, fails):
     fails(configure({"token": SECRET}, {"certificate-authority": None}), "TLS handshake failed")
 
 
-def test_library_error_quotes_a_header(configure, fails, monkeypatch):
+def test_authorization_header_in_library_error_is_masked(configure, fails, monkeypatch):
     def reject(*args, headers, **kwargs):
         raise ValueError(headers["Authorization"])
 
@@ -129,7 +129,7 @@ def test_library_error_quotes_a_header(configure, fails, monkeypatch):
     fails(configure({"username": "jane", "password": SECRET}), "Basic ***")
 
 
-def test_snapshot_header(configure, server):
+def test_snapshot_header_contains_no_credentials(configure, server):
     server.always("/api/v1/services", status(403, "Forbidden", f"denied for {TOKENS['admin']}"))
     path = configure(cluster={"server": server.url.replace("//", f"//jane:{SECRET}@")})
     header = repr(take_snapshot(connect(path), datetime(2026, 3, 1, tzinfo=UTC)).header)

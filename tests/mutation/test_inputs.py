@@ -46,7 +46,7 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize(("field", "data"), MALFORMED.items(), ids=MALFORMED)
-def test_malformed_object(ask, field, data):
+def test_malformed_object_is_a_cluster_caveat_but_a_manifest_error(ask, field, data):
     code, report = ask("simulate -c c.json", c=[*nodes(), *running(), data])
     assert (code, caveats(report)) == (0, ["object-malformed"])
     assert field in messages(report, "object-malformed")[0]

@@ -55,7 +55,7 @@ def openshift_scheduler(**spec):
 @pytest.mark.parametrize(
     ("version", "name"), [("v1.33.5-eks-3025e55", "eks"), ("v1.34.2-gke.1000", "gke"), ("v1.34.2", "auto")]
 )
-def test_platform_from_the_version(version, name):
+def test_eks_and_gke_are_detected_from_the_version_suffix(version, name):
     assert detect_platform([], version).name == name
 
 
@@ -71,7 +71,7 @@ def test_platform_from_the_version(version, name):
         (EKS, "--platform none", None),
     ],
 )
-def test_extended_resource_toleration(ask, labels, flags, selected):
+def test_managed_platforms_add_a_toleration_for_requested_gpus(ask, labels, flags, selected):
     cluster = [*nodes(labels), node("gpu", more=GPU, taints=["nvidia.com/gpu:NoSchedule"])]
     assert explain(ask, cluster, pod("p", more=GPU), flags)[1]["selectedNode"] == selected
 
@@ -94,7 +94,7 @@ def test_unknown_platform_is_an_error(ask):
         ({}, openshift_scheduler(defaultNodeSelector="kubernetes.io/hostname=c")),
     ],
 )
-def test_namespace_node_selector(ask, labels, source):
+def test_namespace_default_node_selector_restricts_new_pods(ask, labels, source):
     cluster = [*nodes(labels), pod("other", "a"), source]
     _, report = ask(SIMULATE, c=cluster, m=[deployment(5)])
     assert (counts(report), caveats(report)) == ((4, 1), [])
@@ -106,7 +106,7 @@ def test_namespace_node_selector(ask, labels, source):
     ("labels", "name"),
     [(GKE, BIN_PACKING), (GKE, "gke.io/default-scheduler"), (AKS, "aks-system"), ({}, BIN_PACKING)],
 )
-def test_platform_scheduler_names_get_a_result(ask, labels, name):
+def test_gke_and_aks_scheduler_names_are_simulated(ask, labels, name):
     code, report = explain(ask, [*nodes(labels), *running()], pod("p", cpu="1", schedulerName=name))
     assert (code, caveats(report)) == (0, [] if labels else ["mutation-unknown"])
     assert bool(messages(report, "platform-scheduler")) == bool(labels)
@@ -118,7 +118,7 @@ def test_platform_scheduler_names_get_a_result(ask, labels, name):
     "command",
     ["drain a", "simulate --remove-node a", "simulate m.json", "gate g.json", "explain pod/web-abc-0"],
 )
-def test_pods_of_platform_schedulers_are_replaced(ask, command, name):
+def test_evicted_pods_of_platform_schedulers_are_rescheduled(ask, command, name):
     files = {"m": [deployment(3, **OTHER)], "g": scenario({"survives": {"nodes": 1}, "drainable": "a"})}
     assert ask(f"{command} -c c.json", c=[*nodes(), *running("aa", schedulerName=name)], **files)[0] == 0
 
@@ -132,13 +132,13 @@ def test_pods_of_platform_schedulers_are_replaced(ask, command, name):
     ],
     ids=["gke", "openshift", "aks"],
 )
-def test_plain_pod_goes_to_the_fullest_node(ask, objects):
+def test_platform_bin_packing_profile_picks_the_fullest_node(ask, objects):
     cluster, candidate = [*nodes(), *objects], pod("p", cpu="1", namespace="new")
     assert explain(ask, cluster, candidate)[1]["selectedNode"] == "b"
     assert explain(ask, cluster, candidate, "--platform none")[1]["selectedNode"] != "b"
 
 
-def test_unusable_exposed_configuration_is_a_caveat(ask):
+def test_invalid_aks_scheduler_configuration_is_a_caveat(ask):
     broken = aks_scheduler({"plugins": {"filter": {"enabled": [{"name": "Unknown"}]}}})
     code, report = explain(ask, [*nodes(), *running(), broken], pod("p"))
     assert (code, caveats(report)) == (0, ["object-malformed"])
@@ -150,13 +150,13 @@ def test_fargate_pod_gets_its_own_node_if_the_size_exists(ask, size, code):
     assert ask(SIMULATE)[0] == code
 
 
-def test_fargate_pods_use_no_other_capacity(ask):
+def test_fargate_pods_use_no_capacity_on_regular_nodes(ask):
     release = [deployment(5, pod={"schedulerName": FARGATE}), deployment(2, "plain")]
     assert counts(ask(SIMULATE, c=[node("a", pods="1", labels=EKS)], m=release)[1]) == (6, 1)
 
 
 @pytest.mark.parametrize(("cpu", "verdict"), [("1", "would fit on a"), ("5", "3 Insufficient cpu")])
-def test_unknown_scheduler_shows_the_default_filters(ask, cpu, verdict):
+def test_unknown_scheduler_caveat_shows_the_default_scheduler_result(ask, cpu, verdict):
     for code, report in (explain(ask, nodes(), pod("p", cpu=cpu, schedulerName="volcano")), ask(SIMULATE)):
         (message,) = messages(report, "unknown-scheduler")
         assert (code, verdict in message, "--scheduler-config" in message) == (1, True, True)

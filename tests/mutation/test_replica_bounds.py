@@ -13,7 +13,7 @@ KEDA_OWNED = {"ownerReferences": [{"kind": "ScaledObject", "name": "web", "contr
 
 @pytest.mark.parametrize("autoscaler", [hpa(20, 30), scaled_object(minReplicaCount=20)], ids=["HPA", "KEDA"])
 @pytest.mark.parametrize("location", ["c", "m"])
-def test_minimum_that_does_not_fit_fails(ask, autoscaler, location):
+def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, location):
     files = {"c": [*nodes(), *running(name="other")], "m": [deployment()]}
     files[location].append(autoscaler)
     code, report = ask(SIMULATE, **files)
@@ -39,7 +39,9 @@ def test_minimum_that_does_not_fit_fails(ask, autoscaler, location):
         ("", 1, [scaled_object(maxReplicaCount=3), hpa(5, 9, metadata=KEDA_OWNED)], "max", 3),
     ],
 )
-def test_replica_count(ask, before, replicas, autoscalers, mode, expected):
+def test_replica_count_follows_autoscaler_bounds_and_replicas_flag(
+    ask, before, replicas, autoscalers, mode, expected
+):
     cluster = [*nodes(), *(running(before) if before else ())]
     _, report = ask(
         f"{SIMULATE} --rollout recreate --replicas {mode}", c=cluster, m=[deployment(replicas), *autoscalers]
@@ -50,13 +52,13 @@ def test_replica_count(ask, before, replicas, autoscalers, mode, expected):
 @pytest.mark.parametrize(
     ("version", "kind"), [("apps/v1", "StatefulSet"), ("argoproj.io/v1alpha1", "Rollout")]
 )
-def test_other_targets(ask, version, kind):
+def test_hpa_bounds_apply_to_stateful_sets_and_argo_rollouts(ask, version, kind):
     target = manifest(version, kind, **workload(kind, "web")["spec"])
     assert counts(ask(SIMULATE, c=nodes(), m=[target, hpa(4, 5, {"kind": kind, "name": "web"})])[1]) == (4, 0)
 
 
 @pytest.mark.parametrize(("maximum", "code"), [(7, 0), (8, 1)])
-def test_rollout_at_peak_with_a_zone_down_needs_its_surge(ask, maximum, code):
+def test_rollout_at_max_replicas_with_a_zone_down_needs_surge_capacity(ask, maximum, code):
     release = deployment(strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}, **OTHER)
     command = f"{SIMULATE} --replicas max --fail-domain topology.kubernetes.io/zone=zone-a"
     assert ask(command, c=[*nodes(), *running(), hpa(2, maximum)], m=[release])[0] == code
@@ -71,7 +73,7 @@ def test_pods_are_created_once_after_a_helm_hook(ask, mode, replicas):
     assert (code, counts(report)) == (0, (replicas + 1, 0))
 
 
-def test_scenario_key(ask):
+def test_gate_scenario_replicas_key_selects_current_or_max(ask):
     for mode, code in [("current", 0), ("max", 1)]:
         gate = scenario({"schedulable": "all"}, replicas=mode)
         assert ask("gate g.json -c c.json", c=[*nodes(), *running(), hpa(2, 13)], g=gate)[0] == code
@@ -86,13 +88,13 @@ def test_scenario_key(ask):
     ],
 )
 @pytest.mark.parametrize("command", ["simulate", "capacity deploy/web"])
-def test_count_that_was_not_simulated_is_a_caveat(ask, command, flags, autoscalers):
+def test_replica_count_that_cannot_be_applied_is_a_caveat(ask, command, flags, autoscalers):
     _, report = ask(f"{command} -c c.json {flags}", c=[*nodes(), *running(), *autoscalers])
     assert caveats(report) == ["replicas-not-applied"]
 
 
 @pytest.mark.parametrize(("name", "maximum", "code"), [("hpa", 12, 0), ("hpa", 13, 1), ("deploy", 13, 0)])
-def test_capacity_compares_with_the_maximum(ask, name, maximum, code):
+def test_capacity_of_an_hpa_fails_if_max_replicas_do_not_fit(ask, name, maximum, code):
     result, report = ask(f"capacity {name}/web -c c.json", c=[*nodes(), *running(), hpa(2, maximum)])
     (reach,) = report["autoscalers"]
     assert (result, reach["running"], reach["reachable"], reach["maximum"]) == (code, 2, 12, maximum)

@@ -22,12 +22,12 @@ DAPR = running(annotations={"dapr.io/enabled": "true"})
         ("m.json --replicas max", running(), []),
     ],
 )
-def test_caveats_of_scaled_workloads(ask, command, arguments, objects, expected):
+def test_explain_and_preempt_report_caveats_of_scaled_workloads(ask, command, arguments, objects, expected):
     _, report = ask(f"{command} {arguments} -c c.json", c=[*nodes(), *objects, hpa(2, 5)], m=[pod("p")])
     assert caveats(report.get("items", [report])[0]) == expected
 
 
-def test_headline_mentions_uncounted_workloads(ask, command):
+def test_headline_mentions_uncounted_custom_resources(ask, command):
     ask(f"{command} m.json -c c.json", c=nodes(), m=[pod("p"), manifest("example.com/v1", "Fleet")])
     output = cli.run(command, "m.json", "-c", "c.json").stdout
     assert "some custom resources not counted" in " ".join(output.split())

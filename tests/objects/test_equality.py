@@ -6,9 +6,9 @@ import pytest
 
 from kschedctl.dra import semver
 from kschedctl.framework.versions import DEFAULT
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 
 
-@pytest.mark.parametrize("value", [parse("0"), semver.parse("1.2.3"), DEFAULT], ids=str)
+@pytest.mark.parametrize("value", [parse_quantity("0"), semver.parse("1.2.3"), DEFAULT], ids=str)
 def test_inequality_is_the_opposite_of_equality(value):
     assert (value == copy(value), value != copy(value), value != "other") == (True, False, True)

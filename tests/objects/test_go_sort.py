@@ -32,19 +32,19 @@ def by_priority(modulus):
         ),
     ],
 )
-def test_check_values(count, less, expected):
+def test_unstable_order_matches_go_reference_outputs(count, less, expected):
     assert order(count, less) == [int(position) for position in expected.split()]
 
 
 @given(st.lists(st.integers(-50, 50), max_size=400))
-def test_sorts(items):
+def test_random_lists_are_sorted_ascending(items):
     mine = list(items)
     go_sort(mine, lambda x, y: x < y)
     assert mine == sorted(items)
 
 
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers()), max_size=12))
-def test_is_stable_up_to_twelve(items):
+def test_sort_is_stable_up_to_twelve_items(items):
     mine = list(items)
     go_sort(mine, lambda x, y: x[0] < y[0])
     assert mine == sorted(items, key=lambda item: item[0])
@@ -60,7 +60,7 @@ def test_is_stable_up_to_twelve(items):
         pytest.param([*range(100), 5, 17, 99, 3], id="nearly sorted"),
     ],
 )
-def test_sorts_hard_patterns(items):
+def test_adversarial_patterns_are_sorted_ascending(items):
     mine = list(items)
     go_sort(mine, lambda x, y: x < y)
     assert mine == sorted(items)

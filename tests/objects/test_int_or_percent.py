@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.objects.int_or_percent import scaled
+from kschedctl.objects.int_or_percent import scaled_value
 
 
 @pytest.mark.parametrize(
@@ -13,5 +13,5 @@ from kschedctl.objects.int_or_percent import scaled
         ("100%", 4, False, 4),
     ],
 )
-def test_percentages_are_rounded_away_from_harm(value, total, up, expected):
-    assert scaled(value, total, up=up) == expected
+def test_percentage_is_scaled_and_rounded_up_or_down_as_requested(value, total, up, expected):
+    assert scaled_value(value, total, round_up=up) == expected

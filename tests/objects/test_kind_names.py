@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from kschedctl.objects.kind_names import kind_named, meant_kind
+from kschedctl.objects.kind_names import find_kind, suggest_kind
 from kschedctl.objects.kinds import KINDS
 
 
@@ -36,10 +36,10 @@ from kschedctl.objects.kinds import KINDS
         ("CSINode", "CSINode"),
     ],
 )
-def test_a_kind_has_several_names(word, kind):
-    found = kind_named(word)
-    assert found is not None
-    assert found.kind == kind
+def test_kind_resolves_from_singular_plural_and_short_names(word, kind):
+    result = find_kind(word)
+    assert result is not None
+    assert result.kind == kind
 
 
 @pytest.mark.parametrize(
@@ -52,20 +52,20 @@ def test_a_kind_has_several_names(word, kind):
         pytest.param("pod.apps", id="no group of this kind"),
     ],
 )
-def test_other_names_mean_nothing(word):
-    assert kind_named(word) is None
+def test_unsupported_kind_group_or_version_resolves_to_none(word):
+    assert find_kind(word) is None
 
 
 def test_no_name_means_two_kinds_of_a_group():
     for kind in KINDS:
         for name in (kind.kind, kind.plural, *kind.short_names):
-            assert kind_named(f"{name}.{kind.versions[0]}.{kind.group}".rstrip(".")) is kind
-            assert kind_named(name) is not None
+            assert find_kind(f"{name}.{kind.versions[0]}.{kind.group}".rstrip(".")) is kind
+            assert find_kind(name) is not None
 
 
 def test_name_without_a_group_prefers_a_built_in_kind():
     for kind in (kind for kind in KINDS if not kind.is_add_on):
-        assert all(kind_named(name) is kind for name in (kind.kind, kind.plural, *kind.short_names))
+        assert all(find_kind(name) is kind for name in (kind.kind, kind.plural, *kind.short_names))
 
 
 UPSTREAM = re.findall(
@@ -85,9 +85,9 @@ UPSTREAM = re.findall(
 
 
 @pytest.mark.parametrize("kind", [*UPSTREAM, *(known.kind for known in KINDS), "List"])
-def test_no_kind_of_kubernetes_is_a_misspelling_of_another(kind):
-    assert meant_kind("v1", kind) is None
+def test_real_kubernetes_kinds_are_never_treated_as_typos(kind):
+    assert suggest_kind("v1", kind) is None
 
 
-def test_kinds_of_other_makers_are_called_as_they_like():
-    assert meant_kind("example.com/v1", "pod") is None
+def test_custom_resource_kinds_are_never_treated_as_typos():
+    assert suggest_kind("example.com/v1", "pod") is None

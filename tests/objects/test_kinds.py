@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.kinds import may_make_pods
+from kschedctl.objects.kinds import may_create_pods
 
 
 @pytest.mark.parametrize(
@@ -19,5 +19,5 @@ from kschedctl.objects.kinds import may_make_pods
         pytest.param("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", True, id="of an experiment"),
     ],
 )
-def test_may_make_pods(api_version, kind, may):
-    assert may_make_pods(api_version, kind) is may
+def test_only_kinds_that_are_not_built_in_may_create_pods(api_version, kind, may):
+    assert may_create_pods(api_version, kind) is may

@@ -1,10 +1,10 @@
 import pytest
 
-from kschedctl.objects.phrases import and_more, names_text, plural
+from kschedctl.objects.phrases import format_names, join_with_remainder, plural
 
 
 @pytest.mark.parametrize(("count", "told"), [(0, "0 pods"), (1, "1 pod"), (2, "2 pods")])
-def test_plurals(count, told):
+def test_noun_is_plural_unless_the_count_is_one(count, told):
     assert plural(count, "pod") == told
 
 
@@ -12,9 +12,9 @@ def test_plurals(count, told):
     ("names", "told"),
     [([], ""), (["a"], "a"), (["a", "b"], "a, b"), (["a", "b", "c", "d"], "a, b and 2 more")],
 )
-def test_names_beyond_the_most_are_counted(names, told):
-    assert names_text(names, 2) == told
+def test_long_name_list_is_truncated_with_a_count_of_the_rest(names, told):
+    assert format_names(names, 2) == told
 
 
-def test_names_may_be_left_out_before():
-    assert and_more(["a"], 12) == "a and 11 more"
+def test_and_more_counts_names_missing_from_the_total():
+    assert join_with_remainder(["a"], 12) == "a and 11 more"

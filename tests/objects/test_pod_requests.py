@@ -15,7 +15,7 @@ from kschedctl.objects.pod_requests import (
     pod_requests_with_status,
     to_resource_units,
 )
-from kschedctl.objects.quantity import Quantity, parse
+from kschedctl.objects.quantity import Quantity, parse_quantity
 
 MIB = 2**20
 
@@ -74,7 +74,9 @@ def shown(requests: dict[str, Quantity]) -> dict[str, str]:
         "pod-level-replaces", "pod-level-limits-alone", "pod-level-unsupported", "milli-per-entry", "nothing",
     ],
 )  # fmt: skip
-def test_requests_of_a_spec(case: PodSpec, expected: dict[str, str]) -> None:
+def test_pod_requests_combine_containers_init_sidecars_and_overhead(
+    case: PodSpec, expected: dict[str, str]
+) -> None:
     assert shown(pod_requests(case)) == expected
 
 
@@ -108,13 +110,13 @@ DEFERRED = {"type": "PodResizePending", "status": "True", "reason": "Deferred"}
     ],
     ids=["grown", "allocated", "no-resources", "other", "infeasible", "first-condition-counts", "vanishes"],
 )
-def test_a_resized_container_counts_with_what_it_holds(case: PodStatus, cpu: str | None) -> None:
+def test_resizing_container_requests_account_for_its_status(case: PodStatus, cpu: str | None) -> None:
     requests = pod_requests_with_status(spec(container(cpu="900m")), case, ResizeRules())
     assert shown(requests).get("cpu") == cpu
 
 
 @pytest.mark.parametrize(("sidecar", "cpu"), [(True, "3"), (False, "1")])
-def test_of_init_containers_only_sidecars_are_resized(sidecar: bool, cpu: str) -> None:
+def test_resize_status_applies_to_sidecars_but_not_init_containers(sidecar: bool, cpu: str) -> None:
     case = spec(initContainers=[container("i", sidecar=sidecar, cpu="1")])
     running = status(initContainerStatuses=[held("i", "3")])
     assert shown(pod_requests_with_status(case, running, ResizeRules())) == {"cpu": cpu}
@@ -123,16 +125,18 @@ def test_of_init_containers_only_sidecars_are_resized(sidecar: bool, cpu: str) -
 @pytest.mark.parametrize(
     ("gate", "conditions", "cpu"), [(True, [], "4"), (False, [], "2"), (True, [INFEASIBLE], "3")]
 )
-def test_a_resized_pod_counts_with_what_it_holds(gate: bool, conditions: list[Any], cpu: str) -> None:
+def test_pod_level_resize_status_counts_only_if_the_gate_is_on(
+    gate: bool, conditions: list[Any], cpu: str
+) -> None:
     case = spec(container(cpu="1"), resources={"requests": {"cpu": "2"}})
     allocated = "3" if conditions else "4"
     running = status(
         resources={"requests": {"cpu": "3"}}, allocatedResources={"cpu": allocated}, conditions=conditions
     )
-    assert shown(pod_requests_with_status(case, running, ResizeRules(pod_level=gate))) == {"cpu": cpu}
+    assert shown(pod_requests_with_status(case, running, ResizeRules(resizes_pod_level=gate))) == {"cpu": cpu}
 
 
-def test_an_infeasible_pod_level_key_that_is_not_held_becomes_zero() -> None:
+def test_infeasible_pod_level_resize_without_status_counts_as_zero() -> None:
     case = spec(container(cpu="1"), resources={"requests": {"cpu": "2"}})
     running = status(resources={}, conditions=[INFEASIBLE])
     assert shown(pod_requests_with_status(case, running, ResizeRules())) == {"cpu": "0"}
@@ -159,11 +163,13 @@ def test_an_infeasible_pod_level_key_that_is_not_held_becomes_zero() -> None:
         "pod-level-overhead",
     ],
 )
-def test_every_pod_weighs_something(case: PodSpec, milli_cpu: int, mib: int) -> None:
+def test_unset_requests_default_to_100m_and_200mi_for_scoring(
+    case: PodSpec, milli_cpu: int, mib: int
+) -> None:
     assert pod_non_zero_requests(case, PodStatus(), ResizeRules()) == (milli_cpu, mib * MIB)
 
 
-def test_scoring_fills_in_defaults_and_sees_no_pod_level() -> None:
+def test_fit_score_defaults_missing_requests_and_ignores_pod_level() -> None:
     case = spec(
         container(cpu="1"),
         container(memory="0"),
@@ -187,16 +193,16 @@ def test_scoring_fills_in_defaults_and_sees_no_pod_level() -> None:
         ("bad_prefix/gpu", False, False),
     ],
 )
-def test_resource_names(name: str, scalar: bool, extended: bool) -> None:
+def test_resource_names_are_classified_as_scalar_or_extended(name: str, scalar: bool, extended: bool) -> None:
     assert (is_scalar_resource(name), is_extended_resource(name)) == (scalar, extended)
 
 
-def test_cpu_counts_in_millis_and_the_rest_in_units() -> None:
-    assert to_resource_units("cpu", parse("1500m")) == 1500
-    assert to_resource_units("memory", parse("1500m")) == 2
+def test_cpu_is_counted_in_millicores_and_memory_in_whole_bytes() -> None:
+    assert to_resource_units("cpu", parse_quantity("1500m")) == 1500
+    assert to_resource_units("memory", parse_quantity("1500m")) == 2
 
 
-def test_host_ports_of_sidecars_come_first_and_plain_init_containers_have_none() -> None:
+def test_host_ports_list_sidecars_first_and_skip_init_containers() -> None:
     def with_ports(name: str, *ports: dict[str, Any], **fields: Any) -> dict[str, Any]:
         return {"name": name, "ports": list(ports), **fields}
 

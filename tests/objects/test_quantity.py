@@ -12,7 +12,7 @@ from kschedctl.objects.quantity import (
     ZERO,
     Quantity,
     QuantityError,
-    parse,
+    parse_quantity,
 )
 
 NANO = 10**9
@@ -51,8 +51,8 @@ NANO = 10**9
         ("-1.5", -NANO * 3 // 2),
     ],
 )
-def test_value(text: str, nano: int) -> None:
-    assert parse(text).nano == nano
+def test_decimal_binary_and_exponent_forms_parse_to_exact_values(text: str, nano: int) -> None:
+    assert parse_quantity(text).nano == nano
 
 
 @pytest.mark.parametrize(
@@ -66,29 +66,29 @@ def test_value(text: str, nano: int) -> None:
         ("1e2147483648", 1),  # the exponent is truncated to 32 bits and becomes negative
     ],
 )
-def test_what_is_finer_than_nano_rounds_away_from_zero(text: str, nano: int) -> None:
-    assert parse(text).nano == nano
+def test_values_finer_than_nano_round_away_from_zero(text: str, nano: int) -> None:
+    assert parse_quantity(text).nano == nano
 
 
 @pytest.mark.parametrize("text", ["8Ei", "9Ei", "9223372036854775807Ki"])
-def test_binary_values_are_capped(text: str) -> None:
-    assert parse(text).nano == (2**63 - 1) * NANO
+def test_binary_values_are_capped_at_max_int64(text: str) -> None:
+    assert parse_quantity(text).nano == (2**63 - 1) * NANO
 
 
-def test_an_absurd_exponent_is_just_too_large() -> None:
-    huge = parse("1e2147483647")
-    assert huge > parse("1e900")
+def test_huge_exponent_parses_and_overflows_to_zero_as_an_integer() -> None:
+    huge = parse_quantity("1e2147483647")
+    assert huge > parse_quantity("1e900")
     assert huge.value() == huge.milli_value() == 0
 
 
-def test_more_digits_than_python_converts() -> None:
-    assert parse("9" * 5000).nano == (10**5000 - 1) * NANO
-    assert parse("0." + "0" * 5000 + "1").nano == 1
+def test_quantity_with_5000_digits_is_parsed() -> None:
+    assert parse_quantity("9" * 5000).nano == (10**5000 - 1) * NANO
+    assert parse_quantity("0." + "0" * 5000 + "1").nano == 1
 
 
 @pytest.mark.parametrize("first", ["1Ki", "1", "1e3"])
-def test_sums_of_more_digits_than_python_converts_are_written(first: str) -> None:
-    assert re.fullmatch(r"[0-9]{5990,}(e3)?", str(parse(first) + parse("1" * 6000)))
+def test_sum_with_6000_digits_can_be_formatted(first: str) -> None:
+    assert re.fullmatch(r"[0-9]{5990,}(e3)?", str(parse_quantity(first) + parse_quantity("1" * 6000)))
 
 
 @pytest.mark.parametrize(
@@ -102,24 +102,24 @@ def test_sums_of_more_digits_than_python_converts_are_written(first: str) -> Non
         (NUMERIC_ERROR, ["Pi", "-Pi", "Ei", ".Pi"]),
     ],
 )
-def test_errors(error: str, texts: list[str]) -> None:
+def test_invalid_quantities_give_the_upstream_errors(error: str, texts: list[str]) -> None:
     for text in texts:
         with pytest.raises(QuantityError) as caught:
-            parse(text)
+            parse_quantity(text)
         assert str(caught.value) == error, text
 
 
 @pytest.mark.parametrize(
     ("raw", "text"), [(5, "5"), (0.5, "500m"), (1e3, "1k"), (1e16, "10P"), (0.00001, "10u"), ("  2 ", "2")]
 )
-def test_numbers_stand_for_their_text(raw: str | float, text: str) -> None:
-    assert str(parse(raw)) == text
+def test_numeric_input_is_parsed_like_its_text(raw: str | float, text: str) -> None:
+    assert str(parse_quantity(raw)) == text
 
 
 @pytest.mark.parametrize("number", [float("nan"), float("inf")])
-def test_a_float_that_is_no_number_is_no_quantity(number: float) -> None:
+def test_nan_and_infinity_are_rejected(number: float) -> None:
     with pytest.raises(QuantityError):
-        parse(number)
+        parse_quantity(number)
 
 
 @pytest.mark.parametrize(
@@ -143,8 +143,8 @@ def test_a_float_that_is_no_number_is_no_quantity(number: float) -> None:
         ("9223372036854775808", -(2**63), 0),
     ],
 )
-def test_integers(text: str, value: int, milli: int) -> None:
-    quantity = parse(text)
+def test_value_and_milli_value_round_and_overflow_like_upstream(text: str, value: int, milli: int) -> None:
+    quantity = parse_quantity(text)
     assert (quantity.value(), quantity.milli_value()) == (value, milli)
 
 
@@ -174,8 +174,8 @@ def test_integers(text: str, value: int, milli: int) -> None:
         ("-1536Mi", "-1536Mi"),
     ],
 )
-def test_canonical_text(text: str, canonical: str) -> None:
-    assert str(parse(text)) == canonical
+def test_quantity_is_formatted_like_upstream(text: str, canonical: str) -> None:
+    assert str(parse_quantity(text)) == canonical
 
 
 @pytest.mark.parametrize(
@@ -188,33 +188,33 @@ def test_canonical_text(text: str, canonical: str) -> None:
         ("9223372036854775807", "1", "9223372036854775808"),
     ],
 )
-def test_sums(left: str, right: str, total: str) -> None:
-    assert str(parse(left) + parse(right)) == total
+def test_sum_has_the_upstream_value_and_format(left: str, right: str, total: str) -> None:
+    assert str(parse_quantity(left) + parse_quantity(right)) == total
 
 
-def test_an_overflowing_sum_goes_on_exactly() -> None:
-    total = parse("900000000000000000") + parse("1e30")
+def test_sum_beyond_int64_stays_exact() -> None:
+    total = parse_quantity("900000000000000000") + parse_quantity("1e30")
     assert total.nano == (900000000000000000 + 10**30) * NANO
-    assert total.big
+    assert total.is_big_decimal
 
 
 def test_rounding_is_applied_to_the_sum() -> None:
-    assert (parse("0.1005") + parse("0.1005")).milli_value() == 201
+    assert (parse_quantity("0.1005") + parse_quantity("0.1005")).milli_value() == 201
 
 
 @pytest.mark.parametrize(
     ("text", "milli"), [("100.5m", "101m"), ("-1u", "-1m"), ("1.2345", "1235m"), ("2Gi", "2Gi")]
 )
-def test_the_api_server_stores_whole_millis(text: str, milli: str) -> None:
-    assert str(parse(text).rounded_up_to_milli()) == milli
+def test_quantities_round_up_to_whole_milli_units(text: str, milli: str) -> None:
+    assert str(parse_quantity(text).rounded_up_to_milli()) == milli
 
 
-def test_equality_and_order_are_those_of_the_value() -> None:
-    assert parse("1024") == parse("1Ki")
-    assert hash(parse("1024")) == hash(parse("1Ki"))
-    assert parse("1M") < parse("1Mi")
+def test_quantities_compare_by_value_regardless_of_suffix() -> None:
+    assert parse_quantity("1024") == parse_quantity("1Ki")
+    assert hash(parse_quantity("1024")) == hash(parse_quantity("1Ki"))
+    assert parse_quantity("1M") < parse_quantity("1Mi")
     assert ZERO.is_zero
-    assert parse("1") != 1
+    assert parse_quantity("1") != 1
 
 
 def _texts() -> st.SearchStrategy[str]:
@@ -225,21 +225,23 @@ def _texts() -> st.SearchStrategy[str]:
 
 def _parsed() -> st.SearchStrategy[Quantity]:
     return st.integers(-(10**12), 10**12).flatmap(
-        lambda n: st.sampled_from(["n", "u", "m", "", "k", "Ki", "Mi", "e1"]).map(lambda s: parse(f"{n}{s}"))
+        lambda n: st.sampled_from(["n", "u", "m", "", "k", "Ki", "Mi", "e1"]).map(
+            lambda s: parse_quantity(f"{n}{s}")
+        )
     )
 
 
 @given(st.text(alphabet="0123456789.+-eEinumkKMGTP \t", max_size=12) | _texts())
-def test_any_text_is_a_quantity_or_refused_in_the_known_words(text: str) -> None:
+def test_any_text_round_trips_or_fails_with_an_upstream_error(text: str) -> None:
     refusal = ""
     try:
-        quantity = parse(text)
+        quantity = parse_quantity(text)
     except QuantityError as error:
         refusal = str(error)
     if refusal:
         assert refusal in (FORMAT_ERROR, SUFFIX_ERROR, NUMERIC_ERROR)
     else:
-        assert parse(str(quantity)) == quantity
+        assert parse_quantity(str(quantity)) == quantity
 
 
 @given(_parsed(), _parsed())
@@ -251,7 +253,7 @@ def test_arithmetic_is_exact(a: Quantity, b: Quantity) -> None:
 
 
 @given(_parsed().filter(lambda q: q.nano >= 0))
-def test_sane_integers_are_rounded_up(quantity: Quantity) -> None:
+def test_value_and_milli_value_round_up_for_non_negative_quantities(quantity: Quantity) -> None:
     exact = Fraction(quantity.nano, NANO)
     assert 0 <= quantity.value() - exact < 1
     if exact < 2**53:

@@ -8,7 +8,7 @@ from kschedctl.objects.selectors import (
     Requirement,
     Selector,
     SelectorError,
-    aggregate,
+    aggregate_errors,
     lenient_node_terms,
     parse_label_selector,
     parse_node_selector,
@@ -50,7 +50,7 @@ def term(*expressions: dict[str, object], fields: tuple[dict[str, object], ...] 
         ("Lt", (), [], ["6", "", None]),
     ],
 )
-def test_requirement(
+def test_each_selector_operator_accepts_only_matching_values(
     operator: str, values: tuple[str, ...], accepted: list[str | None], refused: list[str | None]
 ) -> None:
     requirement = Requirement("k", operator, values)
@@ -61,8 +61,8 @@ def test_an_absent_selector_matches_nothing_and_an_empty_one_everything() -> Non
     assert not parse_label_selector(None).matches({"a": "b"})
     empty = parse_label_selector(LabelSelector())
     assert empty.matches({})
-    assert empty.everything
-    assert not parse_label_selector(None).everything
+    assert empty.matches_everything
+    assert not parse_label_selector(None).matches_everything
 
 
 def test_labels_and_expressions_are_anded() -> None:
@@ -94,13 +94,13 @@ def test_labels_and_expressions_are_anded() -> None:
         ({"matchLabels": {"k": "a b"}}, f'values[0][k]: Invalid value: "a b": {VALUE_SYNTAX}'),
     ],
 )
-def test_label_selector_errors(selector: dict[str, object], text: str) -> None:
+def test_invalid_label_selector_gives_the_upstream_error(selector: dict[str, object], text: str) -> None:
     with pytest.raises(SelectorError) as caught:
         parse_label_selector(msgspec.convert(selector, LabelSelector))
     assert str(caught.value) == text
 
 
-def test_a_term_matches_labels_and_name() -> None:
+def test_node_selector_term_requires_both_labels_and_fields_to_match() -> None:
     parsed = parse_node_selector_term(
         term(expression("zone", "In", "a"), fields=(expression("metadata.name", "NotIn", "n1"),))
     )
@@ -118,11 +118,11 @@ def test_a_term_matches_labels_and_name() -> None:
         (expression("spec.unschedulable", "NotIn", "true"), True),
     ],
 )
-def test_an_unknown_field_reads_as_empty(field: dict[str, object], matches: bool) -> None:
+def test_unknown_match_field_reads_as_empty(field: dict[str, object], matches: bool) -> None:
     assert parse_node_selector_term(term(fields=(field,))).matches({}, "n1") is matches
 
 
-def test_fields_are_not_asked_of_a_node_without_a_name() -> None:
+def test_match_fields_are_skipped_for_a_node_without_a_name() -> None:
     parsed = parse_node_selector_term(term(fields=(expression("metadata.name", "In", "n1"),)))
     assert parsed.matches({}, "")
 
@@ -156,13 +156,13 @@ def test_fields_are_not_asked_of_a_node_without_a_name() -> None:
         ),
     ],
 )  # fmt: skip
-def test_term_errors_carry_paths(bad: NodeSelectorTerm, texts: list[str]) -> None:
+def test_node_selector_term_errors_include_field_paths(bad: NodeSelectorTerm, texts: list[str]) -> None:
     with pytest.raises(SelectorError) as caught:
         parse_node_selector_term(bad, "[0]")
     assert list(caught.value.problems) == texts
 
 
-def test_strict_parsing_tells_the_problems_of_all_terms() -> None:
+def test_strict_parsing_reports_errors_from_all_terms() -> None:
     selector = NodeSelector(
         node_selector_terms=(term(), term(expression("k", "X")), term(expression("k", "Exists", "v")))
     )
@@ -175,13 +175,13 @@ def test_strict_parsing_tells_the_problems_of_all_terms() -> None:
     ]
 
 
-def test_lenient_parsing_keeps_the_terms_that_can_match() -> None:
+def test_lenient_parsing_drops_empty_and_invalid_terms() -> None:
     good = term(expression("k", "Exists"))
     selector = NodeSelector(node_selector_terms=(term(), term(expression("k", "X")), good))
     assert lenient_node_terms(selector) == (NodeTerm((Requirement("k", "Exists"),)),)
 
 
-def test_preferences_without_weight_or_content_are_not_looked_at() -> None:
+def test_empty_or_zero_weight_preferred_terms_are_skipped() -> None:
     bad = term(expression("bad key", "Exists"))
     good = term(expression("k", "Exists"))
     preferred = [
@@ -194,7 +194,7 @@ def test_preferences_without_weight_or_content_are_not_looked_at() -> None:
         parse_preferred_terms([*preferred, PreferredSchedulingTerm(weight=1, preference=bad)])
 
 
-def test_aggregate() -> None:
-    assert aggregate(["a"]) == "a"
-    assert aggregate(["a", "b", "a"]) == "[a, b]"
-    assert aggregate(["a", "a"]) == "a"
+def test_aggregated_errors_are_deduplicated_and_bracketed() -> None:
+    assert aggregate_errors(["a"]) == "a"
+    assert aggregate_errors(["a", "b", "a"]) == "[a, b]"
+    assert aggregate_errors(["a", "a"]) == "a"

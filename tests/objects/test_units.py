@@ -4,7 +4,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kschedctl.objects.units import amount_phrase, amount_text, amount_texts
+from kschedctl.objects.units import amount_phrase, format_distinct_amounts, format_resource_amount
 
 KI, MI, GI = 2**10, 2**20, 2**30
 
@@ -42,12 +42,12 @@ KI, MI, GI = 2**10, 2**20, 2**30
         ),
     ],
 )
-def test_amounts_are_said_as_people_write_them(resource, amount, text):
-    assert amount_text(resource, amount) == text
+def test_amounts_are_formatted_in_human_readable_units(resource, amount, text):
+    assert format_resource_amount(resource, amount) == text
 
 
-def test_rounding_up_to_the_next_unit_says_that_unit():
-    assert amount_text("memory", GI - 1) == "1Gi"
+def test_one_byte_below_1gi_is_shown_as_1gi():
+    assert format_resource_amount("memory", GI - 1) == "1Gi"
 
 
 @pytest.mark.parametrize(
@@ -67,8 +67,8 @@ def test_rounding_up_to_the_next_unit_says_that_unit():
         pytest.param("memory", [10**30, 10**30 + 1], ["1" + "0" * 30, "1" + "0" * 29 + "1"], id="absurd"),
     ],
 )
-def test_amounts_that_differ_are_told_with_enough_digits(resource, amounts, texts):
-    assert amount_texts(resource, amounts) == texts
+def test_close_amounts_get_enough_digits_to_differ(resource, amounts, texts):
+    assert format_distinct_amounts(resource, amounts) == texts
 
 
 NEAR = st.builds(
@@ -86,8 +86,8 @@ NEAR = st.builds(
 )
 @example(resource="memory", amounts=[7 * GI + GI // 20 - 1, 7 * GI + GI // 20, 7 * GI, 7 * GI + GI // 10])
 @example(resource="memory", amounts=[2**63 - 1, 2**63 - 2])
-def test_texts_are_equal_where_amounts_are_and_only_there(resource, amounts):
-    texts = amount_texts(resource, amounts)
+def test_formatted_amounts_are_equal_only_if_the_amounts_are(resource, amounts):
+    texts = format_distinct_amounts(resource, amounts)
     for amount, text in zip(amounts, texts, strict=True):
         for other, its_text in zip(amounts, texts, strict=True):
             assert (amount == other) == (text == its_text)
@@ -96,5 +96,5 @@ def test_texts_are_equal_where_amounts_are_and_only_there(resource, amounts):
 @pytest.mark.parametrize(
     ("amount", "text"), [(1, "1 byte of memory"), (512, "512 bytes of memory"), (GI, "1Gi memory")]
 )
-def test_an_amount_is_told_with_its_unit(amount, text):
+def test_amount_phrase_includes_the_unit_and_resource_name(amount, text):
     assert amount_phrase("memory", amount) == text

@@ -28,8 +28,8 @@ def struct_in(type_: inspect.Type) -> inspect.StructType | None:
         case inspect.VarTupleType():
             return struct_in(type_.item_type)
         case inspect.UnionType():
-            found = [struct for option in type_.types if (struct := struct_in(option))]
-            return found[0] if found else None
+            result = [struct for option in type_.types if (struct := struct_in(option))]
+            return result[0] if result else None
     return None
 
 
@@ -53,7 +53,7 @@ def pairs(struct: inspect.StructType, model: str, seen: set) -> Iterator[tuple[i
 
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.kind)
-def test_every_field_of_the_client_is_known(kind):
+def test_every_kubernetes_client_field_is_read_or_listed_as_ignored(kind):
     """If this fails after a client update, add the new field names to the list."""
     missing = [
         (struct.cls.__name__, name)
@@ -67,16 +67,16 @@ def test_every_field_of_the_client_is_known(kind):
     assert missing == []
 
 
-def test_the_models_are_found():
+def test_every_built_in_kind_has_a_kubernetes_client_model():
     assert all(models_of(kind) for kind in KINDS if not kind.is_add_on)
-    found = {
+    result = {
         struct.cls
         for k in KINDS
         for m in models_of(k)
         for struct, _ in pairs(inspect.type_info(k.type), m, set())
     }
     # The client has no models for custom resources.
-    assert {cls.__name__ for cls in set(UNREAD) - found} == {
+    assert {cls.__name__ for cls in set(UNREAD) - result} == {
         "KedaFallback",
         "VpaUpdatePolicy",
         "VpaStartupBoost",
@@ -90,6 +90,6 @@ def test_the_models_are_found():
 
 
 @pytest.mark.parametrize("type_", UNREAD, ids=lambda type_: type_.__name__)
-def test_no_field_that_is_read_is_listed(type_):
+def test_ignored_field_list_contains_no_field_that_is_read(type_):
     read = {field.encode_name for field in inspect.type_info(type_).fields}
     assert not read & UNREAD[type_]

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from . import verbs
+from . import command_checks
 from .clusters import RandomCluster
 from .objects import Data, Pod
 from .replay import simulation
@@ -92,15 +92,18 @@ def _cases(made: RandomCluster, folder: Path) -> list[tuple[Sequence[str], Calla
         ),
         (
             ["drain", *drained, "-c", cluster, "--timeline", "--force"],
-            lambda report: verbs.drain(world(), report),
+            lambda report: command_checks.drain(world(), report),
         ),
-        (["preempt", pod, "-c", cluster], lambda report: verbs.preemption(world(), wanted(), report)),
-        (["capacity", pod, "-c", cluster], lambda report: verbs.capacity(world(), wanted(), report)),
+        (
+            ["preempt", pod, "-c", cluster],
+            lambda report: command_checks.preemption(world(), wanted(), report),
+        ),
+        (["capacity", pod, "-c", cluster], lambda report: command_checks.capacity(world(), wanted(), report)),
         (
             ["plan", release, "-c", cluster, "--catalogue", catalogue, "--trials", "10"],
-            lambda report: verbs.plan(world(made.release), SHAPES, report),
+            lambda report: command_checks.plan(world(made.release), SHAPES, report),
         ),
-        (["gate", gated], lambda report: verbs.gate(world(made.release, changes), EXPECTED, report)),
+        (["gate", gated], lambda report: command_checks.gate(world(made.release, changes), EXPECTED, report)),
         (
             ["plan", "--shrink", "-c", cluster, "--trials", "2"],
             lambda report: _shrunk(cluster, world, report),
@@ -110,7 +113,7 @@ def _cases(made: RandomCluster, folder: Path) -> list[tuple[Sequence[str], Calla
 
 def _shrunk(cluster: str, world: Callable[..., World], report: Any) -> Iterator[str]:
     """Yield problems with a consolidation, and drain its first nonempty node to verify that it can be removed."""
-    yield from verbs.shrink(world(), report)
+    yield from command_checks.shrink(world(), report)
     first = [node for node in report["nodes"] if node["round"] == 1]
     at = next((at for at, node in enumerate(first) if node["pods"]), None)
     if at is None:
@@ -122,7 +125,7 @@ def _shrunk(cluster: str, world: Callable[..., World], report: Any) -> Iterator[
     drained = _said(["drain", node["name"], "-c", cluster, *options, "--timeline", "-o", "json"])
     if not all(pod["placedOn"] for pod in drained["pods"] if pod["treatment"] == "evict"):
         yield f"{node['name']} cannot be drained"
-    yield from verbs.drain(world((), changes), drained)
+    yield from command_checks.drain(world((), changes), drained)
 
 
 def asked(folder: Path, made: RandomCluster, arguments: Sequence[str]) -> Any:

@@ -8,10 +8,10 @@ from tests.consistency import cli
 
 from .campaign import RECREATE, answers, asked
 from .clusters import GPU, ZONE, RandomCluster
+from .command_checks import drain
 from .objects import HOST, Node, Pod
 from .replay import simulation
 from .state import State
-from .verbs import drain
 from .world import World
 
 VERBS = ["simulate", "drain", "preempt", "capacity", "plan", "gate", "shrink"]
@@ -29,17 +29,17 @@ def _run_in_this_process():
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", [1000, 1001])
-def test_random_clusters(tmp_path, seed):
-    found = list(answers(seed, tmp_path, least=60, most=70))
-    assert [answer.verb for answer in found] == VERBS
-    assert [(answer.verb, answer.findings) for answer in found if answer.findings] == []
+def test_reports_on_random_clusters_pass_independent_checker(tmp_path, seed):
+    result = list(answers(seed, tmp_path, least=60, most=70))
+    assert [answer.verb for answer in result] == VERBS
+    assert [(answer.verb, answer.findings) for answer in result if answer.findings] == []
 
 
 def node(name, zone="a", cpu="2", **spec):
     labels = {HOST: name, ZONE: zone}
-    room = {"cpu": cpu, "memory": "4Gi", "pods": "3"}
+    allocatable = {"cpu": cpu, "memory": "4Gi", "pods": "3"}
     return Node.of(
-        {"metadata": {"name": name, "labels": labels}, "spec": spec, "status": {"allocatable": room}}
+        {"metadata": {"name": name, "labels": labels}, "spec": spec, "status": {"allocatable": allocatable}}
     )
 
 
@@ -60,11 +60,11 @@ def spread(skew, **more):
     return {"topologySpreadConstraints": [constraint]}
 
 
-def away(key=HOST):
+def anti_affinity(key=HOST):
     return {"affinity": {"podAntiAffinity": {REQUIRED: [term(key)]}}}
 
 
-def near(key=ZONE):
+def pod_affinity(key=ZONE):
     return {"affinity": {"podAffinity": {REQUIRED: [term(key)]}}}
 
 
@@ -73,7 +73,7 @@ def required(**parts):
     return {"affinity": {"nodeAffinity": {REQUIRED: terms}}}
 
 
-SOMEBODY = [pod("a", "n1")]
+POD_ON_N1 = [pod("a", "n1")]
 PORT = {"ports": [{"containerPort": 1, "hostPort": 80}]}
 
 
@@ -82,7 +82,7 @@ PORT = {"ports": [{"containerPort": 1, "hostPort": 80}]}
     [
         pytest.param([], pod("p"), [], id="an empty node"),
         pytest.param([], pod("p", cpu="2"), [], id="just enough"),
-        pytest.param(SOMEBODY, pod("p", cpu="1501m"), ["cpu: 0.500 + 1.501 of 2"], id="cpu"),
+        pytest.param(POD_ON_N1, pod("p", cpu="1501m"), ["cpu: 0.500 + 1.501 of 2"], id="cpu"),
         pytest.param(
             [pod(name, "n1", cpu="1m") for name in "abc"], pod("p"), ["pods: 3 + 1 of 3"], id="pods"
         ),
@@ -94,38 +94,46 @@ PORT = {"ports": [{"containerPort": 1, "hostPort": 80}]}
             id="node affinity",
         ),
         pytest.param([pod("a", "n1", **PORT)], pod("p", **PORT), ["host ports [(80, 'TCP')]"], id="ports"),
-        pytest.param(SOMEBODY, pod("p", **away()), ["anti-affinity to default/a"], id="anti-affinity"),
         pytest.param(
-            [pod("a", "n1", **away())], pod("p"), ["anti-affinity of default/a"], id="anti-affinity of others"
+            POD_ON_N1, pod("p", **anti_affinity()), ["anti-affinity to default/a"], id="anti-affinity"
+        ),
+        pytest.param(
+            [pod("a", "n1", **anti_affinity())],
+            pod("p"),
+            ["anti-affinity of default/a"],
+            id="anti-affinity of others",
         ),
         pytest.param(
             [pod("a", "n1", terminating=True)],
-            pod("p", **away()),
+            pod("p", **anti_affinity()),
             ["anti-affinity to default/a"],
             id="anti-affinity to one that ends",
         ),
-        pytest.param([pod("a", "n2")], pod("p", **away()), [], id="anti-affinity elsewhere"),
+        pytest.param([pod("a", "n2")], pod("p", **anti_affinity()), [], id="anti-affinity elsewhere"),
         pytest.param(
-            [pod("a", "n2")], pod("p", **near()), [f"affinity by {ZONE}"], id="affinity in another zone"
+            [pod("a", "n2")],
+            pod("p", **pod_affinity()),
+            [f"affinity by {ZONE}"],
+            id="affinity in another zone",
         ),
-        pytest.param([], pod("p", **near()), [], id="affinity of the first"),
-        pytest.param(SOMEBODY, pod("p", **spread(1)), [f"spread over {ZONE}: skew 2 of 1"], id="spread"),
-        pytest.param(SOMEBODY, pod("p", **spread(2)), [], id="spread wide enough"),
+        pytest.param([], pod("p", **pod_affinity()), [], id="affinity of the first"),
+        pytest.param(POD_ON_N1, pod("p", **spread(1)), [f"spread over {ZONE}: skew 2 of 1"], id="spread"),
+        pytest.param(POD_ON_N1, pod("p", **spread(2)), [], id="spread wide enough"),
         pytest.param(
             [pod("a", "n1", terminating=True)], pod("p", **spread(1)), [], id="spread without who ends"
         ),
         pytest.param(
-            [*SOMEBODY, pod("b", "n2")],
+            [*POD_ON_N1, pod("b", "n2")],
             pod("p", **spread(1, minDomains=3)),
             [f"spread over {ZONE}: skew 2 of 1"],
             id="spread over too few domains",
         ),
     ],
 )
-def test_what_forbids_a_node(there, asked, told):
+def test_checker_finds_resource_affinity_and_spread_violations(there, asked, told):
     state = State([node("n1", "a"), node("n2", "b")])
-    for one in there:
-        state.put(one.full_name, one)
+    for item in there:
+        state.put(item.full_name, item)
     assert list(state.forbids(asked, "n1")) == told
 
 
@@ -138,7 +146,7 @@ def test_what_forbids_a_node(there, asked, told):
         pytest.param({"key": "gpu", "value": "new", "effect": "NoExecute"}, ["taint gpu"], id="effect"),
     ],
 )
-def test_taints(toleration, told):
+def test_checker_finds_untolerated_taints(toleration, told):
     taint = {"key": "gpu", "value": "new", "effect": "NoSchedule"}
     state = State([node("n1", taints=[taint, {"key": "soft", "effect": "PreferNoSchedule"}])])
     assert list(state.forbids(pod("p", tolerations=[toleration] if toleration else []), "n1")) == told
@@ -161,7 +169,7 @@ def _asked_of(factory, arguments):
     return made, asked(factory.mktemp("outside"), made, arguments(made))
 
 
-def test_a_right_simulation(simulated):
+def test_checker_accepts_correct_simulate_report(simulated):
     made, report = simulated
     assert list(simulation(World(made.objects, made.release), report)) == []
 
@@ -184,7 +192,7 @@ def to_a_tainted_node(report, made):
 
 
 def forgotten(report, made):
-    report["pods"].remove(next(one for one in report["pods"] if one["node"] is None))
+    report["pods"].remove(next(item for item in report["pods"] if item["node"] is None))
 
 
 def twice(report, made):
@@ -192,7 +200,7 @@ def twice(report, made):
 
 
 def elsewhere(report, made):
-    first = next(one for one in report["pods"] if one["node"])
+    first = next(item for item in report["pods"] if item["node"])
     first["node"] = next(name for name in made.nodes if name != first["node"])
 
 
@@ -206,20 +214,20 @@ def elsewhere(report, made):
         pytest.param(elsewhere, "are reported on", id="another node in the timeline"),
     ],
 )
-def test_a_simulation_that_was_changed(simulated, tamper, told):
+def test_checker_rejects_tampered_simulate_report(simulated, tamper, told):
     made, report = simulated
     report = copy.deepcopy(report)
     tamper(report, made)
-    found = list(simulation(World(made.objects, made.release), report))
-    assert any(told in text for text in found), found
+    result = list(simulation(World(made.objects, made.release), report))
+    assert any(told in text for text in result), result
 
 
-def test_budgets_by_wave(drained):
+def test_checker_detects_pdb_violation_in_tampered_drain_report(drained):
     made, report = drained
     assert list(drain(World(made.objects), report)) == []
     assert report["waves"] > 1
     at_once = copy.deepcopy(report)
-    for one in at_once["pods"]:
-        one["wave"] = one["wave"] and 1
-    found = list(drain(World(made.objects), at_once))
-    assert any("of PDB" in text for text in found), found
+    for item in at_once["pods"]:
+        item["wave"] = item["wave"] and 1
+    result = list(drain(World(made.objects), at_once))
+    assert any("of PDB" in text for text in result), result

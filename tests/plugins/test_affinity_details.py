@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from builders import HOST, ZONE, Data, decide, node, pod, session
 
-from kschedctl.framework.status import Background, BackgroundOf
+from kschedctl.framework.status import Background, BackgroundPhase
 from kschedctl.framework.versions import parse_version
 from kschedctl.scheduling.decision import Decision
 
@@ -20,17 +20,17 @@ def required(kind: str, *terms: Data) -> Data:
 
 
 def preferred(kind: str, weight: int, term: Data) -> Data:
-    wish = {"weight": weight, "podAffinityTerm": term}
-    return {kind: {"preferredDuringSchedulingIgnoredDuringExecution": [wish]}}
+    weighted_term = {"weight": weight, "podAffinityTerm": term}
+    return {kind: {"preferredDuringSchedulingIgnoredDuringExecution": [weighted_term]}}
 
 
 NODES = [node(f"n{i}", zone) for i, zone in enumerate(("a", "a", "b", "b", ""), 1)]
 
 
-def decided(*running: Data, app: str = "api", others: Sequence[Data] = (), **affinity: Any) -> Decision:
+def decision_for(*running: Data, app: str = "api", others: Sequence[Data] = (), **affinity: Any) -> Decision:
     """Evaluate a pod on n1 and n2 in zone a, n3 and n4 in zone b, and n5 without a zone."""
-    asked = session(NODES, list(running), list(others), every_failure=True, version=parse_version("1.36.5"))
-    return decide(asked, pod("new", labels={"app": app}, affinity=affinity))
+    loaded = session(NODES, list(running), list(others), every_failure=True, version=parse_version("1.36.5"))
+    return decide(loaded, pod("new", labels={"app": app}, affinity=affinity))
 
 
 def web(name: str, on: str, app: str = "web", namespace: str = "default", **affinity: Any) -> Data:
@@ -38,15 +38,15 @@ def web(name: str, on: str, app: str = "web", namespace: str = "default", **affi
 
 
 def texts(decision: Decision, name: str) -> list[str]:
-    return [detail.text for detail in decision.details_of(decision.cluster.nodes.row_of[name])]
+    return [detail.text for detail in decision.row_details(decision.cluster.nodes.row_of[name])]
 
 
-def facts(decision: Decision, asked: BackgroundOf = BackgroundOf.FILTER) -> list[Background]:
-    return [one for one in decision.background() if one.asked is asked]
+def backgrounds(decision: Decision, asked: BackgroundPhase = BackgroundPhase.FILTER) -> list[Background]:
+    return [item for item in decision.plugin_tables() if item.phase is asked]
 
 
-def test_affinity_that_no_pod_meets() -> None:
-    decision = decided(web("w", "n1"), **required("podAffinity", term("web")))
+def test_unmet_affinity_names_the_domain_or_the_missing_label() -> None:
+    decision = decision_for(web("w", "n1"), **required("podAffinity", term("web")))
 
     assert texts(decision, "n3") == [
         f"Pod affinity requires app=web in default in the same {ZONE}; no match in {ZONE}=b"
@@ -57,38 +57,38 @@ def test_affinity_that_no_pod_meets() -> None:
     assert texts(decision, "n2") == []
 
 
-def test_only_the_term_that_is_not_met_is_told() -> None:
-    decision = decided(web("w", "n1"), **required("podAffinity", term("web"), term("web", HOST)))
+def test_only_the_unmet_affinity_term_is_reported() -> None:
+    decision = decision_for(web("w", "n1"), **required("podAffinity", term("web"), term("web", HOST)))
 
     assert texts(decision, "n2") == [
         f"Pod affinity requires app=web in default in the same {HOST}; no match in {HOST}=n2"
     ]
 
 
-def test_its_own_anti_affinity_names_the_pod_it_avoids() -> None:
-    decision = decided(web("w1", "n3"), web("w2", "n4"), **required("podAntiAffinity", term("web")))
+def test_anti_affinity_detail_names_the_conflicting_pod() -> None:
+    decision = decision_for(web("w1", "n3"), web("w2", "n4"), **required("podAntiAffinity", term("web")))
 
     own = f"Pod anti-affinity to app=web in default per {ZONE}"
     assert texts(decision, "n4") == [f"{own}: conflicts with default/w2 on n4 and 1 more in {ZONE}=b"]
     assert texts(decision, "n3") == [f"{own}: conflicts with default/w1 on n3 and 1 more in {ZONE}=b"]
 
 
-def test_a_running_pod_keeps_it_away_by_its_own_term() -> None:
+def test_detail_names_the_running_pod_whose_anti_affinity_rejects() -> None:
     lonely = web("lonely", "n1", **required("podAntiAffinity", term("other", HOST), term("api", HOST)))
-    decision = decided(lonely)
+    decision = decision_for(lonely)
 
     assert texts(decision, "n1") == [
         f"default/lonely on n1 (no controller) has anti-affinity to app=api in default per {HOST}"
     ]
 
 
-def test_replicas_that_are_to_be_apart_are_one_fact() -> None:
+def test_mutual_anti_affinity_is_reported_once() -> None:
     apart = required("podAntiAffinity", term("api"))
-    decision = decided(web("other", "n1", app="api", **apart), **apart)
+    decision = decision_for(web("other", "n1", app="api", **apart), **apart)
 
-    told = f"Mutual pod anti-affinity to app=api in default per {ZONE}"
-    assert texts(decision, "n2") == [f"{told}: conflicts with default/other on n1 in {ZONE}=a"]
-    (background,) = facts(decision)
+    expected_text = f"Mutual pod anti-affinity to app=api in default per {ZONE}"
+    assert texts(decision, "n2") == [f"{expected_text}: conflicts with default/other on n1 in {ZONE}=a"]
+    (background,) = backgrounds(decision)
     assert background.title == f"Mutual pod anti-affinity to app=api in default per {ZONE}"
 
 
@@ -109,26 +109,28 @@ def test_replicas_that_are_to_be_apart_are_one_fact() -> None:
         ),
     ],
 )
-def test_what_either_side_says_of_other_pods_is_two_facts(running: Data) -> None:
-    decision = decided(running, web("meant", "n2", app="api"), **required("podAntiAffinity", term("api")))
+def test_asymmetric_anti_affinity_is_reported_in_both_directions(running: Data) -> None:
+    decision = decision_for(
+        running, web("meant", "n2", app="api"), **required("podAntiAffinity", term("api"))
+    )
 
-    assert len(texts(decision, "n1")) == len(facts(decision)) == 2
+    assert len(texts(decision, "n1")) == len(backgrounds(decision)) == 2
 
 
-def test_a_zone_away_the_node_of_the_pod_is_named() -> None:
-    decision = decided(web("lonely", "n1", **required("podAntiAffinity", term("api"))))
+def test_zone_conflict_names_the_node_of_the_running_pod() -> None:
+    decision = decision_for(web("lonely", "n1", **required("podAntiAffinity", term("api"))))
 
     assert texts(decision, "n2") == [
         f"default/lonely on n1 in {ZONE}=a (no controller) has anti-affinity to app=api in default per {ZONE}"
     ]
 
 
-def test_domains_with_an_example_each() -> None:
-    decision = decided(
+def test_affinity_table_lists_each_domain_with_an_example_pod() -> None:
+    decision = decision_for(
         web("w1", "n1"), web("w2", "n1"), web("w3", "n4"), **required("podAffinity", term("web"))
     )
 
-    (background,) = facts(decision)
+    (background,) = backgrounds(decision)
     assert background.title == f"Pod affinity to app=web in default per {ZONE}"
     assert background.rows == (
         ("a", 2, "attracts", "default/w1 on n1"),
@@ -136,10 +138,10 @@ def test_domains_with_an_example_each() -> None:
     )
 
 
-def test_terms_of_running_pods_are_quoted() -> None:
-    decision = decided(web("lonely", "n1", **required("podAntiAffinity", term("api"))))
+def test_anti_affinity_table_shows_the_terms_of_running_pods() -> None:
+    decision = decision_for(web("lonely", "n1", **required("podAntiAffinity", term("api"))))
 
-    (background,) = facts(decision)
+    (background,) = backgrounds(decision)
     assert background.title == f"Running pods with anti-affinity to this pod per {ZONE}"
     assert dict(zip(background.columns, background.rows[0], strict=True)) == {
         "domain": "a",
@@ -165,15 +167,15 @@ def test_terms_of_running_pods_are_quoted() -> None:
         ),
     ],
 )
-def test_the_first_pod_rule(app: str, note: str) -> None:
-    decision = decided(app=app, **required("podAffinity", term("api")))
+def test_note_says_whether_the_pod_matches_its_own_affinity(app: str, note: str) -> None:
+    decision = decision_for(app=app, **required("podAffinity", term("api")))
 
-    (background,) = facts(decision)
+    (background,) = backgrounds(decision)
     assert note in background.notes
     assert (texts(decision, "n1") == []) is (app == "api")
 
 
-def spaces(**teams: str) -> list[Data]:
+def namespaces(**teams: str) -> list[Data]:
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {"env": env}}}
         for name, env in teams.items()
@@ -191,28 +193,28 @@ def without(env: str) -> Data:
         pytest.param("test", False, id="all pods in namespaces that are meant"),
     ],
 )
-def test_the_namespace_selector_quirk_is_named_where_it_matters(namespace: str, told: bool) -> None:
-    decision = decided(
+def test_namespace_selector_bug_is_noted_only_if_it_affects_a_pod(namespace: str, told: bool) -> None:
+    decision = decision_for(
         web("w", "n1", namespace=namespace),
-        others=spaces(default="dev", prod="prod", test="test"),
+        others=namespaces(default="dev", prod="prod", test="test"),
         **required("podAntiAffinity", term("web", namespaceSelector=without("prod"))),
     )
 
-    (background,) = facts(decision)
+    (background,) = backgrounds(decision)
     quirk = "The namespace selector env!=prod excludes prod, but their pods count"
     assert any(note.startswith(quirk) for note in background.notes) is told
 
 
-def test_wishes_of_both_sides_stand_with_their_points() -> None:
-    decision = decided(
+def test_score_table_lists_preferred_terms_in_both_directions() -> None:
+    decision = decision_for(
         web("w1", "n1"),
         web("fond", "n3", app="fond", **preferred("podAffinity", 20, term("api"))),
         web("noisy", "n4", app="noisy", **preferred("podAntiAffinity", 50, term("api", HOST))),
         **preferred("podAffinity", 80, term("web")),
     )
 
-    told = {one.title: one.rows for one in facts(decision, BackgroundOf.SCORE)}
-    assert told == {
+    expected_text = {item.title: item.rows for item in backgrounds(decision, BackgroundPhase.SCORE)}
+    assert expected_text == {
         f"Prefers app=web in default per {ZONE}, score +80 for each pod": (
             ("a", 1, "attracts", "default/w1 on n1"),
         ),
@@ -225,19 +227,19 @@ def test_wishes_of_both_sides_stand_with_their_points() -> None:
     }
 
 
-def test_nothing_is_said_where_no_term_is_about_the_pod() -> None:
-    assert decided(web("w", "n1", **required("podAntiAffinity", term("db")))).background() == ()
+def test_no_affinity_table_if_no_term_concerns_the_pod() -> None:
+    assert decision_for(web("w", "n1", **required("podAntiAffinity", term("db")))).plugin_tables() == ()
 
 
-def test_pods_that_a_term_misses_by_their_namespace_are_told() -> None:
+def test_note_lists_namespaces_with_matching_pods_outside_the_term() -> None:
     away = [web("w", "n1", namespace="prod"), web("v", "n3", namespace="dev"), web("x", "", namespace="test")]
-    (background,) = facts(decided(*away, **required("podAffinity", term("web"))))
+    (background,) = backgrounds(decision_for(*away, **required("podAffinity", term("web"))))
 
     assert "Pods with these labels run in dev, prod, outside the term's namespaces." in background.notes
 
 
-def test_a_term_that_finds_pods_tells_of_no_others() -> None:
+def test_no_other_namespace_note_if_the_term_matches_a_pod() -> None:
     pods = [web("w", "n1"), web("v", "n3", namespace="dev")]
-    (background,) = facts(decided(*pods, **required("podAffinity", term("web"))))
+    (background,) = backgrounds(decision_for(*pods, **required("podAffinity", term("web"))))
 
     assert not any("does not look" in note for note in background.notes)

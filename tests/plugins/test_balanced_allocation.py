@@ -31,42 +31,42 @@ def score(used, asked, *, memory="8Gi", config=None, version=V1_36):
         pytest.param({}, {"cpu": "2", "memory": "4Gi"}, 75, id="unchanged"),
     ],
 )
-def test_change_of_balance(used, asked, expected):
+def test_score_reflects_the_change_in_cpu_and_memory_balance(used, asked, expected):
     assert score(used, asked) == {"n1": expected}
 
 
-def test_fractions_are_capped():
+def test_utilization_above_100_percent_is_capped():
     """3,900 of 4,000 are in use and the pod adds 500. The filter is disabled, so the node is still scored."""
     config = profile(plugins={"filter": {"disabled": [{"name": "NodeResourcesFit"}]}})
     assert score({"cpu": "3900m"}, {"cpu": "500m"}, config=config) == {"n1": 74}
 
 
-def test_one_resource_is_always_in_balance():
+def test_single_resource_always_gets_the_neutral_score():
     assert score({"cpu": "1"}, {"cpu": "1"}, config=resources("cpu")) == {"n1": 75}
 
 
-def test_three_resources_take_the_standard_deviation():
+def test_three_resources_are_scored_by_standard_deviation():
     used, asked = {"cpu": "1", "memory": "2Gi"}, {"cpu": "500m", "memory": "1Gi", "more": {GPU: "1"}}
     assert score(used, asked, memory="16Gi", config=resources("cpu", "memory", GPU)) == {"n1": 76}
 
 
-def test_a_pod_that_asks_for_nothing_has_no_column():
+def test_pod_without_requests_is_not_scored():
     assert score({"cpu": "1"}, {}) is None
 
 
 @pytest.mark.parametrize("version", SUPPORTED, ids=str)
-def test_a_pod_that_asks_for_nothing_scores_nothing_where_pre_score_is_off(version):
+def test_pod_without_requests_scores_zero_if_pre_score_is_disabled(version):
     config = profile(plugins={"preScore": {"disabled": [{"name": NAME}]}})
     assert score({"cpu": "1"}, {}, config=config, version=version) == {"n1": 0}
     assert score({}, {"cpu": "2", "memory": "4Gi"}, config=config, version=version) != {"n1": 0}
 
 
-def test_an_extended_resource_that_is_not_asked_for_does_not_count():
+def test_unrequested_extended_resource_does_not_affect_the_score():
     used, asked = {"cpu": "1", "memory": "2Gi"}, {"cpu": "1", "memory": "1Gi"}
     assert score(used, asked, config=resources("cpu", "memory", GPU)) == {"n1": 71}
 
 
-def test_1_34_scores_the_balance_afterwards():
+def test_score_in_1_34_is_the_balance_after_placement():
     used, asked = {"cpu": "1", "memory": "2Gi"}, {"cpu": "1", "memory": "1Gi"}
     assert score(used, asked, version=V1_34) == {"n1": 93}
 
@@ -78,14 +78,14 @@ def test_1_34_scores_the_balance_afterwards():
         pytest.param(V1_34, Outcome.ERROR, id="1.34: no score at all"),
     ],
 )
-def test_a_balance_beyond_int64_is_the_smallest_int64(version, outcome):
+def test_overflowed_requests_fail_scoring_in_1_34_but_not_1_36(version, outcome):
     """Requested memory has overflowed to a negative value on a node with one byte."""
     old = [pod(f"old{i}", "n1", memory="5E") for i in range(2)]
     alone = profile(plugins={"score": {"disabled": [{"name": "NodeResourcesFit"}]}})
-    asked = session(node("n1", memory="1"), old, config=alone, version=version)
-    assert decide(asked, pod("p", cpu="100m")).outcome is outcome
+    loaded = session(node("n1", memory="1"), old, config=alone, version=version)
+    assert decide(loaded, pod("p", cpu="100m")).outcome is outcome
 
 
-def test_pod_level_requests_count():
+def test_pod_level_requests_count_in_the_score():
     level = {"cpu": "1", "memory": "0", "resources": {"requests": {"cpu": "2", "memory": "4Gi"}}}
     assert score({}, level) == {"n1": 75}

@@ -36,28 +36,28 @@ def asked(candidate, *objects, version=V1_37, gates=GATES, policy=None, **of_nod
         pytest.param("5", "1", False, id="more than the node"),
     ],
 )
-def test_only_the_difference_is_needed(wanted, has, fits):
+def test_resize_needs_only_the_additional_cpu(wanted, has, fits):
     assert feasible(asked(waiting(wanted, has))) == (["n1"] if fits else [])
 
 
-def test_it_stays_on_its_node_whatever_taints_say():
+def test_resizing_pod_ignores_taints_and_cordon_on_its_node():
     decision = asked(waiting("2", "1"), taints=["k=v:NoSchedule"], cordoned=True)
     assert feasible(decision) == ["n1"]
 
 
-def test_it_evicts_pods_of_lower_priority_on_its_node_alone():
+def test_resizing_pod_preempts_only_on_its_own_node():
     low = [pod("low1", "n1", cpu="2", priority=0), pod("low2", "n2", cpu="1", priority=0)]
     decision = asked(waiting("3", "1"), *low)
     assert decision.preemption is not None
     records = decision.cluster.pods.records
     victims = {
-        decision.cluster.nodes.names[row]: [records[v].name for v in found.victims]
-        for row, found in decision.preemption.candidates.items()
+        decision.cluster.nodes.names[row]: [records[v].name for v in item.victims]
+        for row, item in decision.preemption.candidates.items()
     }
     assert victims == {"n1": ["low1"]}
 
 
-def test_a_node_can_forbid_it():
+def test_node_can_disable_resize_preemption():
     decision = asked(waiting("2", "1"), policy={"disableResizePreemption": ["AllPods"]})
     assert rejections(decision)["n1"] == f"{UU} DeferredPodScheduling: node had resize preemption disabled"
 
@@ -70,6 +70,6 @@ def test_a_node_can_forbid_it():
         pytest.param({}, "Infeasible", id="a resize that cannot be"),
     ],
 )
-def test_otherwise_it_is_judged_like_any_pod_that_names_its_node(change, reason):
+def test_taints_apply_if_gate_is_off_or_the_resize_is_infeasible(change, reason):
     decision = asked(waiting("2", "1", reason), taints=["k=v:NoSchedule"], **change)
     assert rejections(decision)["n1"].startswith(f"{UU} TaintToleration")

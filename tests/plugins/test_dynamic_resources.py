@@ -23,8 +23,8 @@ from dra_builders import (
 )
 from msgspec.structs import replace
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.dra.cluster_devices import ClusterDevices
 from kschedctl.dra.search import DeviceSearch
 from kschedctl.framework.configuration import load_configuration
@@ -36,13 +36,13 @@ from kschedctl.objects.pod import Pod
 from kschedctl.plugins.dynamic_resources import DynamicResources
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.questions.cluster import Cluster
+from kschedctl.scheduling.apply_decision import apply_post_filter_changes, decision_after_rejection, place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import after_refusal, carry_out_post_filter, place
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.sources.snapshot import Header
 
-ROOM = {"cpu": "8", "memory": "8Gi", "pods": "10"}
+ALLOCATABLE = {"cpu": "8", "memory": "8Gi", "pods": "10"}
 
 
 def pod(name: str, *claims: str, extended: dict[str, str] | None = None, cpu: str = "") -> Pod:
@@ -64,7 +64,7 @@ def session(
     gates: Mapping[str, bool] = MappingProxyType({}),
 ) -> Session:
     settings = feature_gates(version, gates)
-    hosts = [node(name, allocatable=ROOM) for name in nodes]
+    hosts = [node(name, allocatable=ALLOCATABLE) for name in nodes]
     return Session(
         [*hosts, device_class(), *objects],
         load_configuration(without(*off), version, settings, IN_TREE),
@@ -77,26 +77,26 @@ def without(*points: str) -> dict[str, Any]:
     return profile(plugins={point: {"disabled": [{"name": "DynamicResources"}]} for point in points})
 
 
-def enter(questions: Session, who: Pod) -> PodRecord:
-    record = questions.enter(who)
+def enter(loaded: Session, candidate: Pod) -> PodRecord:
+    record = loaded.add_candidate(candidate)
     assert isinstance(record, PodRecord), record
     return record
 
 
-def decide(questions: Session, who: Pod) -> Decision:
-    return questions.scheduler.decide(enter(questions, who), questions.cluster)
+def decide(loaded: Session, candidate: Pod) -> Decision:
+    return loaded.scheduler.decide(enter(loaded, candidate), loaded.cluster)
 
 
 def plugin(decision: Decision) -> DynamicResources:
     assert decision.framework is not None
-    found = decision.framework.plugin("DynamicResources")
-    assert isinstance(found, DynamicResources)
-    return found
+    result = decision.framework.plugin("DynamicResources")
+    assert isinstance(result, DynamicResources)
+    return result
 
 
 def state(decision: Decision) -> Any:
-    assert decision.phase is not None
-    return decision.phase.states["DynamicResources"]
+    assert decision.pre_filter_phase is not None
+    return decision.pre_filter_phase.states["DynamicResources"]
 
 
 def gpus(on: str, *names: str, **fields: Any) -> TopLevel:
@@ -104,46 +104,46 @@ def gpus(on: str, *names: str, **fields: Any) -> TopLevel:
     return resource_slice(f"s-{on}", offered, pool=on, on=on)
 
 
-def test_pods_fill_the_nodes_one_after_another() -> None:
-    questions = session(
+def test_pod_is_unschedulable_once_earlier_pods_use_all_devices() -> None:
+    loaded = session(
         gpus("n1", "a"), gpus("n2", "a"), *(claim(f"c{i}", exactly()) for i in range(3)), nodes=("n1", "n2")
     )
     placed = []
     for i in range(3):
-        decision = decide(questions, pod(f"p{i}", f"c{i}"))
+        decision = decide(loaded, pod(f"p{i}", f"c{i}"))
         placed.append(decision.outcome)
         if decision.outcome is Outcome.SCHEDULED:
-            assert place(decision) is None
+            assert place_pod(decision) is None
     assert placed == [Outcome.SCHEDULED, Outcome.SCHEDULED, Outcome.UNSCHEDULABLE]
     assert decision.event.startswith("0/2 nodes are available: 2 cannot allocate all claims. still not")
 
 
-def test_undo_gives_the_devices_back() -> None:
-    questions = session(gpus("n1", "a"), claim("x", exactly()), claim("y", exactly()), nodes=("n1",))
-    start = questions.cluster.mark()
-    place(decide(questions, pod("p", "x")))
-    assert decide(questions, pod("q", "y")).outcome is Outcome.UNSCHEDULABLE
-    questions.cluster.undo_to(start)
-    assert decide(questions, pod("r", "y")).outcome is Outcome.SCHEDULED
+def test_undoing_a_placement_frees_its_devices() -> None:
+    loaded = session(gpus("n1", "a"), claim("x", exactly()), claim("y", exactly()), nodes=("n1",))
+    start = loaded.cluster.mark()
+    place_pod(decide(loaded, pod("p", "x")))
+    assert decide(loaded, pod("q", "y")).outcome is Outcome.UNSCHEDULABLE
+    loaded.cluster.undo_to(start)
+    assert decide(loaded, pod("r", "y")).outcome is Outcome.SCHEDULED
 
 
-def test_scores_prefer_earlier_alternatives() -> None:
+def test_node_satisfying_an_earlier_subrequest_scores_higher() -> None:
     fast = first_available(
         "r", exactly("best", 1, 'device.attributes["drv"].serial == "n2-a"'), exactly("any")
     )
-    questions = session(gpus("n1", "a"), gpus("n2", "a"), claim("c", fast), nodes=("n1", "n2"))
-    decision = decide(questions, pod("p", "c"))
+    loaded = session(gpus("n1", "a"), gpus("n2", "a"), claim("c", fast), nodes=("n1", "n2"))
+    decision = decide(loaded, pod("p", "c"))
     assert decision.scores is not None
     column = next(c for c in decision.scores.columns if c.plugin == "DynamicResources")
-    names = [questions.cluster.nodes.names[row] for row in decision.scores.feasible]
+    names = [loaded.cluster.nodes.names[row] for row in decision.scores.feasible]
     assert dict(zip(names, column.weighted.tolist(), strict=True)) == {"n1": 174, "n2": 200}
 
 
-def test_an_error_fails_the_pod_and_names_what_it_met() -> None:
+def test_all_mode_on_an_incomplete_pool_fails_and_names_the_pool() -> None:
     broken = resource_slice("s-n2", devices("a"), pool="n2", on="n2", count=2)
     everything = {"name": "r", "exactly": {"deviceClassName": "any", "allocationMode": "All"}}
-    questions = session(gpus("n1", "a"), broken, claim("c", everything))
-    decision = decide(questions, pod("p", "c"))
+    loaded = session(gpus("n1", "a"), broken, claim("c", everything))
+    decision = decide(loaded, pod("p", "c"))
     assert decision.outcome is Outcome.ERROR
     assert decision.message == (
         'running "DynamicResources" filter plugin: claim d/c, request r: '
@@ -152,28 +152,30 @@ def test_an_error_fails_the_pod_and_names_what_it_met() -> None:
 
 
 @pytest.mark.parametrize(("reserved_for", "freed"), [((), True), (("someone",), False)])
-def test_a_claim_that_is_elsewhere_can_be_freed(reserved_for: tuple[str, ...], freed: bool) -> None:
-    questions = session(
+def test_claim_on_another_node_is_deallocated_unless_reserved(
+    reserved_for: tuple[str, ...], freed: bool
+) -> None:
+    loaded = session(
         gpus("n1", "a"), allocated("c", ("n9", "x"), on="n9", reserved_for=reserved_for), nodes=("n1",)
     )
-    decision = decide(questions, pod("p", "c"))
+    decision = decide(loaded, pod("p", "c"))
     assert ("deallocation of ResourceClaim completed" in decision.event) is freed
-    start = questions.cluster.mark()
-    assert carry_out_post_filter(decision) is freed
-    again = questions.scheduler.decide(decision.pod, questions.cluster)
+    start = loaded.cluster.mark()
+    assert apply_post_filter_changes(decision) is freed
+    again = loaded.scheduler.decide(decision.pod, loaded.cluster)
     assert (again.outcome is Outcome.SCHEDULED) is freed
-    questions.cluster.undo_to(start)
-    assert questions.scheduler.decide(decision.pod, questions.cluster).event == decision.event
+    loaded.cluster.undo_to(start)
+    assert loaded.scheduler.decide(decision.pod, loaded.cluster).event == decision.event
 
 
 @pytest.mark.parametrize("every_failure", [False, True])
-def test_nodes_that_others_refuse_free_no_claim(every_failure: bool) -> None:
+def test_no_deallocation_if_other_filters_reject_the_nodes_first(every_failure: bool) -> None:
     """n1 is rejected for its taint before devices are checked. n2 has the claim but no free capacity."""
-    tainted = node("n1", allocatable=ROOM, taints=[{"key": "k", "effect": "NoSchedule"}])
-    full = node("n2", allocatable={**ROOM, "cpu": "0"})
+    tainted = node("n1", allocatable=ALLOCATABLE, taints=[{"key": "k", "effect": "NoSchedule"}])
+    full = node("n2", allocatable={**ALLOCATABLE, "cpu": "0"})
     held = allocated("c", ("n2", "x"), on="n2")
-    questions = session(tainted, full, held, nodes=(), every_failure=every_failure)
-    decision = decide(questions, pod("p", "c", cpu="1"))
+    loaded = session(tainted, full, held, nodes=(), every_failure=every_failure)
+    decision = decide(loaded, pod("p", "c", cpu="1"))
     assert decision.event.startswith(
         "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s). "
         "still not schedulable, preemption: "
@@ -182,8 +184,8 @@ def test_nodes_that_others_refuse_free_no_claim(every_failure: bool) -> None:
 
 def running(name: str, claim_name: str) -> Pod:
     """Build a pod on n1 that was already using a ResourceClaim when the cluster was loaded."""
-    who = pod(name, claim_name)
-    return replace(who, spec=replace(who.spec, node_name="n1"))
+    candidate = pod(name, claim_name)
+    return replace(candidate, spec=replace(candidate.spec, node_name="n1"))
 
 
 @pytest.mark.parametrize("asked_before", [False, True], ids=["first question", "after others"])
@@ -192,64 +194,64 @@ def running(name: str, claim_name: str) -> Pod:
     [(("d/old",), True), (("d/old", "d/other"), False)],
     ids=["last user", "another user"],
 )
-def test_the_last_pod_that_goes_frees_the_devices(
+def test_removing_the_last_consumer_pod_frees_its_devices(
     users: tuple[str, ...], freed: bool, asked_before: bool
 ) -> None:
     held = allocated("x", ("n1", "a"), on="n1", reserved_for=users)
-    questions = session(gpus("n1", "a"), held, claim("y", exactly()), running("old", "x"), nodes=("n1",))
+    loaded = session(gpus("n1", "a"), held, claim("y", exactly()), running("old", "x"), nodes=("n1",))
     if asked_before:
-        assert decide(questions, pod("before", "y")).outcome is Outcome.UNSCHEDULABLE
-    start = questions.cluster.mark()
-    old = questions.find("d", "old")
+        assert decide(loaded, pod("before", "y")).outcome is Outcome.UNSCHEDULABLE
+    start = loaded.cluster.mark()
+    old = loaded.find("d", "old")
     assert old is not None
-    questions.cluster.remove(old.id)
-    assert (decide(questions, pod("p", "y")).outcome is Outcome.SCHEDULED) is freed
-    questions.cluster.undo_to(start)
-    assert decide(questions, pod("q", "y")).outcome is Outcome.UNSCHEDULABLE
+    loaded.cluster.remove(old.id)
+    assert (decide(loaded, pod("p", "y")).outcome is Outcome.SCHEDULED) is freed
+    loaded.cluster.undo_to(start)
+    assert decide(loaded, pod("q", "y")).outcome is Outcome.UNSCHEDULABLE
 
 
-def test_a_running_pod_is_judged_without_the_devices_that_it_has() -> None:
+def test_running_pod_is_evaluated_with_its_own_devices_released() -> None:
     held = allocated("x", ("n1", "a"), on="n1", reserved_for=("d/old",))
-    questions = session(gpus("n1", "a"), gpus("n2", "a"), held, running("old", "x"), nodes=("n1", "n2", "n3"))
-    old = questions.find("d", "old")
+    loaded = session(gpus("n1", "a"), gpus("n2", "a"), held, running("old", "x"), nodes=("n1", "n2", "n3"))
+    old = loaded.find("d", "old")
     assert old is not None
-    with questions.deciding(old) as decision:
+    with loaded.deciding(old) as decision:
         assert decision.feasible is not None
-        assert sorted(questions.cluster.nodes.names[row] for row in decision.feasible) == ["n1", "n2"]
+        assert sorted(loaded.cluster.nodes.names[row] for row in decision.feasible) == ["n1", "n2"]
 
 
-def test_the_claim_for_extended_resources_goes_with_its_pod() -> None:
+def test_removing_a_pod_deletes_its_extended_resource_claim() -> None:
     resource = "deviceclass.resource.kubernetes.io/any"
-    questions = session(gpus("n1", "a"), nodes=("n1",))
-    first = decide(questions, pod("p", extended={resource: "1"}))
-    assert place(first) is None
-    start = questions.cluster.mark()
-    questions.cluster.remove(first.pod.id)
-    assert questions.scheduler.decide(first.pod, questions.cluster).outcome is Outcome.SCHEDULED
-    questions.cluster.undo_to(start)
-    assert decide(questions, pod("q", extended={resource: "1"})).outcome is Outcome.UNSCHEDULABLE
+    loaded = session(gpus("n1", "a"), nodes=("n1",))
+    first = decide(loaded, pod("p", extended={resource: "1"}))
+    assert place_pod(first) is None
+    start = loaded.cluster.mark()
+    loaded.cluster.remove(first.pod.id)
+    assert loaded.scheduler.decide(first.pod, loaded.cluster).outcome is Outcome.SCHEDULED
+    loaded.cluster.undo_to(start)
+    assert decide(loaded, pod("q", extended={resource: "1"})).outcome is Outcome.UNSCHEDULABLE
 
 
-def test_claims_that_come_while_nobody_asks_are_there_for_the_first_question() -> None:
-    questions = session(gpus("n1", "a"), claim("c", exactly("r", 2)), nodes=("n1",))
-    start = questions.cluster.mark()
-    ClusterDevices.of(questions.cluster).add_claim(claim("c", exactly()))
-    assert decide(questions, pod("p", "c")).outcome is Outcome.SCHEDULED
-    questions.cluster.undo_to(start)
-    assert decide(questions, pod("q", "c")).outcome is Outcome.UNSCHEDULABLE
+def test_claim_updated_before_the_first_decision_takes_effect() -> None:
+    loaded = session(gpus("n1", "a"), claim("c", exactly("r", 2)), nodes=("n1",))
+    start = loaded.cluster.mark()
+    ClusterDevices.for_cluster(loaded.cluster).add_claim(claim("c", exactly()))
+    assert decide(loaded, pod("p", "c")).outcome is Outcome.SCHEDULED
+    loaded.cluster.undo_to(start)
+    assert decide(loaded, pod("q", "c")).outcome is Outcome.UNSCHEDULABLE
 
 
-def test_a_claim_made_for_a_pod_is_seen_until_it_is_undone() -> None:
-    questions = session(gpus("n1", "a"), nodes=("n1",))
-    start = questions.cluster.mark()
-    ClusterDevices.of(questions.cluster).add_claim(claim("c", exactly()))
-    assert decide(questions, pod("p", "c")).outcome is Outcome.SCHEDULED
-    questions.cluster.undo_to(start)
-    gated = decide(questions, pod("q", "c"))
+def test_added_claim_is_visible_until_undone() -> None:
+    loaded = session(gpus("n1", "a"), nodes=("n1",))
+    start = loaded.cluster.mark()
+    ClusterDevices.for_cluster(loaded.cluster).add_claim(claim("c", exactly()))
+    assert decide(loaded, pod("p", "c")).outcome is Outcome.SCHEDULED
+    loaded.cluster.undo_to(start)
+    gated = decide(loaded, pod("q", "c"))
     assert (gated.outcome, gated.message) == (Outcome.GATED, 'could not find ResourceClaim "d/c"')
 
 
-def test_pods_that_differ_in_their_claims_alone_are_no_equals() -> None:
+def test_pods_differing_only_in_claim_status_are_not_equivalent() -> None:
     """The first pod's status says it needs no claim. The second has a claim, and there are no devices."""
     metadata = {"namespace": "d", "labels": {"app": "train"}}
     entries = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
@@ -260,28 +262,30 @@ def test_pods_that_differ_in_their_claims_alone_are_no_equals() -> None:
         return msgspec.convert({"metadata": {"name": name, **metadata}, "spec": spec, "status": claims}, Pod)
 
     owner = {"kind": "Pod", "name": "b", "uid": "d/b", "controller": True}
-    questions = session(claim("made", exactly(), meta={"ownerReferences": [owner]}))
-    outcomes = [decide(questions, who).outcome for who in (train("a"), train("b", resourceClaimName="made"))]
+    loaded = session(claim("made", exactly(), meta={"ownerReferences": [owner]}))
+    outcomes = [
+        decide(loaded, candidate).outcome for candidate in (train("a"), train("b", resourceClaimName="made"))
+    ]
     assert outcomes == [Outcome.SCHEDULED, Outcome.UNSCHEDULABLE]
 
 
-def test_extended_resources_are_served_by_devices_or_by_the_node() -> None:
+def test_extended_resource_is_served_by_dra_or_node_allocatable() -> None:
     resource = "deviceclass.resource.kubernetes.io/any"
-    plain = node("n3", allocatable={**ROOM, resource: "2"})
-    questions = session(gpus("n1", "a"), plain, nodes=("n1", "n2"))
-    decision = decide(questions, pod("p", extended={resource: "1"}))
+    plain = node("n3", allocatable={**ALLOCATABLE, resource: "2"})
+    loaded = session(gpus("n1", "a"), plain, nodes=("n1", "n2"))
+    decision = decide(loaded, pod("p", extended={resource: "1"}))
     assert decision.feasible is not None
-    assert sorted(questions.cluster.nodes.names[row] for row in decision.feasible) == ["n1", "n3"]
+    assert sorted(loaded.cluster.nodes.names[row] for row in decision.feasible) == ["n1", "n3"]
 
 
-def test_details_are_about_the_row() -> None:
-    questions = session(
+def test_details_give_each_node_its_own_device_problem() -> None:
+    loaded = session(
         gpus("n1", "a"),
         gpus("n2", "a", taints=[{"key": "k", "effect": "NoSchedule"}]),
         claim("c", exactly("r", 2)),
     )
-    decision = decide(questions, pod("p", "c"))
-    rows, names = Rows(questions.cluster), questions.cluster.nodes.names
+    decision = decide(loaded, pod("p", "c"))
+    rows, names = Rows(loaded.cluster), loaded.cluster.nodes.names
     texts = {
         name: [d.text for d in plugin(decision).details(state(decision), rows, row)]
         for row, name in enumerate(names)
@@ -298,31 +302,31 @@ def test_details_are_about_the_row() -> None:
     }
 
 
-def test_nodes_that_are_alike_share_a_subject() -> None:
+def test_nodes_with_the_same_device_problem_share_a_summary() -> None:
     """n1 and n2 lack a device each; n3 has one that is in use."""
     held = allocated("x", ("n3", "b"), on="n3")
     slices = (gpus("n1", "a"), gpus("n2", "a"), gpus("n3", "a", "b"))
     decision = decide(session(*slices, held, claim("c", exactly("r", 2))), pod("p", "c"))
-    subjects = [detail.subject for row in range(3) for detail in decision.details_of(row)]
+    subjects = [detail.subject for row in range(3) for detail in decision.row_details(row)]
     wants = "ResourceClaim d/c, request r: needs 2 devices of class any; can allocate 1 device"
     assert subjects == [wants, wants, f"{wants}. Cannot use 1 device: in use by another claim"]
 
 
 @pytest.mark.parametrize("cpu", ["1", "9"], ids=["feasible", "nowhere feasible"])
-def test_the_devices_that_would_be_taken_are_told(cpu: str) -> None:
+def test_report_lists_the_devices_that_would_be_allocated(cpu: str) -> None:
     had = allocated("mine", ("net", "nic"))
-    questions = session(gpus("n1", "a"), gpus("n2", "a", "b"), had, claim("c", exactly("r", 2)))
-    decision = decide(questions, pod("p", "mine", "c", cpu=cpu))
-    (found,) = [b for b in decision.background() if b.plugin == "DynamicResources"]
-    assert found.rows == (
+    loaded = session(gpus("n1", "a"), gpus("n2", "a", "b"), had, claim("c", exactly("r", 2)))
+    decision = decide(loaded, pod("p", "mine", "c", cpu=cpu))
+    (result,) = [b for b in decision.plugin_tables() if b.plugin == "DynamicResources"]
+    assert result.rows == (
         ("n2", "ResourceClaim d/mine, request r", "net/nic"),
         ("n2", "ResourceClaim d/c, request r", "n2/a, n2/b"),
     )
 
 
-def test_a_pod_without_claims_has_no_devices_to_tell() -> None:
+def test_pod_without_claims_has_no_device_table() -> None:
     decision = decide(session(gpus("n1", "a")), pod("p"))
-    assert [b for b in decision.background() if b.plugin == "DynamicResources"] == []
+    assert [b for b in decision.plugin_tables() if b.plugin == "DynamicResources"] == []
 
 
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[str]:
@@ -338,23 +342,23 @@ def searches(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return seen
 
 
-def test_equal_nodes_are_searched_once_for_people_and_told_their_own_devices(
+def test_equivalent_nodes_share_a_search_but_name_their_own_devices(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """n1 and n2 differ only in names: those of the incomplete pool and of the serials that a selector reads."""
     slices = [resource_slice(f"b-{on}", devices("x"), pool=f"b-{on}", on=on, count=2) for on in ("n1", "n2")]
     selector = 'device.attributes["drv"].serial == "none"'
     held = [allocated(f"x-{on}", (on, "b"), on=on) for on in ("n1", "n2")]
-    questions = session(
+    loaded = session(
         *(gpus(on, "a", "b") for on in ("n1", "n2")),
         *slices,
         *held,
         claim("c", exactly("r", 1, selector)),
         nodes=("n1", "n2"),
     )
-    decision = decide(questions, pod("p", "c"))
+    decision = decide(loaded, pod("p", "c"))
     searched = searches(monkeypatch)
-    texts = [detail.text for row in range(2) for detail in decision.details_of(row)]
+    texts = [detail.text for row in range(2) for detail in decision.row_details(row)]
     assert texts == [
         "ResourceClaim d/c, request r: needs 1 device of class any. Cannot use "
         f'device "b-{on}/x": pool drv/b-{on}: 1 of 2 slices of generation 1. Cannot use '
@@ -365,36 +369,38 @@ def test_equal_nodes_are_searched_once_for_people_and_told_their_own_devices(
     assert searched == ["n1"]
 
 
-def test_equal_nodes_are_searched_once_for_the_devices_that_would_be_taken(
+def test_device_table_searches_equivalent_nodes_only_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     slices = (gpus("n1", "a"), gpus("n2", "b"), gpus("n3", "c"))
     searched = searches(monkeypatch)
     decision = decide(session(*slices, claim("c", exactly())), pod("p", "c"))
-    (found,) = [b for b in decision.background() if b.plugin == "DynamicResources"]
-    assert [row[2] for row in found.rows] == ["n1/a", "n2/b", "n3/c"]
+    (result,) = [b for b in decision.plugin_tables() if b.plugin == "DynamicResources"]
+    assert [row[2] for row in result.rows] == ["n1/a", "n2/b", "n3/c"]
     assert searched == ["n1"]
 
 
-def test_a_node_is_told_only_of_the_requests_that_are_for_devices_there() -> None:
+def test_details_omit_resources_that_a_device_plugin_provides() -> None:
     """n1 provides `b` without DRA and n2 does not, so the shortage of `b` is reported only for n2."""
     a, b = (device_class(name, extendedResourceName=f"example.com/{name}") for name in "ab")
-    has_b = node("n1", allocatable={**ROOM, "example.com/b": "1"})
+    has_b = node("n1", allocatable={**ALLOCATABLE, "example.com/b": "1"})
     held = [allocated(f"x-{on}", (on, "d"), on=on) for on in ("n1", "n2")]
-    questions = session(has_b, gpus("n1", "d"), gpus("n2", "d", "e"), *held, a, b, nodes=("n2",))
-    decision = decide(questions, pod("p", extended={"example.com/a": "1", "example.com/b": "1"}))
+    loaded = session(has_b, gpus("n1", "d"), gpus("n2", "d", "e"), *held, a, b, nodes=("n2",))
+    decision = decide(loaded, pod("p", extended={"example.com/a": "1", "example.com/b": "1"}))
     classes = [
-        [detail.text.partition(" of class ")[2][0] for detail in decision.details_of(row)] for row in range(2)
+        [detail.text.partition(" of class ")[2][0] for detail in decision.row_details(row)]
+        for row in range(2)
     ]
     assert classes == [["a"], ["a", "b"]]
 
 
-def test_pods_with_claims_of_all_kinds_see_equal_nodes_as_equal() -> None:
+def test_nodes_are_grouped_by_devices_allocatable_and_reachability() -> None:
     """Nodes are equivalent if they have the same devices, allocatable resources and reachable devices."""
     resource = "deviceclass.resource.kubernetes.io/any"
     offers = [{}, {resource: "1"}]
     nodes = [
-        node(f"n{i}", {"zone": f"z{i % 2}"}, allocatable={**ROOM, **offers[i // 2 % 2]}) for i in range(16)
+        node(f"n{i}", {"zone": f"z{i % 2}"}, allocatable={**ALLOCATABLE, **offers[i // 2 % 2]})
+        for i in range(16)
     ]
     slices = [gpus(f"n{i}", *("ab" if i // 4 % 2 else "a")) for i in range(16)]
     near = {
@@ -404,56 +410,56 @@ def test_pods_with_claims_of_all_kinds_see_equal_nodes_as_equal() -> None:
     held = claim(
         "h", exactly(), status={"allocation": {"devices": {"results": results}, "nodeSelector": near}}
     )
-    questions = session(*nodes, *slices, held, claim("c", exactly()), nodes=())
-    decision = decide(questions, pod("p", "h", "c", extended={resource: "1"}))
+    loaded = session(*nodes, *slices, held, claim("c", exactly()), nodes=())
+    decision = decide(loaded, pod("p", "h", "c", extended={resource: "1"}))
     assert decision.feasible is not None
-    fits = sorted(int(questions.cluster.nodes.names[row][1:]) for row in decision.feasible)
+    fits = sorted(int(loaded.cluster.nodes.names[row][1:]) for row in decision.feasible)
     assert fits == [i for i in range(16) if i % 2 == 0 and (i // 4 % 2 or i // 2 % 2)]
-    groups = state(decision)._groups(Rows(questions.cluster), np.arange(16))
+    groups = state(decision)._equivalent_row_groups(Rows(loaded.cluster), np.arange(16))
     assert sorted(map(len, groups)) == [2] * 8
 
 
-def test_what_preemption_finds_out_of_reach_frees_no_claim() -> None:
+def test_claim_unreachable_only_during_preemption_is_not_deallocated() -> None:
     """Without the low-priority pod, n1 has capacity but cannot reach the claim. PostFilter has run by then."""
-    nodes = [node(name, allocatable={**ROOM, "cpu": cpu}) for name, cpu in (("n1", "1"), ("n2", "0"))]
+    nodes = [node(name, allocatable={**ALLOCATABLE, "cpu": cpu}) for name, cpu in (("n1", "1"), ("n2", "0"))]
     low, high = pod("low", cpu="1"), pod("high", "c", cpu="1")
     low = replace(low, spec=replace(low.spec, node_name="n1", priority=0))
     high = replace(high, spec=replace(high.spec, priority=100))
-    questions = session(*nodes, allocated("c", ("n2", "x"), on="n2"), low, nodes=())
-    decision = decide(questions, high)
+    loaded = session(*nodes, allocated("c", ("n2", "x"), on="n2"), low, nodes=())
+    decision = decide(loaded, high)
     assert decision.event == (
         "0/2 nodes are available: 2 Insufficient cpu. still not schedulable, preemption: 0/2 nodes are available: "
         "1 Preemption is not helpful for scheduling, 1 resourceclaim not available on the node."
     )
-    assert not carry_out_post_filter(decision)
+    assert not apply_post_filter_changes(decision)
 
 
-def test_nodes_that_differ_in_what_is_not_asked_for_share_a_search(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_differing_in_unrequested_resources_share_a_search(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every node has different memory and labels, but only resources that devices could provide matter."""
     names = [f"n{i}" for i in range(5)]
     nodes = [
-        node(name, {"serial": name}, allocatable={**ROOM, "memory": f"{8000 + i}Mi"})
+        node(name, {"serial": name}, allocatable={**ALLOCATABLE, "memory": f"{8000 + i}Mi"})
         for i, name in enumerate(names)
     ]
-    questions = session(*nodes, *(gpus(name, "a") for name in names), nodes=())
+    loaded = session(*nodes, *(gpus(name, "a") for name in names), nodes=())
     searched = searches(monkeypatch)
-    decision = decide(questions, pod("p", extended={"deviceclass.resource.kubernetes.io/any": "1"}, cpu="1"))
+    decision = decide(loaded, pod("p", extended={"deviceclass.resource.kubernetes.io/any": "1"}, cpu="1"))
     assert decision.feasible is not None
     assert (len(decision.feasible), searched) == (5, ["n0"])
 
 
 @pytest.mark.parametrize("zones", [("a",), ("a", "b"), ()])
-def test_claims_shared_by_many_pods_are_reachable_from_where_their_selectors_say(
+def test_shared_claim_restricts_pods_to_its_allocation_node_selector(
     zones: tuple[str, ...],
 ) -> None:
-    nodes = [node(f"n{i}", {"zone": "abc"[i % 3]}, allocatable=ROOM) for i in range(6)]
+    nodes = [node(f"n{i}", {"zone": "abc"[i % 3]}, allocatable=ALLOCATABLE) for i in range(6)]
     near = {"matchExpressions": [{"key": "zone", "operator": "In", "values": [*zones]}]}
     shared = allocated("s", ("net", "x"), node_selector={"nodeSelectorTerms": [near] if zones else []})
-    questions = session(*nodes, shared, allocated("t", ("net", "y")), nodes=())
+    loaded = session(*nodes, shared, allocated("t", ("net", "y")), nodes=())
     for i in range(2):
-        decision = decide(questions, pod(f"p{i}", "s", "t"))
+        decision = decide(loaded, pod(f"p{i}", "s", "t"))
         rows = [] if decision.feasible is None else decision.feasible
-        fits = sorted(int(questions.cluster.nodes.names[row][1:]) for row in rows)
+        fits = sorted(int(loaded.cluster.nodes.names[row][1:]) for row in rows)
         assert fits == [n for n in range(6) if "abc"[n % 3] in zones]
 
 
@@ -477,15 +483,15 @@ def test_claims_shared_by_many_pods_are_reachable_from_where_their_selectors_say
         ),
     ],
 )
-def test_half_a_plugin_fails_when_the_pod_has_got_its_node(off: list[str], text: str) -> None:
-    questions = session(gpus("n1", "a"), claim("c", exactly()), off=off)
-    decision = decide(questions, pod("p", "c"))
-    refused = place(decision)
+def test_partly_disabled_plugin_fails_in_reserve_or_pre_bind(off: list[str], text: str) -> None:
+    loaded = session(gpus("n1", "a"), claim("c", exactly()), off=off)
+    decision = decide(loaded, pod("p", "c"))
+    refused = place_pod(decision)
     assert refused is not None
     assert refused.message == text
-    after = after_refusal(decision, refused)
+    after = decision_after_rejection(decision, refused)
     assert (after.outcome, after.message) == (Outcome.ERROR, text)
-    assert questions.cluster.pods.node[decision.pod.id] < 0
+    assert loaded.cluster.pods.node[decision.pod.id] < 0
 
 
 def test_score_without_pre_filter_fails_every_pod() -> None:
@@ -494,45 +500,45 @@ def test_score_without_pre_filter_fails_every_pod() -> None:
     assert (decision.outcome, decision.message) == (Outcome.ERROR, text)
 
 
-def test_without_filter_allocated_claims_are_taken_as_they_are_and_nothing_is_scored() -> None:
+def test_disabled_filter_scores_zero_and_still_reserves_claims() -> None:
     wants = first_available("r", exactly("best"), exactly("any"))
-    questions = session(
+    loaded = session(
         gpus("n1", "a"), gpus("n2", "a"), claim("c", wants), allocated("h", ("n3", "x")), off=["filter"]
     )
-    scored = decide(questions, pod("p", "c")).scores
+    scored = decide(loaded, pod("p", "c")).scores
     assert scored is not None
     assert next(c for c in scored.columns if c.plugin == "DynamicResources").raw.tolist() == [0, 0, 0]
-    assert place(decide(questions, pod("q", "h"))) is None
-    held = next(c for c in ClusterDevices.of(questions.cluster).claims() if c.name == "h")
+    assert place_pod(decide(loaded, pod("q", "h"))) is None
+    held = next(c for c in ClusterDevices.for_cluster(loaded.cluster).claims() if c.name == "h")
     assert [user.name for user in held.status.reserved_for] == ["q"]
 
 
-def test_a_claim_is_freed_only_where_post_filter_was_asked() -> None:
+def test_claim_is_not_deallocated_if_preemption_succeeds_first() -> None:
     """DefaultPreemption runs first here and succeeds, so the DynamicResources PostFilter does not run."""
     names = ("DefaultPreemption", "DynamicResources")
     order = {"disabled": [{"name": "*"}], "enabled": [{"name": name} for name in names]}
-    nodes = [node("n1", allocatable={**ROOM, "cpu": "1"}), node("n2", allocatable=ROOM)]
+    nodes = [node("n1", allocatable={**ALLOCATABLE, "cpu": "1"}), node("n2", allocatable=ALLOCATABLE)]
     low = pod("low", cpu="1")
     low = replace(low, spec=replace(low.spec, node_name="n1", priority=0))
     high = pod("high", "h", cpu="1")
     high = replace(high, spec=replace(high.spec, priority=10))
     held = allocated("h", ("n1", "x"), on="n1")
-    questions = Session(
+    loaded = Session(
         [*nodes, device_class(), held, low],
         load_configuration(profile(plugins={"postFilter": order}), V1_36, feature_gates(V1_36), IN_TREE),
         SchedulingOptions(),
     )
-    decision = decide(questions, high)
+    decision = decide(loaded, high)
     assert decision.preemption is not None
     assert decision.preemption.nominated == 0
-    assert not carry_out_post_filter(decision)
+    assert not apply_post_filter_changes(decision)
 
 
-def test_a_pod_with_old_and_new_claims_fails_until_1_36_1() -> None:
+def test_mix_of_allocated_and_new_claims_fails_scoring_before_1_36_2() -> None:
     """Scoring pairs the pod's two claims with a single result, because the old claim has none."""
-    found = {}
+    result = {}
     for patch in (1, 2):
-        questions = session(
+        loaded = session(
             gpus("n1", "a", "b"),
             gpus("n2", "a", "b"),
             allocated("old", ("n9", "x")),
@@ -540,10 +546,10 @@ def test_a_pod_with_old_and_new_claims_fails_until_1_36_1() -> None:
             nodes=("n1", "n2"),
             version=V1_36.at_patch(patch),
         )
-        decision = decide(questions, pod("p", "old", "new"))
-        found[patch] = decision.outcome, decision.message, decision.fault and decision.fault.issue
+        decision = decide(loaded, pod("p", "old", "new"))
+        result[patch] = decision.outcome, decision.message, decision.fault and decision.fault.issue
     text = 'plugin "DynamicResources" failed with: number of allocations 1 is smaller than number of claims'
-    assert found == {
+    assert result == {
         1: (Outcome.ERROR, f"running Score plugins: {text}", "kubernetes/kubernetes#139016"),
         2: (Outcome.SCHEDULED, "", None),
     }
@@ -562,9 +568,9 @@ def test_a_pod_with_old_and_new_claims_fails_until_1_36_1() -> None:
         ),
     ],
 )
-def test_1_37_does_not_tell_that_nothing_was_freed(claims: tuple[str, ...], event: str) -> None:
-    questions = session(claim("new", exactly()), nodes=("n1",), version=V1_37)
-    decision = decide(questions, pod("p", *claims, cpu="" if claims else "99"))
+def test_event_omits_the_dra_post_filter_message_in_1_37(claims: tuple[str, ...], event: str) -> None:
+    loaded = session(claim("new", exactly()), nodes=("n1",), version=V1_37)
+    decision = decide(loaded, pod("p", *claims, cpu="" if claims else "99"))
     assert decision.event.startswith(event)
 
 
@@ -587,16 +593,14 @@ WAITING: dict[str, Any] = {
         pytest.param("2026-01-01T00:00:31Z", {"bindingTimeout": "30s"}, False, id="shorter"),
     ],
 )
-def test_devices_that_do_not_get_ready_in_time_are_given_up(
-    at: str, args: dict[str, Any], fits: bool
-) -> None:
+def test_claim_is_unavailable_after_the_binding_timeout(at: str, args: dict[str, Any], fits: bool) -> None:
     allocation = {"devices": {"results": [WAITING]}, "allocationTimestamp": "2026-01-01T00:00:00Z"}
     header = Header(taken_at=at)
-    objects = [node("n1", allocatable=ROOM), allocated("c", status={"allocation": allocation})]
+    objects = [node("n1", allocatable=ALLOCATABLE), allocated("c", status={"allocation": allocation})]
     configured = profile(pluginConfig=[{"name": "DynamicResources", "args": args}])
     scheduler = load_configuration(configured, V1_36, feature_gates(V1_36), IN_TREE)
-    questions = Cluster(objects, scheduler, headers=(header,)).session
-    for asked in (questions, questions.with_objects(objects, SchedulingOptions())):
+    loaded = Cluster(objects, scheduler, headers=(header,)).session
+    for asked in (loaded, loaded.with_objects(objects, SchedulingOptions())):
         decision = decide(asked, pod("p", "c"))
         assert (decision.outcome is Outcome.SCHEDULED) is fits
 
@@ -606,11 +610,13 @@ def test_devices_that_do_not_get_ready_in_time_are_given_up(
     [(1, "n1-a", ["x-a"], False), (2, "n1-a", [], False), (1, "none", [], True)],
     ids=["matching device", "too few devices anyway", "no matching device"],
 )
-def test_holder_is_blamed_only_if_its_devices_would_help(
+def test_holding_claim_is_blamed_only_if_its_devices_would_help(
     count: int, serial: str, holders: list[str], shows_selector: bool
 ) -> None:
     held = [allocated(f"x-{device}", ("n1", device), on="n1") for device in "ab"]
     request = exactly("r", count, f'device.attributes["drv"].serial == "{serial}"')
-    (detail,) = decide(session(gpus("n1", "a", "b"), *held, claim("c", request)), pod("p", "c")).details_of(0)
+    (detail,) = decide(session(gpus("n1", "a", "b"), *held, claim("c", request)), pod("p", "c")).row_details(
+        0
+    )
     assert [device.claim for device in detail.held] == holders
     assert ("selector" in detail.text) is shows_selector

@@ -28,12 +28,12 @@ def scores(nodes, *images, version=V1_36, **spec):
         pytest.param(3000, 2, 2, 100, id="clamped"),
     ],
 )
-def test_one_image(size, holders, of, score):
+def test_score_scales_with_image_size_and_share_of_nodes(size, holders, of, score):
     nodes = [holding(f"n{i}", ("img:1", size)) if i < holders else node(f"n{i}") for i in range(of)]
     assert scores(nodes, "img:1") == {f"n{i}": score if i < holders else 0 for i in range(of)}
 
 
-def test_two_images():
+def test_sizes_of_multiple_images_add_up():
     both, first = (("a:1", 600), ("b:1", 40)), (("a:1", 600),)
     nodes = [holding("n0", *both), holding("n1", *first), node("n2")]
     assert scores(nodes, "a:1", "b:1")["n0"] == 19
@@ -47,11 +47,11 @@ def test_two_images():
         pytest.param("img@sha256:abc", "img@sha256:abc", id="digest"),
     ],
 )
-def test_names(asked, listed):
+def test_untagged_pod_image_matches_latest_and_digest_matches_exactly(asked, listed):
     assert scores([holding("n0", (listed, 3000))], asked) == {"n0": 100}
 
 
-def test_names_on_nodes_are_not_completed():
+def test_untagged_image_name_on_a_node_does_not_match_latest():
     assert scores([holding("n0", ("img", 3000))], "img") == {"n0": 0}
 
 
@@ -64,16 +64,16 @@ def test_names_on_nodes_are_not_completed():
         pytest.param([-1], 0, id="negative"),
     ],
 )
-def test_absurd_sizes(sizes, score):
+def test_overflowing_or_negative_image_sizes_score_zero(sizes, score):
     images = [{"names": [f"img:{i}"], "sizeBytes": size} for i, size in enumerate(sizes)]
     asked = [f"img:{i}" for i in range(len(sizes))]
     assert scores([node("n0", images=images)], *asked) == {"n0": score}
 
 
-def test_the_first_report_of_a_size_counts_for_all():
+def test_image_size_from_the_first_node_is_used_for_all_nodes():
     nodes = [holding("n0", ("img:1", 30)), holding("n1", ("img:1", 900))]
-    found = scores(nodes, "img:1")
-    assert found == {"n0": 100 * (30 - 23) // (1000 - 23), "n1": 100 * (30 - 23) // (1000 - 23)}
+    result = scores(nodes, "img:1")
+    assert result == {"n0": 100 * (30 - 23) // (1000 - 23), "n1": 100 * (30 - 23) // (1000 - 23)}
 
 
 @pytest.mark.parametrize(
@@ -85,10 +85,10 @@ def test_the_first_report_of_a_size_counts_for_all():
         pytest.param([("n2", 500), ("n1", 900)], 30, id="another one comes first"),
     ],
 )
-def test_the_first_report_outlives_its_node(after, size):
-    asked = session([holding("n0", ("img:1", 30)), holding("n1", ("img:1", 900))])
-    asked.cluster.set_nodes([made(holding(name, ("img:1", size))) for name, size in after])
-    assert {spread.size // MIB for spread in asked.cluster.nodes.images.values()} == {size}
+def test_first_reported_image_size_persists_while_any_node_has_it(after, size):
+    loaded = session([holding("n0", ("img:1", 30)), holding("n1", ("img:1", 900))])
+    loaded.cluster.set_nodes([made(holding(name, ("img:1", size))) for name, size in after])
+    assert {spread.size // MIB for spread in loaded.cluster.nodes.images.values()} == {size}
 
 
 @pytest.mark.parametrize(("version", "score"), [(V1_36, 100), (V1_34, 0)])

@@ -43,7 +43,7 @@ WEB_ZONE = near(term(ZONE, "web"))
 API_ZONE = near(term(ZONE, "api"))
 
 
-def found(pods, candidate):
+def rejections_for(pods, candidate):
     return rejections(decide(session(nodes(), pods), candidate))
 
 
@@ -58,8 +58,8 @@ def found(pods, candidate):
         ),
     ],
 )
-def test_worked_example(pods, expected):
-    assert found(pods, app("p", "api", affinity=WEB_ZONE | apart(term(HOST, "api")))) == expected
+def test_affinity_and_both_anti_affinity_directions_filter_nodes(pods, expected):
+    assert rejections_for(pods, app("p", "api", affinity=WEB_ZONE | apart(term(HOST, "api")))) == expected
 
 
 @pytest.mark.parametrize(
@@ -76,24 +76,24 @@ def test_worked_example(pods, expected):
         ),
     ],
 )
-def test_bootstrap(pods, expected):
-    assert found(pods, app("p", "api", affinity=API_ZONE)) == expected
+def test_first_pod_matching_its_own_affinity_fits_any_labeled_node(pods, expected):
+    assert rejections_for(pods, app("p", "api", affinity=API_ZONE)) == expected
 
 
-def test_no_bootstrap_for_a_pod_that_does_not_match_itself():
-    assert set(found([], app("p", "x", affinity=API_ZONE)).values()) == {AFFINITY}
+def test_unmatched_affinity_fails_if_the_pod_does_not_match_itself():
+    assert set(rejections_for([], app("p", "x", affinity=API_ZONE)).values()) == {AFFINITY}
 
 
-def test_bootstrap_needs_every_term_to_match_itself():
+def test_first_pod_exception_requires_matching_all_its_own_terms():
     candidate = app("p", "api", affinity=near(term(ZONE, "api"), term(HOST, "web")))
-    assert set(found([], candidate).values()) == {AFFINITY}
+    assert set(rejections_for([], candidate).values()) == {AFFINITY}
 
 
-def test_a_match_with_one_of_two_keys_ends_the_bootstrap():
+def test_match_on_a_node_with_one_key_ends_the_first_pod_exception():
     """The pod on n5 matches the host term, so the first-pod exception ends, but no node satisfies the zone term."""
     candidate = app("p", "api", affinity=near(term(HOST, "api"), term(ZONE, "api")))
     expected = {f"n{i}": AFFINITY for i in range(1, 6)}
-    assert found([app("a", "api", "n5")], candidate) == expected
+    assert rejections_for([app("a", "api", "n5")], candidate) == expected
 
 
 def racks():
@@ -101,29 +101,29 @@ def racks():
     return [node(name, zone, labels={"rack": rack}) for name, zone, rack in cells]
 
 
-def test_pairs_are_tested_one_by_one():
+def test_each_topology_key_can_be_satisfied_by_a_different_pod():
     """Two pods match both terms, at (A, 1) and (B, 2). A node at (A, 2) passes."""
     candidate = app("p", "x", affinity=near(term(ZONE, "api"), term("rack", "api")))
-    asked = session(racks(), app("p1", "api", "n1"), app("p2", "api", "n2"))
-    assert feasible(decide(asked, candidate)) == ["n1", "n2", "n3"]
+    loaded = session(racks(), app("p1", "api", "n1"), app("p2", "api", "n2"))
+    assert feasible(decide(loaded, candidate)) == ["n1", "n2", "n3"]
 
 
-def test_one_pod_must_match_all_terms():
+def test_one_existing_pod_must_match_all_affinity_terms():
     candidate = app("p", "x", affinity=near(term(ZONE, "api"), term(HOST, "web")))
-    assert set(found([A1, W1], candidate).values()) == {AFFINITY}
+    assert set(rejections_for([A1, W1], candidate).values()) == {AFFINITY}
 
 
-def test_anti_affinity_terms_are_matched_one_by_one():
+def test_matching_any_anti_affinity_term_rejects_the_node():
     candidate = app("p", "x", affinity=apart(term(HOST, "api"), term(HOST, "web")))
-    assert found([A1, W2], candidate) == {"n1": ANTI, "n3": ANTI}
+    assert rejections_for([A1, W2], candidate) == {"n1": ANTI, "n3": ANTI}
 
 
-def test_anti_affinity_over_a_zone():
-    assert found([A1], app("p", "x", affinity=apart(term(ZONE, "api")))) == {"n1": ANTI, "n2": ANTI}
+def test_zone_anti_affinity_rejects_every_node_in_the_zone():
+    assert rejections_for([A1], app("p", "x", affinity=apart(term(ZONE, "api")))) == {"n1": ANTI, "n2": ANTI}
 
 
-def test_a_pod_does_not_keep_away_from_itself():
-    assert found([], app("p", "api", affinity=apart(term(ZONE, "api")))) == {}
+def test_anti_affinity_does_not_match_the_pod_itself():
+    assert rejections_for([], app("p", "api", affinity=apart(term(ZONE, "api")))) == {}
 
 
 @pytest.mark.parametrize(
@@ -135,17 +135,17 @@ def test_a_pod_does_not_keep_away_from_itself():
         pytest.param(apart(term("rack", "web")), {}, id="anti-affinity passes"),
     ],
 )
-def test_a_key_that_no_node_has(affinity, expected):
-    assert found([W1], app("p", "api", affinity=affinity)) == expected
+def test_missing_topology_key_fails_affinity_but_passes_anti_affinity(affinity, expected):
+    assert rejections_for([W1], app("p", "api", affinity=affinity)) == expected
 
 
 @pytest.mark.parametrize(
     "counts", [pytest.param({"terminating": True}, id="terminating"), pytest.param({}, id="running")]
 )
-def test_terminating_pods_count(counts):
-    assert found([app("a", "api", "n1", **counts)], app("p", "x", affinity=apart(term(HOST, "api")))) == {
-        "n1": ANTI
-    }
+def test_terminating_pods_count_for_anti_affinity(counts):
+    assert rejections_for(
+        [app("a", "api", "n1", **counts)], app("p", "x", affinity=apart(term(HOST, "api")))
+    ) == {"n1": ANTI}
 
 
 def namespace(name, **labels):
@@ -195,8 +195,8 @@ OTHER = app("o", "api", "n1", namespace="other")
         ),
     ],
 )
-def test_namespaces_of_own_terms(scope, counts):
-    asked = session(
+def test_incoming_pod_term_matches_only_in_its_selected_namespaces(scope, counts):
+    loaded = session(
         nodes(),
         OTHER,
         namespace("other", env="prod"),
@@ -204,7 +204,7 @@ def test_namespaces_of_own_terms(scope, counts):
         version=parse_version("1.36.5"),
     )
     candidate = app("p", "x", affinity=apart(term(HOST, "api", **scope)))
-    assert rejections(decide(asked, candidate)) == ({"n1": ANTI} if counts else {})
+    assert rejections(decide(loaded, candidate)) == ({"n1": ANTI} if counts else {})
 
 
 @pytest.mark.parametrize(
@@ -232,10 +232,10 @@ def test_namespaces_of_own_terms(scope, counts):
         ),
     ],
 )
-def test_namespaces_of_existing_terms(scope, known, blocks):
+def test_existing_pod_term_blocks_only_pods_in_its_selected_namespaces(scope, known, blocks):
     guard = pod("g", "n1", namespace="other", affinity=apart(term(HOST, "api", **scope)))
-    asked = session(nodes(), guard, [namespace("default", env="dev")] if known else [])
-    assert rejections(decide(asked, app("p", "api"))) == ({"n1": EXISTING} if blocks else {})
+    loaded = session(nodes(), guard, [namespace("default", env="dev")] if known else [])
+    assert rejections(decide(loaded, app("p", "api"))) == ({"n1": EXISTING} if blocks else {})
 
 
 IN_PROD = term(ZONE, "api", namespaceSelector={"matchLabels": {"env": "prod"}})
@@ -254,14 +254,16 @@ IN_PROD = term(ZONE, "api", namespaceSelector={"matchLabels": {"env": "prod"}})
         ),
     ],
 )
-def test_a_namespace_selector_does_not_add_the_own_namespace(there, own, refused):
-    asked = session(nodes(), app("a1", "api", "n1", **there), namespace("default", env="dev"))
-    assert rejections(decide(asked, app("p", "api", **own))) == refused
+def test_namespace_selector_does_not_imply_the_pods_own_namespace(there, own, refused):
+    loaded = session(nodes(), app("a1", "api", "n1", **there), namespace("default", env="dev"))
+    assert rejections(decide(loaded, app("p", "api", **own))) == refused
 
 
-def test_a_null_selector_matches_no_pod_and_an_empty_one_all():
-    assert found([W1, A1], app("p", "x", affinity=apart(term(HOST)))) == {}
-    assert found([W1, A1], app("p", "x", affinity=apart(term(HOST, labelSelector={})))) == {"n1": ANTI}
+def test_null_selector_matches_no_pods_and_empty_selector_matches_all():
+    assert rejections_for([W1, A1], app("p", "x", affinity=apart(term(HOST)))) == {}
+    assert rejections_for([W1, A1], app("p", "x", affinity=apart(term(HOST, labelSelector={})))) == {
+        "n1": ANTI
+    }
 
 
 @pytest.mark.parametrize(
@@ -271,21 +273,21 @@ def test_a_null_selector_matches_no_pod_and_an_empty_one_all():
         pytest.param({"app": "api", "rev": "1"}, True, id="the same revision"),
     ],
 )
-def test_match_label_keys_are_merged(labels, refused):
+def test_match_label_keys_limit_anti_affinity_to_the_same_revision(labels, refused):
     old = pod("old", "n1", labels={"app": "api", "rev": "1"})
     candidate = pod("p", labels=labels, affinity=apart(term(HOST, "api", matchLabelKeys=["rev"])))
-    assert found([old], candidate) == ({"n1": ANTI} if refused else {})
+    assert rejections_for([old], candidate) == ({"n1": ANTI} if refused else {})
 
 
-def test_a_bad_term_of_an_existing_pod_empties_its_list():
+def test_invalid_term_disables_all_anti_affinity_of_an_existing_pod():
     bad = term(HOST, labelSelector={"matchExpressions": [{"key": "app", "operator": "Near"}]})
     guard = pod("g", "n1", affinity=apart(term(HOST, "api"), bad))
-    assert found([guard], app("p", "api")) == {}
+    assert rejections_for([guard], app("p", "api")) == {}
 
 
 def test_required_affinity_of_existing_pods_never_filters():
     follower = pod("f", "n1", affinity=near(term(HOST, "web")))
-    assert found([follower], app("p", "api")) == {}
+    assert rejections_for([follower], app("p", "api")) == {}
 
 
 def everywhere_but(*names):
@@ -301,21 +303,21 @@ def everywhere_but(*names):
         ),
     ],
 )
-def test_preemption_removes_the_offender(offender, affinity):
-    asked = session(everywhere_but("n1"), offender)
-    decision = decide(asked, app("p", "db", priority=10, affinity=affinity))
+def test_preemption_evicts_the_pod_causing_the_anti_affinity_conflict(offender, affinity):
+    loaded = session(everywhere_but("n1"), offender)
+    decision = decide(loaded, app("p", "db", priority=10, affinity=affinity))
     assert victims(decision) == {"n1": ["low"]}
 
 
-def test_preemption_does_not_reach_other_nodes_of_the_zone():
-    asked = session(
+def test_preemption_cannot_evict_a_conflicting_pod_on_another_node():
+    loaded = session(
         everywhere_but("n1"), app("low", "api", "n2", priority=1), app("bystander", "x", "n1", priority=1)
     )
-    decision = decide(asked, app("p", "db", priority=10, affinity=apart(term(ZONE, "api"))))
+    decision = decide(loaded, app("p", "db", priority=10, affinity=apart(term(ZONE, "api"))))
     assert victims(decision) == {}
 
 
-def test_a_pod_that_is_needed_is_no_victim():
+def test_pod_required_by_the_preemptor_affinity_is_not_preempted():
     """Preempting the only pod that satisfies the preemptor's affinity cannot make the node feasible."""
     low = app("low", "web", "n1", priority=1, cpu="4")
     decision = decide(
@@ -327,7 +329,7 @@ def test_a_pod_that_is_needed_is_no_victim():
     assert "1 node(s) didn't match pod affinity rules" in decision.event
 
 
-def test_removing_the_last_match_makes_the_candidate_the_first_of_its_kind():
+def test_preempting_the_last_match_triggers_the_first_pod_exception():
     """Without the victim, no pod matches the term, and the preemptor matches its own term."""
     low = app("low", "web", "n1", priority=1, cpu="4")
     decision = decide(
@@ -337,13 +339,13 @@ def test_removing_the_last_match_makes_the_candidate_the_first_of_its_kind():
     assert victims(decision) == {"n1": ["low"]}
 
 
-def test_a_nominated_pod_keeps_others_away():
+def test_anti_affinity_of_a_nominated_pod_rejects_its_node():
     rival = pod("rival", priority=10, nominated="n1", affinity=apart(term(HOST, "api")))
     guard = pod("guard", "n2", priority=10, affinity=apart(term(HOST, "api")))
-    assert found([rival, guard], app("p", "api", priority=10)) == {"n1": EXISTING, "n2": EXISTING}
+    assert rejections_for([rival, guard], app("p", "api", priority=10)) == {"n1": EXISTING, "n2": EXISTING}
 
 
-def test_a_nominated_pod_is_not_noticed_where_the_filter_was_skipped():
+def test_nominated_pod_anti_affinity_is_missed_if_pre_filter_skips():
     """If no term in the cluster applies to the pod, the plugin is skipped, including its PreFilter extensions."""
     rival = pod("rival", priority=10, nominated="n1", affinity=apart(term(HOST, "api")))
-    assert found([rival], app("p", "api", priority=10)) == {}
+    assert rejections_for([rival], app("p", "api", priority=10)) == {}

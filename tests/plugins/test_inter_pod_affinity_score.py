@@ -22,8 +22,8 @@ def term(key, app, **more):
 def preferring(near=(), apart=()):
     """Build preferred terms from `(weight, term)` pairs."""
     made = {
-        "podAffinity": [{"weight": weight, "podAffinityTerm": one} for weight, one in near],
-        "podAntiAffinity": [{"weight": weight, "podAffinityTerm": one} for weight, one in apart],
+        "podAffinity": [{"weight": weight, "podAffinityTerm": item} for weight, item in near],
+        "podAntiAffinity": [{"weight": weight, "podAffinityTerm": item} for weight, item in apart],
     }
     return {side: {PREFERRED: terms} for side, terms in made.items() if terms}
 
@@ -52,7 +52,7 @@ INCOMING = preferring(near=[(80, term(ZONE, "cache"))], apart=[(100, term(HOST, 
 
 def scores(affinity, *, cordoned=(), args=None, others=()):
     """Return raw and normalized scores in node name order, or None if the plugin was skipped."""
-    asked = session(
+    loaded = session(
         nodes(cordoned),
         EXISTING,
         others,
@@ -60,7 +60,7 @@ def scores(affinity, *, cordoned=(), args=None, others=()):
         version=parse_version("1.36.5"),
     )
     candidate = app("p", "web", affinity=affinity) if affinity else app("p", "web")
-    decision = decide(asked, candidate)
+    decision = decide(loaded, candidate)
     raw, normalized = column(decision, NAME, "raw"), column(decision, NAME)
     return None if raw is None else (list(raw.values()), list(normalized.values()))
 
@@ -90,26 +90,26 @@ def scores(affinity, *, cordoned=(), args=None, others=()):
         ),
     ],
 )
-def test_with_own_preferences(options, raw, normalized):
+def test_score_sums_preferred_terms_of_incoming_and_existing_pods(options, raw, normalized):
     assert scores(INCOMING, **options) == (raw, normalized)
 
 
-def test_without_own_preferences():
+def test_pod_without_preferences_is_scored_by_existing_pods_terms():
     """Only existing pods that have affinity terms contribute."""
     assert scores(None) == ([1, 1, 20, -30, 0], [62, 62, 100, 0, 60])
 
 
-def test_ignoring_the_preferences_of_others_without_own_ones():
+def test_ignore_preferred_terms_skips_scoring_without_own_preferences():
     """The plugin is skipped entirely, so even the weight of required terms does not apply."""
     assert scores(None, args={"ignorePreferredTermsOfExistingPods": True}) is None
 
 
-def test_required_terms_are_no_preferences():
+def test_ignore_preferred_terms_skips_pod_with_only_required_terms():
     required = {"podAffinity": {REQUIRED: [term(ZONE, "cache")]}}
     assert scores(required, args={"ignorePreferredTermsOfExistingPods": True}) is None
 
 
-def test_divides_first_then_multiplies_and_truncates():
+def test_normalization_truncates_after_float_division():
     """29 out of 100 normalizes to 28."""
     zoned = [node(name, zone) for name, zone in zip("abcd", "ABCC", strict=True)]
     pods = [app("c1", "cache", "a"), app("c2", "cache", "b"), app("w", "web", "b")]
@@ -120,7 +120,7 @@ def test_divides_first_then_multiplies_and_truncates():
 
 
 @given(st.integers(1, 100), st.integers(0, 100))
-def test_normalisation_is_that_of_float64(top, share):
+def test_normalization_matches_float64_arithmetic(top, share):
     share = min(share, top)
     pods = [app("top", "top", "n1"), app("mid", "mid", "n2")]
     weights = [(top, term(HOST, "top"))] + ([(share, term(HOST, "mid"))] if share else [])
@@ -148,41 +148,41 @@ NOT_PROD = {"matchExpressions": [{"key": "env", "operator": "NotIn", "values": [
         ),
     ],
 )
-def test_namespace_selectors(selector, raw, normalized):
+def test_namespace_selector_decides_which_pods_add_to_the_score(selector, raw, normalized):
     affinity = preferring(near=[(10, term(ZONE, "cache", namespaceSelector=selector))])
     others = [namespace("default", env="dev"), namespace("other", env="prod")]
     assert scores(affinity, others=others) == (raw, normalized)
 
 
-def test_required_terms_without_weight_are_no_increments():
+def test_zero_hard_pod_affinity_weight_ignores_required_terms():
     """The preferred term matches on a node without the topology key, and the required term has weight 0."""
     wish = app("w", "cache", "n5", affinity=preferring(near=[(5, term(ZONE, "x"))]))
     need = app("r", "cache", "n1", affinity={"podAffinity": {REQUIRED: [term(ZONE, "x")]}})
     for weight, expected in ((0, None), (1, [100, 100, 0, 0, 0])):
         config = profile(NAME, {"hardPodAffinityWeight": weight})
-        found = column(decide(session(nodes(), wish, need, config=config), app("p", "x")), NAME)
-        assert (None if found is None else list(found.values())) == expected
+        result = column(decide(session(nodes(), wish, need, config=config), app("p", "x")), NAME)
+        assert (None if result is None else list(result.values())) == expected
 
 
-def test_each_profile_has_its_own_weight_for_required_terms():
+def test_each_profile_uses_its_own_hard_pod_affinity_weight():
     """Both profiles see the same pods in turn. Results cached for one must not be used for the other."""
     config = profile(NAME, {"hardPodAffinityWeight": 1})
     args = [{"name": NAME, "args": {"hardPodAffinityWeight": 50}}]
     config["profiles"].append({"schedulerName": "other", "pluginConfig": args})
     need = app("r", "cache", "n1", affinity={"podAffinity": {REQUIRED: [term(HOST, "x")]}})
-    asked = session(nodes()[:2], need, config=config)
+    loaded = session(nodes()[:2], need, config=config)
     for name, weight in (("default-scheduler", 1), ("other", 50), ("default-scheduler", 1)):
-        decision = decide(asked, app("p", "x", schedulerName=name))
+        decision = decide(loaded, app("p", "x", schedulerName=name))
         assert column(decision, NAME, "raw") == {"n1": weight, "n2": 0}
 
 
-def test_increments_that_cancel_do_not_skip():
+def test_cancelling_preferences_score_zero_instead_of_skipping():
     affinity = preferring(near=[(5, term(HOST, "cache"))], apart=[(5, term(HOST, "cache"))])
     decision = decide(session(nodes()[:2], app("c", "cache", "n1")), app("p", "x", affinity=affinity))
     assert column(decision, NAME) == {"n1": 0, "n2": 0}
 
 
-def test_terms_of_existing_pods_that_cancel_do_not_skip_either():
+def test_cancelling_existing_pod_terms_score_zero_instead_of_skipping():
     torn = preferring(near=[(5, term(HOST, "x"))], apart=[(5, term(HOST, "x"))])
     decision = decide(session(nodes()[:2], app("c", "cache", "n1", affinity=torn)), app("p", "x"))
     assert column(decision, NAME) == {"n1": 0, "n2": 0}
@@ -196,12 +196,12 @@ def test_terms_of_existing_pods_that_cancel_do_not_skip_either():
         pytest.param(None, id="no preferences anywhere"),
     ],
 )
-def test_no_increment_no_column(affinity):
+def test_scoring_is_skipped_if_no_term_matches(affinity):
     candidate = app("p", "x", affinity=affinity) if affinity else app("p", "x")
     assert column(decide(session(nodes(), app("c", "cache", "n1")), candidate), NAME) is None
 
 
-def test_equal_scores_are_0():
+def test_equal_raw_scores_normalize_to_zero():
     pods = [app("c1", "cache", "n1"), app("c2", "cache", "n2")]
     affinity = preferring(near=[(5, term(HOST, "cache"))])
     assert column(decide(session(nodes()[:2], pods), app("p", "x", affinity=affinity)), NAME) == {
@@ -210,7 +210,7 @@ def test_equal_scores_are_0():
     }
 
 
-def test_a_pod_that_two_terms_match_adds_both():
+def test_pod_matching_two_terms_adds_both_weights():
     affinity = preferring(near=[(5, term(HOST, "cache")), (7, term(HOST, "cache"))])
     decision = decide(session(nodes()[:2], app("c", "cache", "n1")), app("p", "x", affinity=affinity))
     assert column(decision, NAME, "raw") == {"n1": 12, "n2": 0}

@@ -51,27 +51,27 @@ def preferred(*weighted):
         pytest.param("Gt", ["x"], [], id="an operand that is no number never matches"),
     ],
 )
-def test_operators(operator, values, matching):
-    asked = session(labelled(bare=None, five="5", ssd="ssd"))
-    decision = decide(asked, pod("p", affinity=required(term(expression("disk", operator, *values)))))
+def test_each_match_expression_operator_selects_matching_nodes(operator, values, matching):
+    loaded = session(labelled(bare=None, five="5", ssd="ssd"))
+    decision = decide(loaded, pod("p", affinity=required(term(expression("disk", operator, *values)))))
     assert [n for n in ("bare", "five", "ssd") if n not in rejections(decision)] == matching
     assert set(rejections(decision).values()) <= {MISMATCH}
 
 
 def test_terms_are_ored_and_expressions_anded():
-    asked = session(
+    loaded = session(
         node("a", labels={"x": "1", "y": "1"}), node("b", labels={"x": "1"}), node("c", labels={"z": "1"})
     )
     both, alone = term(expression("x", "Exists"), expression("y", "Exists")), term(expression("z", "Exists"))
-    assert feasible(decide(asked, pod("p", affinity=required(both, alone)))) == ["a", "c"]
+    assert feasible(decide(loaded, pod("p", affinity=required(both, alone)))) == ["a", "c"]
 
 
-def test_selector_and_affinity_must_both_match():
-    asked = session(
+def test_node_selector_and_node_affinity_must_both_match():
+    loaded = session(
         node("a", labels={"x": "1", "y": "1"}), node("b", labels={"x": "1"}), node("c", labels={"y": "1"})
     )
     candidate = pod("p", nodeSelector={"y": "1"}, affinity=required(term(expression("x", "Exists"))))
-    assert feasible(decide(asked, candidate)) == ["a"]
+    assert feasible(decide(loaded, candidate)) == ["a"]
 
 
 @pytest.mark.parametrize(
@@ -90,10 +90,10 @@ def test_selector_and_affinity_must_both_match():
         ),
     ],
 )
-def test_narrowing_by_name(terms, passing, others):
-    asked = session(labelled(n1=None, n2=None, n3="ssd"))
-    found = rejections(decide(asked, pod("p", affinity=required(*terms))))
-    assert found == {n: others for n in ("n1", "n2", "n3") if n not in passing}
+def test_match_fields_on_node_name_narrows_nodes_in_pre_filter(terms, passing, others):
+    loaded = session(labelled(n1=None, n2=None, n3="ssd"))
+    result = rejections(decide(loaded, pod("p", affinity=required(*terms))))
+    assert result == {n: others for n in ("n1", "n2", "n3") if n not in passing}
 
 
 @pytest.mark.parametrize(
@@ -112,46 +112,49 @@ def test_narrowing_by_name(terms, passing, others):
     ],
     ids=["the bound", "the label", "neither"],
 )
-def test_what_is_no_integer_is_told_where_integers_are_compared(label, bound, told):
-    asked = session(node("n1", labels={"build": label}))
-    decision = decide(asked, pod("p", affinity=required(term(expression("build", "Gt", bound)))))
-    assert [detail.text for detail in decision.details_of(0)] == [told]
+def test_gt_detail_points_out_a_non_integer_value(label, bound, told):
+    loaded = session(node("n1", labels={"build": label}))
+    decision = decide(loaded, pod("p", affinity=required(term(expression("build", "Gt", bound)))))
+    assert [detail.text for detail in decision.row_details(0)] == [told]
 
 
-def test_names_that_exclude_each_other_reject_the_pod():
+def test_conflicting_node_name_fields_reject_the_pod():
     conflict = term(fields=[expression("metadata.name", "In", "n1"), expression("metadata.name", "In", "n2")])
     decision = decide(session(node("n1"), node("n2")), pod("p", affinity=required(conflict)))
     assert decision.event.startswith("0/2 nodes are available: pod affinity terms conflict.")
 
 
-def test_added_affinity_comes_first():
+def test_added_affinity_is_checked_before_the_pod_node_selector():
     added = {
         "requiredDuringSchedulingIgnoredDuringExecution": {
             "nodeSelectorTerms": [term(expression("disk", "Exists"))]
         }
     }
-    asked = session(labelled(a=None, b="ssd"), config=profile("NodeAffinity", {"addedAffinity": added}))
-    assert rejections(decide(asked, pod("p", nodeSelector={"disk": "hdd"}))) == {"a": ENFORCED, "b": MISMATCH}
+    loaded = session(labelled(a=None, b="ssd"), config=profile("NodeAffinity", {"addedAffinity": added}))
+    assert rejections(decide(loaded, pod("p", nodeSelector={"disk": "hdd"}))) == {
+        "a": ENFORCED,
+        "b": MISMATCH,
+    }
 
 
 def test_preferred_terms_add_their_weights():
-    asked = session(node("a", labels={"x": "1"}), node("b", labels={"x": "1", "y": "1"}), node("c"))
+    loaded = session(node("a", labels={"x": "1"}), node("b", labels={"x": "1", "y": "1"}), node("c"))
     wanted = preferred((10, term(expression("x", "Exists"))), (30, term(expression("y", "Exists"))))
-    decision = decide(asked, pod("p", affinity=wanted))
+    decision = decide(loaded, pod("p", affinity=wanted))
     assert column(decision, "NodeAffinity", "raw") == {"a": 10, "b": 40, "c": 0}
     assert column(decision, "NodeAffinity") == {"a": 25, "b": 100, "c": 0}
     assert column(decision, "NodeAffinity", "weighted") == {"a": 50, "b": 200, "c": 0}
 
 
-def test_added_preferences_count_with_those_of_the_pod():
+def test_added_preferred_affinity_is_scored_with_the_pods_own():
     added = {
         "preferredDuringSchedulingIgnoredDuringExecution": [
             {"weight": 7, "preference": term(expression("x", "Exists"))}
         ]
     }
     config = profile("NodeAffinity", {"addedAffinity": added})
-    asked = session(node("a", labels={"x": "1"}), node("b", labels={"y": "1"}), config=config)
-    decision = decide(asked, pod("p", affinity=preferred((5, term(expression("y", "Exists"))))))
+    loaded = session(node("a", labels={"x": "1"}), node("b", labels={"y": "1"}), config=config)
+    decision = decide(loaded, pod("p", affinity=preferred((5, term(expression("y", "Exists"))))))
     assert column(decision, "NodeAffinity", "raw") == {"a": 7, "b": 5}
 
 
@@ -160,7 +163,7 @@ def added_preferences(*weighted):
     return profile("NodeAffinity", {"addedAffinity": preferred(*weighted)["nodeAffinity"]})
 
 
-def test_added_preferences_make_a_column_even_where_they_count_nothing():
+def test_zero_weight_added_preference_scores_zero_instead_of_skipping():
     config = added_preferences((0, term(expression("x", "Exists"))))
     assert column(decide(session(node("a"), config=config), pod("p")), "NodeAffinity") == {"a": 0}
 
@@ -170,23 +173,23 @@ def test_added_preferences_make_a_column_even_where_they_count_nothing():
     [pytest.param(-1, Outcome.SCHEDULED, id="truncates to 0"), pytest.param(-50, Outcome.ERROR, id="-5 %")],
 )
 @pytest.mark.parametrize("single", [True, False], ids=["in full", "from what is kept of the class"])
-def test_added_preferences_may_be_negative(negative, outcome, single):
+def test_negative_added_weight_fails_only_if_the_score_is_negative(negative, outcome, single):
     terms = (negative, term(expression("x", "Exists"))), (1000, term(expression("y", "Exists")))
     nodes = [node("a", labels={"x": "1"}), node("b", labels={"y": "1"})]
-    asked = session(nodes, config=added_preferences(*terms), score_single=single)
-    assert decide(asked, pod("p")).outcome is outcome
+    loaded = session(nodes, config=added_preferences(*terms), score_single=single)
+    assert decide(loaded, pod("p")).outcome is outcome
 
 
-def test_no_column_without_preferences():
+def test_scoring_is_skipped_without_preferred_terms():
     assert column(decide(session(node("a")), pod("p")), "NodeAffinity") is None
 
 
-def test_preferences_that_nothing_matches_score_0():
+def test_unmatched_preferred_terms_score_zero():
     decision = decide(session(node("a")), pod("p", affinity=preferred((5, term(expression("x", "Exists"))))))
     assert column(decision, "NodeAffinity") == {"a": 0}
 
 
-def test_a_bad_preference_fails_the_pod_at_scoring():
+def test_invalid_preferred_term_fails_the_pod_in_pre_score():
     bad = preferred((1, term(expression("disk", "In", "bad value"))))
     decision = decide(session(node("a")), pod("p", affinity=bad))
     assert decision.outcome is Outcome.ERROR
@@ -196,6 +199,6 @@ def test_a_bad_preference_fails_the_pod_at_scoring():
     )
 
 
-def test_node_name():
+def test_node_name_rejects_all_other_nodes():
     decision = decide(session(node("a"), node("b")), pod("p", on="b"))
     assert rejections(decision) == {"a": f"{UU} NodeName: node(s) didn't match the requested node name"}

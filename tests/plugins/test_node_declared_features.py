@@ -30,12 +30,12 @@ def restarting():
         pytest.param([USERNS, RESTART], False, id="an unsorted list loses entries"),
     ],
 )
-def test_required_feature(declared, passes):
+def test_node_must_declare_the_feature_that_the_pod_needs(declared, passes):
     decision = decide(session(node("n1", declaredFeatures=declared)), restarting())
     assert rejections(decision) == ({} if passes else {"n1": MISSING})
 
 
-def test_two_required_features():
+def test_node_must_declare_all_features_that_the_pod_needs():
     both = restarting()
     both["spec"] |= {"hostNetwork": True, "hostUsers": False}
     nodes = [node("a", declaredFeatures=[RESTART]), node("b", declaredFeatures=[RESTART, USERNS])]
@@ -56,7 +56,7 @@ def mounting(options):
         pytest.param(["noexec"], V1_36, ["bare", "declared"], id="not known before 1.37"),
     ],
 )
-def test_bind_mount_options(options, version, fit):
+def test_bind_mount_options_need_a_declared_feature_in_1_37(options, version, fit):
     nodes = [node("bare"), node("declared", declaredFeatures=[BIND])]
     assert feasible(decide(session(nodes, version=version, gates=gate(version)), mounting(options))) == fit
 
@@ -69,7 +69,7 @@ def test_the_api_server_drops_bind_mount_options_by_default():
     assert feasible(decide(session(node("bare"), version=V1_37), mounting(["noexec"]))) == ["bare"]
 
 
-def test_features_of_1_35_are_a_set():
+def test_unsorted_declared_features_are_accepted_in_1_35():
     unsorted = node("a", declaredFeatures=[USERNS, RESTART])
     gates = {"NodeDeclaredFeatures": True, RESTART: True}
     decision = decide(session(unsorted, node("b"), version=V1_35, gates=gates), restarting())
@@ -84,11 +84,11 @@ def test_features_of_1_35_are_a_set():
         pytest.param({"version": V1_34}, id="1.34"),
     ],
 )
-def test_not_asked(options):
+def test_declared_features_are_not_checked_if_the_gate_is_off(options):
     assert feasible(decide(session(node("n1"), **options), restarting())) == ["n1"]
 
 
-def test_gates_keep_a_pod_out_of_the_queue():
+def test_scheduling_gates_keep_a_pod_out_of_the_queue():
     decision = decide(session(node("n1")), pod("p", schedulingGates=[{"name": "b"}, {"name": "a"}]))
     assert decision.outcome is Outcome.GATED
     assert decision.message == "waiting for scheduling gates: [b a]"

@@ -31,13 +31,13 @@ def holding(*ports, name="holder", on="n1"):
         pytest.param((80, "TCP", "::"), (80, "TCP", "127.0.0.1"), True, id=":: is an address like others"),
     ],
 )
-def test_conflicts(held, wanted, free):
-    asked = session(node("n1"), holding(held))
-    found = rejections(decide(asked, pod("p", containers=[container(wanted)])))
-    assert found == ({} if free else {"n1": BUSY})
+def test_host_ports_conflict_on_same_port_protocol_and_address(held, wanted, free):
+    loaded = session(node("n1"), holding(held))
+    result = rejections(decide(loaded, pod("p", containers=[container(wanted)])))
+    assert result == ({} if free else {"n1": BUSY})
 
 
-def test_a_pod_never_conflicts_with_itself():
+def test_host_ports_within_one_pod_do_not_conflict():
     containers = [container((80,), name="a"), container((80, "TCP", "127.0.0.1"), name="b")]
     assert rejections(decide(session(node("n1")), pod("p", containers=containers))) == {}
 
@@ -48,18 +48,18 @@ def test_a_pod_never_conflicts_with_itself():
 def test_init_containers_hold_ports_only_as_sidecars(restart, counts):
     more = {"restartPolicy": restart} if restart else {}
     holder = pod("holder", "n1", initContainers=[container((80,), name="init", **more)])
-    found = rejections(decide(session(node("n1"), holder), pod("p", containers=[container((80,))])))
-    assert ("n1" in found) is counts
+    result = rejections(decide(session(node("n1"), holder), pod("p", containers=[container((80,))])))
+    assert ("n1" in result) is counts
 
 
-def test_used_ports_are_a_set():
+def test_removing_one_of_two_pods_with_the_same_host_port_frees_it():
     """Two pods hold the port. Once either is removed, the scheduler considers the port free."""
-    asked = session(node("n1"), holding((80,)), holding((80,), name="twin"))
-    wanting = enter(asked, pod("p", containers=[container((80,))]))
-    twin = asked.find("default", "twin")
+    loaded = session(node("n1"), holding((80,)), holding((80,), name="twin"))
+    wanting = enter(loaded, pod("p", containers=[container((80,))]))
+    twin = loaded.find("default", "twin")
     assert twin is not None
-    start = asked.cluster.mark()
-    asked.cluster.remove(twin.id)
-    assert rejections(asked.scheduler.decide(wanting, asked.cluster)) == {}
-    asked.cluster.undo_to(start)
-    assert rejections(asked.scheduler.decide(wanting, asked.cluster)) == {"n1": BUSY}
+    start = loaded.cluster.mark()
+    loaded.cluster.remove(twin.id)
+    assert rejections(loaded.scheduler.decide(wanting, loaded.cluster)) == {}
+    loaded.cluster.undo_to(start)
+    assert rejections(loaded.scheduler.decide(wanting, loaded.cluster)) == {"n1": BUSY}

@@ -5,7 +5,7 @@ import pytest
 from builders import UU, U, column, decide, feasible, node, pod, profile, rejections, session
 
 from kschedctl.framework.versions import SUPPORTED
-from kschedctl.plugins.packing import broken_line
+from kschedctl.plugins.resource_scoring import broken_linear_function
 
 FIT = "NodeResourcesFit"
 GPU = "example.com/gpu"
@@ -34,10 +34,10 @@ def short(*reasons, code=U):
         pytest.param(("3", "7Gi"), ("1", "1Gi"), None, id="to the last byte"),
     ],
 )
-def test_room(used, asked, verdict):
+def test_pod_fits_only_if_cpu_and_memory_requests_are_free(used, asked, verdict):
     cluster = session(node("n1"), pod("old", "n1", cpu=used[0], memory=used[1]))
-    found = rejections(decide(cluster, pod("p", cpu=asked[0], memory=asked[1])))
-    assert found.get("n1") == verdict
+    result = rejections(decide(cluster, pod("p", cpu=asked[0], memory=asked[1])))
+    assert result.get("n1") == verdict
 
 
 def without(version, gate):
@@ -51,7 +51,7 @@ def without(version, gate):
 @pytest.mark.parametrize(
     "version", [v for v in SUPPORTED if not v.gates["PodLevelResources"].locked], ids=str
 )
-def test_without_their_gate_pod_level_resources_count_nowhere(version):
+def test_pod_level_resources_are_ignored_if_the_gate_is_off(version):
     resources = {"requests": {"cpu": "3"}, "limits": {"cpu": "3"}}
     decided = [
         decide(
@@ -76,17 +76,17 @@ def test_without_their_gate_pod_level_resources_count_nowhere(version):
         pytest.param("1", "5", short("Too many pods", "Insufficient cpu", code=UU), id="full and too big"),
     ],
 )
-def test_too_many_pods(allowed, cpu, verdict):
+def test_node_at_its_pod_limit_is_rejected_with_too_many_pods(allowed, cpu, verdict):
     cluster = session(node("n1", pods=allowed), pod("old", "n1"))
     assert rejections(decide(cluster, pod("p", cpu=cpu))) == {"n1": verdict}
 
 
-def test_reasons_come_in_order():
+def test_insufficient_resources_are_listed_in_a_fixed_order():
     cluster = session(node("n1", more={GPU: "4", "hugepages-2Mi": "4Mi", "ephemeral-storage": "1Gi"}))
     wanted = {"ephemeral-storage": "2Gi", "hugepages-2Mi": "6Mi", GPU: "5"}
-    found = rejections(decide(cluster, pod("p", cpu="9", memory="9Gi", more=wanted, **huge(wanted))))
+    result = rejections(decide(cluster, pod("p", cpu="9", memory="9Gi", more=wanted, **huge(wanted))))
     names = ["cpu", "memory", "ephemeral-storage", GPU, "hugepages-2Mi"]
-    assert found == {"n1": short(*(f"Insufficient {name}" for name in names), code=UU)}
+    assert result == {"n1": short(*(f"Insufficient {name}" for name in names), code=UU)}
 
 
 def huge(wanted):
@@ -100,9 +100,9 @@ def huge(wanted):
     }
 
 
-def test_a_resource_that_the_node_lacks_is_hopeless():
-    found = rejections(decide(session(node("n1")), pod("p", more={GPU: "1"})))
-    assert found == {"n1": short(f"Insufficient {GPU}", code=UU)}
+def test_resource_missing_from_the_node_is_unresolvable():
+    result = rejections(decide(session(node("n1")), pod("p", more={GPU: "1"})))
+    assert result == {"n1": short(f"Insufficient {GPU}", code=UU)}
 
 
 @pytest.mark.parametrize(
@@ -180,13 +180,13 @@ RISING = [(0, 0), (100, 10)]
         ),
     ],
 )
-def test_strategies(config, used, asked, score):
+def test_least_most_and_ratio_strategies_give_the_upstream_scores(config, used, asked, score):
     old = [] if used is None else [pod("old", "n1", cpu=used[0], memory=used[1])]
     decision = decide(session(node("n1"), old, config=config), pod("p", cpu=asked[0], memory=asked[1]))
     assert column(decision, FIT) == {"n1": score}
 
 
-def test_more_than_there_is_scores_by_default_requests():
+def test_pods_without_requests_are_scored_with_default_requests():
     """Scoring assumes 100m and 200Mi for pods without requests, so such pods can make a node look full."""
     old = [pod(f"old{i}", "n1") for i in range(3)]
     decision = decide(session(node("n1", cpu="350m"), old), pod("p", cpu="1m", memory="1Gi"))
@@ -194,21 +194,21 @@ def test_more_than_there_is_scores_by_default_requests():
     assert column(decision, FIT) == {"n1": (100 * (350 - 301) // 350 + memory) // 2}
 
 
-def test_a_resource_that_nobody_asks_for_leaves_the_mean():
+def test_unrequested_extended_resource_is_excluded_from_the_score():
     config = strategy("MostAllocated", ("cpu", 1), (GPU, 1))
     nodes = [node("a", more={GPU: "4"}), node("b", more={GPU: "4"})]
     decision = decide(session(nodes, pod("old", "a", more={GPU: "4"}), config=config), pod("p", cpu="2"))
     assert column(decision, FIT) == {"a": (2100 * 100) // 4000, "b": 50}
 
 
-def test_a_resource_that_a_node_lacks_leaves_its_mean():
+def test_configured_ephemeral_storage_is_averaged_into_the_score():
     config = strategy("LeastAllocated", ("cpu", 1), ("ephemeral-storage", 1))
     nodes = [node("a"), node("b", more={"ephemeral-storage": "10Gi"})]
     decision = decide(session(nodes, config=config), pod("p", cpu="2", more={"ephemeral-storage": "10Gi"}))
     assert column(decision, FIT) == {"b": 25}
 
 
-def test_pod_level_requests_fill_the_node_but_do_not_score():
+def test_pod_level_requests_count_in_filter_but_not_in_score():
     level = {"resources": {"requests": {"cpu": "4"}}}
     decision = decide(session(node("n1")), pod("p", cpu="1", memory="0", **level))
     assert column(decision, FIT) == {"n1": (75 + 100) // 2}
@@ -226,8 +226,8 @@ def test_pod_level_requests_fill_the_node_but_do_not_score():
         pytest.param([(0, 0), (50, 100), (100, 0)], [25, 50, 75, 76], [50, 100, 50, 48], id="a peak"),
     ],
 )
-def test_broken_line(shape, points, values):
-    assert broken_line(shape, np.array(points)).tolist() == values
+def test_shape_is_interpolated_linearly_between_points(shape, points, values):
+    assert broken_linear_function(shape, np.array(points)).tolist() == values
 
 
 def device_class(name, created):
@@ -247,21 +247,21 @@ def device_class(name, created):
         pytest.param("deviceclass.resource.kubernetes.io/b-old", False, id="own name of the loser"),
     ],
 )
-def test_resources_that_device_classes_back(resource, left_to_devices):
+def test_resource_backed_by_a_device_class_is_left_to_dra(resource, left_to_devices):
     classes = [device_class("a-young", "2026-01-01T00:00:00Z"), device_class("b-old", "2025-01-01T00:00:00Z")]
-    found = rejections(decide(session(node("n1"), classes), pod("p", more={resource: "1"})))
+    result = rejections(decide(session(node("n1"), classes), pod("p", more={resource: "1"})))
     fit, devices = (
         short(f"Insufficient {resource}", code=UU),
         f"{UU} DynamicResources: cannot allocate all claims",
     )
-    assert found == {"n1": devices if left_to_devices else fit}
+    assert result == {"n1": devices if left_to_devices else fit}
 
 
-def test_details_say_nothing_of_what_devices_may_provide():
+def test_details_omit_resources_that_dra_may_provide():
     decision = decide(
         session(node("n1", cpu="1"), device_class("gpu", "2026-01-01T00:00:00Z")),
         pod("p", cpu="2", more={GPU: "1"}),
     )
-    assert [d.reason for d in decision.details_of(0) if d.plugin == "NodeResourcesFit"] == [
+    assert [d.reason for d in decision.row_details(0) if d.plugin == "NodeResourcesFit"] == [
         "Insufficient cpu"
     ]

@@ -11,6 +11,7 @@ from storage_builders import (
     csi_driver,
     csi_node,
     decide,
+    detail_messages,
     inline,
     node,
     place_pod,
@@ -19,7 +20,6 @@ from storage_builders import (
     reasons,
     scheduler,
     storage_class,
-    told,
     victims,
     volume,
 )
@@ -46,7 +46,7 @@ USERS = (pod("q1", "v1", on="n1"), pod("q2", "v2", on="n1"))
 RECORDED = (attachment("n1", "pv-v1"), attachment("n1", "pv-v3"))
 
 
-def refused(limits, candidate, *members):
+def is_rejected(limits, candidate, *members):
     state = cluster(node("n1"), limits, *DISKS, *members)
     return reasons(decide(state, candidate)) == {"n1": (REASON,)}
 
@@ -65,19 +65,19 @@ def refused(limits, candidate, *members):
         pytest.param(1, ["v4", "v4"], [], False, id="one volume mounted twice"),
     ],
 )
-def test_limit_of_a_driver(limit, claims, members, expected):
-    assert refused(csi_node("n1", ebs=limit), pod("p", *claims), *members) is expected
+def test_node_is_rejected_if_new_volumes_exceed_the_driver_limit(limit, claims, members, expected):
+    assert is_rejected(csi_node("n1", ebs=limit), pod("p", *claims), *members) is expected
 
 
-def test_without_csi_node_nothing_is_limited():
-    assert not refused(csi_node("other", ebs=0), pod("p", "v4"), *USERS)
+def test_node_without_a_csi_node_object_has_no_volume_limit():
+    assert not is_rejected(csi_node("other", ebs=0), pod("p", "v4"), *USERS)
 
 
 def test_the_limit_of_another_driver_does_not_matter():
-    assert not refused(csi_node("n1", gce=0), pod("p", "v4"), *USERS)
+    assert not is_rejected(csi_node("n1", gce=0), pod("p", "v4"), *USERS)
 
 
-def test_of_a_driver_listed_twice_the_last_limit_holds():
+def test_last_limit_wins_if_a_driver_is_listed_twice():
     twice = msgspec.convert(
         {
             "metadata": {"name": "n1"},
@@ -90,7 +90,7 @@ def test_of_a_driver_listed_twice_the_last_limit_holds():
         },
         CsiNode,
     )
-    assert refused(twice, pod("p", "v4"))
+    assert is_rejected(twice, pod("p", "v4"))
 
 
 @pytest.mark.parametrize(
@@ -105,23 +105,23 @@ def test_of_a_driver_listed_twice_the_last_limit_holds():
         pytest.param({"nodeName": "n2"}, False, id="not on another node"),
     ],
 )
-def test_recorded_attachments(recorded, expected):
+def test_volume_attachment_counts_only_for_its_node_and_csi_driver(recorded, expected):
     spec = {"attacher": "ebs", "nodeName": "n1", "source": {"persistentVolumeName": "pv-v1"}} | recorded
     made = msgspec.convert(
         {"metadata": {"name": "va"}, "spec": spec, "status": {"attached": False}}, VolumeAttachment
     )
     old = volume("old", awsElasticBlockStore={"volumeID": "vol-1"})
-    assert refused(csi_node("n1", ebs=1), pod("p", "v4"), made, old) is expected
+    assert is_rejected(csi_node("n1", ebs=1), pod("p", "v4"), made, old) is expected
 
 
-def test_a_volume_recorded_twice_counts_once():
+def test_duplicate_volume_attachments_count_once():
     again = msgspec.structs.replace(
         RECORDED[0], metadata=msgspec.structs.replace(RECORDED[0].metadata, name="x")
     )
-    assert not refused(csi_node("n1", ebs=2), pod("p", "v4"), RECORDED[0], again)
+    assert not is_rejected(csi_node("n1", ebs=2), pod("p", "v4"), RECORDED[0], again)
 
 
-def test_a_disk_inline_and_behind_a_zonal_volume_are_two():
+def test_same_disk_inline_and_as_a_zonal_pv_counts_twice():
     """Their handles differ because the zone of an inline disk is unknown."""
     disk = {"gcePersistentDisk": {"pdName": "d"}}
     zonal = [claim("c", volume="pv"), volume("pv", labels={ZONE: "us-c1-a"}, **disk)]
@@ -132,11 +132,11 @@ def test_a_disk_inline_and_behind_a_zonal_volume_are_two():
     }
 
 
-def test_volumes_of_one_driver_leave_room_for_those_of_another():
+def test_each_driver_has_its_own_volume_count():
     disk = inline(gcePersistentDisk={"pdName": "d"})
     limits = csi_node("n1", **{"ebs": 1, "pd.csi.storage.gke.io": 1})
-    assert not refused(limits, pod("p", "v4"), pod("q", disk, on="n1"))
-    assert refused(limits, pod("p", "v4", disk | {"name": "x"}), pod("q", "v1", on="n1"))
+    assert not is_rejected(limits, pod("p", "v4"), pod("q", disk, on="n1"))
+    assert is_rejected(limits, pod("p", "v4", disk | {"name": "x"}), pod("q", "v1", on="n1"))
 
 
 def test_in_tree_and_csi_names_of_one_disk_are_one_volume():
@@ -146,14 +146,16 @@ def test_in_tree_and_csi_names_of_one_disk_are_one_volume():
     assert reasons(decide(state, pod("p", "new"))) == {}
 
 
-def test_details_give_limit_use_and_need():
+def test_details_show_the_limit_and_used_and_needed_attachments():
     state = cluster(node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS)
     decision = decide(state, pod("p", "v3", "v4"))
-    assert told(decision, "n1") == ["Volume attach limit for ebs: 2 of 2 used on n1, this pod needs 2 more"]
+    assert detail_messages(decision, "n1") == [
+        "Volume attach limit for ebs: 2 of 2 used on n1, this pod needs 2 more"
+    ]
     assert codes(decision) == {"Unschedulable"}
 
 
-def test_an_unbound_claim_counts_for_its_class_in_a_sequence():
+def test_unbound_pvc_of_a_placed_pod_counts_toward_the_limit():
     waiting = [claim("a", "s"), claim("b", "s"), storage_class("s", "ebs")]
     state = cluster(node("n1"), csi_node("n1", ebs=1), *waiting)
     assert place_pod(state, pod("p", "a")) == "n1"
@@ -161,24 +163,24 @@ def test_an_unbound_claim_counts_for_its_class_in_a_sequence():
     assert place_pod(state, pod("r", "a")) == "n1"
 
 
-def strong(*claims):
+def high_priority_pod(*claims):
     return pod("p", *claims, priority=10)
 
 
-def test_preemption_frees_a_volume_that_is_not_recorded_as_attached():
+def test_preemption_frees_a_volume_without_a_volume_attachment():
     state = cluster(
         node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS[1:], pod("x", "v1", on="n1", priority=5)
     )
-    assert victims(decide(state, strong("v4"))) == {"n1": ["q2"]}
+    assert victims(decide(state, high_priority_pod("v4"))) == {"n1": ["q2"]}
 
 
-def test_preemption_frees_nothing_that_is_recorded_as_attached():
+def test_preemption_cannot_free_a_volume_with_a_volume_attachment():
     recorded = (attachment("n1", "pv-v1"), attachment("n1", "pv-v2"))
     state = cluster(node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS, *recorded)
-    assert victims(decide(state, strong("v4"))) == {}
+    assert victims(decide(state, high_priority_pod("v4"))) == {}
 
 
-def test_evicting_who_shares_the_volume_makes_it_worse():
+def test_evicting_a_pod_that_shares_the_volume_exceeds_the_limit():
     """Its VolumeAttachment still counts, and the volume counts as new to the node once its pod is gone."""
     state = cluster(
         node("n1"),
@@ -195,11 +197,11 @@ def test_evicting_who_shares_the_volume_makes_it_worse():
     assert [status.reasons for status in decision.preemption.failed.values()] == [(REASON,)]
 
 
-def test_a_nominated_pod_takes_its_attachments():
+def test_volumes_of_a_nominated_pod_count_toward_the_limit():
     state = cluster(node("n1"), csi_node("n1", ebs=2), *DISKS, pod("x", "v1", "v2", priority=20))
-    assert reasons(decide(state, strong("v4"))) == {}
+    assert reasons(decide(state, high_priority_pod("v4"))) == {}
     state.nominate(pod_named(state, "x").id, "n1")
-    assert reasons(decide(state, strong("v4"))) == {"n1": (REASON,)}
+    assert reasons(decide(state, high_priority_pod("v4"))) == {"n1": (REASON,)}
     assert reasons(decide(state, pod("p", "v1", priority=10))) == {}
 
 
@@ -213,7 +215,7 @@ DISK = inline(azureDisk={"diskURI": "u"})
         pytest.param([], "Scheduled", id="not on a node without"),
     ],
 )
-def test_an_untranslatable_inline_disk_of_the_pod(members, outcome):
+def test_untranslatable_inline_disk_errors_only_with_a_csi_node(members, outcome):
     assert decide(cluster(node("n1"), *members), pod("p", DISK)).outcome == outcome
 
 
@@ -225,7 +227,7 @@ def test_an_untranslatable_inline_disk_of_the_pod(members, outcome):
         pytest.param(9, [], "Scheduled", id="not for a pod without volumes"),
     ],
 )
-def test_an_untranslatable_inline_disk_of_a_pod_on_the_node(limit, claims, outcome):
+def test_untranslatable_disk_of_a_running_pod_errors_if_limits_apply(limit, claims, outcome):
     state = cluster(node("n1"), csi_node("n1", ebs=limit), *DISKS, pod("q", DISK, on="n1"))
     decision = decide(state, pod("p", *claims))
     assert decision.outcome == outcome
@@ -236,7 +238,7 @@ def test_an_untranslatable_inline_disk_of_a_pod_on_the_node(limit, claims, outco
         )
 
 
-def test_the_first_pod_in_the_list_is_told_of_several_that_fail():
+def test_error_names_the_first_untranslatable_disk_in_pod_list_order():
     """When a pod is removed, the last pod in the node's list takes its position."""
     untranslatable = [
         pod(name, {"name": name, "azureDisk": {"diskURI": name, "kind": kind}}, on="n1")
@@ -262,14 +264,14 @@ INSISTING = csi_driver("ebs", preventPodSchedulingIfMissing=True)
         pytest.param(False, [INSISTING], False, id="gate off"),
     ],
 )
-def test_a_missing_driver(gate, members, expected):
+def test_missing_csi_driver_rejects_the_node_if_the_driver_opts_in(gate, members, expected):
     by = scheduler(gates={"VolumeLimitScaling": gate})
     decision = decide(cluster(node("n1"), *DISKS, *members), pod("p", "v1"), by)
     text = "ebs CSI driver is not installed on the node"
     assert reasons(decision) == ({"n1": (text,)} if expected else {})
 
 
-def test_of_several_missing_drivers_the_first_by_name_is_told():
+def test_first_missing_csi_driver_by_name_is_reported():
     insisting = [csi_driver(name, preventPodSchedulingIfMissing=True) for name in ("ebs", "aaa")]
     other = disks("w", driver="aaa")
     by = scheduler(gates={"VolumeLimitScaling": True})
@@ -288,7 +290,7 @@ PORTWORX = "kubernetes.io/portworx-volume"
         pytest.param(V1_34, PORTWORX, True, id="1.34: counts where it does"),
     ],
 )
-def test_portworx_volumes(version, migrated, expected):
+def test_portworx_volumes_count_in_1_34_only_if_migrated(version, migrated, expected):
     old, other = (
         (claim(name, volume=f"pv-{name}"), volume(f"pv-{name}", portworxVolume={"volumeID": name}))
         for name in ("old", "new")
@@ -318,7 +320,7 @@ def disabled(*points):
     }
 
 
-def test_alone_it_refuses_a_missing_claim_itself():
+def test_missing_pvc_is_unresolvable_without_other_volume_plugins():
     decision = decide(
         cluster(node("n1"), csi_node("n1")), pod("p", "gone"), scheduler(disabled("preFilter", "filter"))
     )
@@ -328,7 +330,7 @@ def test_alone_it_refuses_a_missing_claim_itself():
     assert codes(decision) == {"UnschedulableAndUnresolvable"}
 
 
-def test_without_its_pre_filter_it_still_follows_victims():
+def test_preemption_frees_attachments_even_without_pre_filter():
     state = cluster(node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS)
-    decision = decide(state, strong("v4"), scheduler(disabled("filter")))
+    decision = decide(state, high_priority_pod("v4"), scheduler(disabled("filter")))
     assert len(victims(decision)["n1"]) == 1

@@ -71,14 +71,14 @@ AWAY_FROM_N5 = {
         pytest.param([hard(selector=None)], [OK, OK, OK, OK, OK, MISSING], id="no selector matches nothing"),
     ],
 )
-def test_cluster_k(constraints, expected):
-    found = codes(decide(cluster_k(), web("p", topologySpreadConstraints=constraints)))
-    assert list(found.values()) == expected
+def test_nodes_exceeding_max_skew_or_lacking_the_key_are_rejected(constraints, expected):
+    result = codes(decide(cluster_k(), web("p", topologySpreadConstraints=constraints)))
+    assert list(result.values()) == expected
 
 
-def test_a_pod_that_does_not_match_its_own_selector():
-    found = codes(decide(cluster_k(), pod("p", topologySpreadConstraints=[hard()])))
-    assert list(found.values()) == [SHORT, SHORT, OK, OK, OK, MISSING]
+def test_pod_not_matching_its_own_selector_adds_no_skew():
+    result = codes(decide(cluster_k(), pod("p", topologySpreadConstraints=[hard()])))
+    assert list(result.values()) == [SHORT, SHORT, OK, OK, OK, MISSING]
 
 
 @pytest.mark.parametrize(
@@ -88,21 +88,21 @@ def test_a_pod_that_does_not_match_its_own_selector():
         pytest.param("Ignore", [SKEW, SKEW, SKEW, SKEW], id="it holds the minimum down"),
     ],
 )
-def test_node_affinity_policy(policy, expected):
+def test_node_affinity_policy_decides_if_unselected_domains_count(policy, expected):
     constraint = hard(nodeAffinityPolicy=policy)
-    found = rejections(
+    result = rejections(
         decide(cluster_k(), web("p", affinity=AWAY_FROM_N5, topologySpreadConstraints=[constraint]))
     )
-    assert [found.get(f"n{i}") for i in range(1, 5)] == expected
-    assert "NodeAffinity" in found["n5"]
-    assert "NodeAffinity" not in found["n6"]
+    assert [result.get(f"n{i}") for i in range(1, 5)] == expected
+    assert "NodeAffinity" in result["n5"]
+    assert "NodeAffinity" not in result["n6"]
 
 
 @pytest.mark.parametrize(
     ("policy", "fits"),
     [pytest.param("Honor", ["a1", "b1"], id="honoured"), pytest.param("Ignore", [], id="ignored")],
 )
-def test_node_taints_policy(policy, fits):
+def test_node_taints_policy_decides_if_tainted_domains_count(policy, fits):
     nodes = [node("a1", "A"), node("b1", "B"), node("c1", "C", taints=["k=v:NoSchedule"])]
     pods = [web("w1", "a1"), web("w2", "b1")]
     constraint = hard(nodeTaintsPolicy=policy)
@@ -117,7 +117,7 @@ def test_node_taints_policy(policy, fits):
         pytest.param("Lt", ["a1", "b1"], id="not tolerated"),
     ],
 )
-def test_the_taints_policy_compares_numbers_behind_its_gate(operator, fits):
+def test_node_taints_policy_honors_gt_and_lt_tolerations(operator, fits):
     nodes = [node("a1", "A"), node("b1", "B"), node("c1", "C", taints=["k=10:NoSchedule"])]
     pods = [web("w1", "a1"), web("w2", "b1")]
     candidate = web(
@@ -125,11 +125,11 @@ def test_the_taints_policy_compares_numbers_behind_its_gate(operator, fits):
         topologySpreadConstraints=[hard(nodeTaintsPolicy="Honor")],
         tolerations=[{"key": "k", "operator": operator, "value": "5"}],
     )
-    asked = session(nodes, pods, gates={"TaintTolerationComparisonOperators": True})
-    assert feasible(decide(asked, candidate)) == fits
+    loaded = session(nodes, pods, gates={"TaintTolerationComparisonOperators": True})
+    assert feasible(decide(loaded, candidate)) == fits
 
 
-def test_a_cordon_counts_through_its_taint_alone():
+def test_cordoned_node_without_a_taint_still_counts_as_a_domain():
     nodes = [node("a1", "A"), node("c1", "C", cordoned=True)]
     decision = decide(
         session(nodes, web("w", "a1")), web("p", topologySpreadConstraints=[hard(nodeTaintsPolicy="Honor")])
@@ -137,7 +137,7 @@ def test_a_cordon_counts_through_its_taint_alone():
     assert rejections(decision)["a1"] == SKEW
 
 
-def test_a_skew_failure_hides_a_missing_label_behind_it():
+def test_node_reports_skew_or_missing_label_of_first_failed_constraint():
     """No node has both keys, so no host domain is eligible, and minDomains keeps the minimum at 0."""
     constraints = [hard(HOST, minDomains=2), hard("rack")]
     matching = session(node("n1"), node("n2", labels={"rack": "r"}), web("w", "n2"))
@@ -145,7 +145,7 @@ def test_a_skew_failure_hides_a_missing_label_behind_it():
     assert rejections(decision) == {"n1": LABEL, "n2": SKEW}
 
 
-def test_pods_on_nodes_that_lack_a_key_do_not_count():
+def test_pods_on_nodes_lacking_a_topology_key_do_not_count():
     nodes, pods = [node("n1"), node("n2", "A")], [web("w1", "n1"), web("w2", "n1")]
     decision = decide(session(nodes, pods), web("p", topologySpreadConstraints=[hard(HOST), hard()]))
     assert rejections(decision) == {"n1": LABEL}
@@ -158,7 +158,7 @@ def test_pods_on_nodes_that_lack_a_key_do_not_count():
         pytest.param({"namespace": "other"}, id="another namespace"),
     ],
 )
-def test_pods_that_do_not_count(other):
+def test_terminating_and_other_namespace_pods_do_not_count(other):
     nodes = [node("a1", "A"), node("b1", "B")]
     decision = decide(session(nodes, web("w", "a1", **other)), web("p", topologySpreadConstraints=[hard()]))
     assert feasible(decision) == ["a1", "b1"]
@@ -178,14 +178,14 @@ def test_an_empty_label_value_is_a_domain():
         pytest.param({"app": "web"}, ["b1"], id="a key that the pod lacks is left out"),
     ],
 )
-def test_match_label_keys(labels, fits):
+def test_match_label_keys_count_only_pods_of_the_same_revision(labels, fits):
     nodes = [node("a1", "A"), node("b1", "B")]
     old = pod("w", "a1", labels={"app": "web", "rev": "old"})
     candidate = pod("p", labels=labels, topologySpreadConstraints=[hard(matchLabelKeys=["rev"])])
     assert feasible(decide(session(nodes, old), candidate)) == fits
 
 
-def test_match_label_keys_behind_their_gate():
+def test_match_label_keys_are_ignored_if_the_gate_is_off():
     gates = {
         "MatchLabelKeysInPodTopologySpread": False,
         "MatchLabelKeysInPodTopologySpreadSelectorMerge": False,
@@ -228,11 +228,11 @@ def listed(*constraints):
         ),
     ],
 )
-def test_default_constraints(objects, own, fits):
-    asked = session(
+def test_default_constraints_use_the_selector_of_a_matching_service(objects, own, fits):
+    loaded = session(
         [node("a1", "A"), node("b1", "B")], web("w", "a1"), objects, config=listed(hard(selector=None))
     )
-    assert feasible(decide(asked, web("p", topologySpreadConstraints=own))) == fits
+    assert feasible(decide(loaded, web("p", topologySpreadConstraints=own))) == fits
 
 
 def replica_set(**selector):
@@ -263,13 +263,13 @@ def replica_set(**selector):
         ),
     ],
 )
-def test_default_selector_of_an_owner(owner, fits):
+def test_default_selector_combines_service_and_replica_set_selectors(owner, fits):
     """The Service and ReplicaSet selectors are combined, so pods of another revision do not count."""
     old = pod("w", "a1", labels={"app": "web", "hash": "h0"})
     objects = [SERVICE, replica_set(app="web", hash="h1")]
-    asked = session([node("a1", "A"), node("b1", "B")], old, objects, config=listed(hard(selector=None)))
+    loaded = session([node("a1", "A"), node("b1", "B")], old, objects, config=listed(hard(selector=None)))
     candidate = pod("p", labels={"app": "web", "hash": "h1"}, owner=owner)
-    assert feasible(decide(asked, candidate)) == fits
+    assert feasible(decide(loaded, candidate)) == fits
 
 
 @pytest.mark.parametrize(
@@ -281,7 +281,7 @@ def test_default_selector_of_an_owner(owner, fits):
         ),
     ],
 )
-def test_default_selector_of_a_replication_controller(spec):
+def test_default_selector_comes_from_the_replication_controller(spec):
     controller = {
         "apiVersion": "v1",
         "kind": "ReplicationController",
@@ -290,11 +290,11 @@ def test_default_selector_of_a_replication_controller(spec):
     }
     owner = {"apiVersion": "v1", "kind": "ReplicationController", "name": "rc"}
     pods = [pod("w1", "a1", labels={"hash": "h1"}), pod("w2", "b1", labels={"hash": "h0"})]
-    asked = session([node("a1", "A"), node("b1", "B")], pods, controller, config=listed(hard(selector=None)))
-    assert feasible(decide(asked, pod("p", labels={"hash": "h1"}, owner=owner))) == ["b1"]
+    loaded = session([node("a1", "A"), node("b1", "B")], pods, controller, config=listed(hard(selector=None)))
+    assert feasible(decide(loaded, pod("p", labels={"hash": "h1"}, owner=owner))) == ["b1"]
 
 
-def test_a_replication_controller_wins_over_a_service():
+def test_replication_controller_selector_overrides_the_service_key():
     """The controller's selector need not match the pod. If both selectors use a key, the controller's value wins."""
     controller = {
         "apiVersion": "v1",
@@ -304,13 +304,13 @@ def test_a_replication_controller_wins_over_a_service():
     }
     owner = {"apiVersion": "v1", "kind": "ReplicationController", "name": "rc"}
     pods = [web("w1", "a1"), web("w2", "a1"), pod("o", "b1", labels={"app": "other"})]
-    asked = session(
+    loaded = session(
         [node("a1", "A"), node("b1", "B")], pods, SERVICE, controller, config=listed(hard(selector=None))
     )
     # The pod does not match the selector itself, so a domain with one pod above the minimum still passes.
-    assert feasible(decide(asked, web("p", owner=owner))) == ["a1", "b1"]
+    assert feasible(decide(loaded, web("p", owner=owner))) == ["a1", "b1"]
     more = pod("o2", "b1", labels={"app": "other"})
-    asked = session(
+    loaded = session(
         [node("a1", "A"), node("b1", "B")],
         pods,
         more,
@@ -318,41 +318,41 @@ def test_a_replication_controller_wins_over_a_service():
         controller,
         config=listed(hard(selector=None)),
     )
-    assert feasible(decide(asked, web("p", owner=owner))) == ["a1"]
+    assert feasible(decide(loaded, web("p", owner=owner))) == ["a1"]
 
 
-def test_a_bad_selector_of_an_owner_adds_nothing():
+def test_invalid_owner_selector_is_ignored():
     broken = replica_set()
     broken["spec"]["selector"] = {"matchExpressions": [{"key": "hash", "operator": "Foo"}]}
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "rs"}
-    asked = session(
+    loaded = session(
         [node("a1", "A"), node("b1", "B")],
         web("w", "a1"),
         SERVICE,
         broken,
         config=listed(hard(selector=None)),
     )
-    assert feasible(decide(asked, web("p", owner=owner))) == ["b1"]
+    assert feasible(decide(loaded, web("p", owner=owner))) == ["b1"]
 
 
-def test_removing_a_terminating_pod_lowers_a_count_it_was_never_in():
+def test_preempting_an_uncounted_terminating_pod_still_lowers_skew():
     """kube-scheduler's RemovePod ignores the deletion timestamp, so removing t lowers the count."""
     nodes = [node("n1", "A"), node("n2", "B")]
     pods = [web("l1", "n1", priority=100), web("l2", "n1", priority=100), web("b", "n2", priority=100)]
-    asked = session(nodes, pods, web("t", "n1", priority=1, terminating=True))
+    loaded = session(nodes, pods, web("t", "n1", priority=1, terminating=True))
     decision = decide(
-        asked, web("p", priority=10, topologySpreadConstraints=[hard()], nodeSelector={HOST: "n1"})
+        loaded, web("p", priority=10, topologySpreadConstraints=[hard()], nodeSelector={HOST: "n1"})
     )
     # The node selector excludes zone B, which leaves zone A as the only domain and thus at the minimum.
     assert decision.outcome is Outcome.SCHEDULED
     constraint = hard(nodeAffinityPolicy="Ignore")
     decision = decide(
-        asked, web("q", priority=10, topologySpreadConstraints=[constraint], nodeSelector={HOST: "n1"})
+        loaded, web("q", priority=10, topologySpreadConstraints=[constraint], nodeSelector={HOST: "n1"})
     )
     assert victims(decision) == {"n1": ["t"]}
 
 
-def test_preemption_within_a_zone():
+def test_preemption_evicts_matching_pods_to_satisfy_zone_skew():
     nodes = [node("a1", "A"), node("a2", "A"), node("b1", "B", cordoned=True)]
     pods = [
         web("low1", "a1", priority=1, start="2024-01-01T00:00:00Z"),
@@ -380,8 +380,8 @@ def test_a_nominated_pod_may_raise_the_minimum():
     """Zone A has the fewest pods. With the nominated pod it matches B, so it can take one more."""
     nodes = [node("a1", "A"), node("b1", "B")]
     rival = web("rival", priority=10, nominated="a1")
-    asked = session(nodes, rival, web("w", "b1"))
-    decision = decide(asked, web("p", priority=10, topologySpreadConstraints=[hard()]))
+    loaded = session(nodes, rival, web("w", "b1"))
+    decision = decide(loaded, web("p", priority=10, topologySpreadConstraints=[hard()]))
     assert rejections(decision) == {"b1": SKEW}
 
 
@@ -389,7 +389,7 @@ def test_a_nominated_pod_may_raise_the_minimum():
     ("policy", "refused"),
     [pytest.param("Honor", {}, id="honoured"), pytest.param("Ignore", {"a1": SKEW}, id="ignored")],
 )
-def test_a_nominated_pod_counts_where_the_policies_accept_its_node(policy, refused):
+def test_nominated_pod_counts_only_if_taints_policy_includes_its_node(policy, refused):
     """With TaintToleration disabled, the tainted node is evaluated, and only the policy decides whether it counts."""
     config = profile(plugins={"filter": {"disabled": [{"name": "TaintToleration"}]}})
     nodes = [node("a1", "A", taints=["k=v:NoSchedule"]), node("a2", "A"), node("b1", "B")]

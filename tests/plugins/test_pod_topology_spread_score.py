@@ -39,8 +39,8 @@ def scores(decision):
 
 
 def of(zones, counts, constraints, *, cordoned=(), others=(), config=None):
-    asked = session(zoned(zones, cordoned), placed(*counts), others, config=config)
-    return scores(decide(asked, pod("p", labels=WEB, topologySpreadConstraints=constraints)))
+    loaded = session(zoned(zones, cordoned), placed(*counts), others, config=config)
+    return scores(decide(loaded, pod("p", labels=WEB, topologySpreadConstraints=constraints)))
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def of(zones, counts, constraints, *, cordoned=(), others=(), config=None):
         pytest.param([soft(), soft(HOST)], ("n3",), [8, 7, 5, 3, 0], [37, 50, 75, 100, 0], id="S3"),
     ],
 )
-def test_own_constraints_on_cluster_k(constraints, cordoned, raw, normalized):
+def test_nodes_in_domains_with_fewer_matching_pods_score_higher(constraints, cordoned, raw, normalized):
     assert of(*K, constraints, cordoned=cordoned) == (raw, normalized)
 
 
@@ -65,18 +65,18 @@ def test_own_constraints_on_cluster_k(constraints, cordoned, raw, normalized):
         pytest.param("AABBCC", (2, 1, 1, 0, 4), [15, 13, 10, 8, 21, 12], [66, 76, 90, 100, 38, 80], id="S5"),
     ],
 )
-def test_system_defaults(zones, counts, raw, normalized):
+def test_system_default_constraints_score_by_hostname_and_zone(zones, counts, raw, normalized):
     assert of(zones, counts, [], others=[SERVICE]) == (raw, normalized)
 
 
-def test_a_blank_label_and_none_are_one_domain_of_system_defaults():
+def test_empty_and_missing_zone_labels_share_a_default_spread_domain():
     """Pods on unlabeled n3 count for n2, whose label is empty: 4 ln 4 + 4 for the zone, ln 5 + 2 for the host."""
     nodes = [node("n1", "A"), node("n2", labels={ZONE: ""}), node("n3")]
-    asked = session(nodes, placed(1, 1, 3), SERVICE)
-    assert scores(decide(asked, pod("p", labels=WEB))) == ([9, 13, 7], [84, 53, 100])
+    loaded = session(nodes, placed(1, 1, 3), SERVICE)
+    assert scores(decide(loaded, pod("p", labels=WEB))) == ([9, 13, 7], [84, 53, 100])
 
 
-def test_different_selectors():
+def test_each_constraint_counts_pods_with_its_own_selector():
     both = WEB | FE
     pods = [
         pod("a", "n1", labels=both),
@@ -103,7 +103,7 @@ def test_different_selectors():
         (5, [10, 10, 5, 5, 5], [50, 50, 100, 100, 100]),
     ],
 )
-def test_a_larger_skew_waters_down(skew, raw, normalized):
+def test_larger_max_skew_reduces_score_differences(skew, raw, normalized):
     assert of("AABBB", (4, 0, 1), [soft(skew=skew)]) == (raw, normalized)
 
 
@@ -111,12 +111,12 @@ def test_a_larger_skew_waters_down(skew, raw, normalized):
     ("policy", "raw", "normalized"),
     [("Honor", [3, 3, 2, 3], [66, 66, 100, 66]), ("Ignore", [3, 3, 8, 3], [100, 100, 37, 100])],
 )
-def test_taints_policy(policy, raw, normalized):
+def test_pods_on_tainted_nodes_count_only_if_taints_policy_is_ignore(policy, raw, normalized):
     """n4 is tainted and so infeasible. Its pods count only if the policy ignores taints."""
     nodes = [*zoned("AAB"), node("n4", "B", taints=["k=v:NoSchedule"]), node("n5", "C")]
-    asked = session(nodes, placed(1, 1, 1, 4, 2))
+    loaded = session(nodes, placed(1, 1, 1, 4, 2))
     constraint = soft(nodeTaintsPolicy=policy)
-    assert scores(decide(asked, pod("p", labels=WEB, topologySpreadConstraints=[constraint]))) == (
+    assert scores(decide(loaded, pod("p", labels=WEB, topologySpreadConstraints=[constraint]))) == (
         raw,
         normalized,
     )
@@ -126,13 +126,13 @@ def listed(*constraints):
     return profile(NAME, {"defaultingType": "List", "defaultConstraints": list(constraints)})
 
 
-def test_listed_defaults_ignore_nodes_without_the_label():
+def test_list_default_constraints_score_unlabeled_nodes_zero():
     """Only system defaults score nodes that lack a label."""
     config = listed(soft(labels=None))
     assert of("AB ", (1,), [], others=[SERVICE], config=config) == ([1, 0, 0], [0, 100, 0])
 
 
-def test_the_count_of_a_host_ignores_the_inclusion_policies():
+def test_hostname_count_ignores_node_inclusion_policies():
     """With TaintToleration disabled, a tainted node is feasible, and its pods count even though taints are honored."""
     off = [{"name": "TaintToleration"}]
     config = profile(plugins={"filter": {"disabled": off}})
@@ -154,18 +154,18 @@ def test_the_count_of_a_host_ignores_the_inclusion_policies():
         pytest.param(None, True, id="a Job as owner"),
     ],
 )
-def test_no_default_selector_no_column(service, owned):
+def test_scoring_is_skipped_without_a_default_selector(service, owned):
     others = [SERVICE | {"spec": service}] if service else []
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "j"} if owned else None
     decision = decide(session(zoned("AB"), placed(1), others), pod("p", labels=WEB, owner=owner))
     assert column(decision, NAME) is None
 
 
-def test_no_matching_pod_scores_100():
+def test_all_nodes_score_100_if_no_pod_matches():
     assert of("AB", (), [soft()]) == ([0, 0], [100, 100])
 
 
-def test_all_nodes_lack_the_key():
+def test_all_nodes_score_zero_if_none_has_the_topology_key():
     assert of("  ", (1,), [soft()]) == ([0, 0], [0, 0])
 
 
@@ -179,7 +179,7 @@ def test_pods_on_nodes_that_lack_one_of_the_keys_do_not_count():
     assert scores(decision) == ([0, 0, 0], [100, 0, 100])
 
 
-def test_another_key_for_each_node_is_an_ordinary_topology():
+def test_custom_per_node_label_works_as_a_topology_key():
     nodes = [node(f"n{i}", labels={"name": f"n{i}"}) for i in (1, 2)]
     decision = decide(
         session(nodes, placed(1)), pod("p", labels=WEB, topologySpreadConstraints=[soft("name")])
@@ -187,7 +187,7 @@ def test_another_key_for_each_node_is_an_ordinary_topology():
     assert scores(decision) == ([1, 0], [0, 100])
 
 
-def test_nominated_pods_do_not_score():
+def test_nominated_pods_do_not_affect_the_score():
     rival = pod("rival", labels=WEB, priority=10, nominated="n1")
     decision = decide(session(zoned("AB"), rival), pod("p", labels=WEB, topologySpreadConstraints=[soft()]))
     assert scores(decision) == ([0, 0], [100, 100])

@@ -4,10 +4,10 @@ import json
 from pathlib import Path
 
 import pytest
-from run_builders import Story
+from run_builders import ScriptedRun
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.plugins.outside import load_plugin
+from kschedctl.plugins.out_of_tree import load_plugin
 from kschedctl.testing import check_plugin, node, pod, try_plugin
 
 FOLDER = Path(__file__).parents[2] / "fixtures" / "plugins"
@@ -27,7 +27,7 @@ LOAD_AWARE = ported("load_aware", "LoadAware")
 @pytest.mark.parametrize(
     "plugin", [QOS_SORT, COSCHEDULING, CAPACITY, ALLOCATABLE, LOAD_AWARE], ids=lambda p: p.spec.name
 )
-def test_they_keep_to_the_contract(plugin):
+def test_example_plugins_pass_the_plugin_contract_check(plugin):
     check_plugin(plugin)
 
 
@@ -36,7 +36,7 @@ def test_they_keep_to_the_contract(plugin):
 CPU = {"cpu": "1", "memory": "1Gi"}
 
 
-def test_better_service_comes_first_among_equal_priorities():
+def test_qos_sort_orders_equal_priority_pods_by_qos_class():
     pods = [
         pod("effort"),
         pod("burst", requests={"cpu": "1"}),
@@ -44,8 +44,8 @@ def test_better_service_comes_first_among_equal_priorities():
         pod("sure", requests=CPU, limits=CPU),
         pod("urgent", priority=5),
     ]
-    story = Story(node("n", cpu="8"), plugins=[QOS_SORT]).create(0, *pods).play()
-    bound = [event.pod for event in story.run.story.events if event.happening == "Scheduled"]
+    story = ScriptedRun(node("n", cpu="8"), plugins=[QOS_SORT]).create(0, *pods).play()
+    bound = [event.pod for event in story.run.event_log.events if event.event_type == "Scheduled"]
     assert bound == [f"default/{name}" for name in ("urgent", "sure", "burst", "half", "effort")]
 
 
@@ -60,30 +60,32 @@ def member(name, of=2, group="g", cpu="1"):
     return pod(name, labels=labels, requests={"cpu": cpu})
 
 
-def test_a_group_goes_once_enough_of_it_has_nodes():
-    story = Story(node("n", cpu="2"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play()
+def test_coscheduling_binds_the_group_once_min_available_pods_fit():
+    story = ScriptedRun(node("n", cpu="2"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play()
     assert story.nodes == {"a": "n", "b": "n"}
     assert "0 WaitingOnPermit n for Coscheduling" in story.of("a")
 
 
-def test_a_group_that_does_not_fit_gives_its_nodes_back():
+def test_coscheduling_releases_nodes_when_the_group_times_out():
     story = (
-        Story(node("n", cpu="1"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play(until=60)
+        ScriptedRun(node("n", cpu="1"), plugins=[COSCHEDULING])
+        .create(0, member("a"), member("b"))
+        .play(until=60)
     )
     assert "60 FailedScheduling Coscheduling -> Unschedulable" in story.of("a")
     assert story.of("b")[-1] == "60 WaitingOnPermit n for Coscheduling"
     assert story.nodes == {"a": "", "b": ""}
 
 
-def test_a_group_that_lacks_pods_is_not_tried():
-    story = Story(node("n"), plugins=[COSCHEDULING]).create(0, member("a", of=3), member("b", of=3))
+def test_coscheduling_rejects_pods_until_the_group_is_complete():
+    story = ScriptedRun(node("n"), plugins=[COSCHEDULING]).create(0, member("a", of=3), member("b", of=3))
     story.create(5, member("c", of=3)).play()
     assert story.of("a")[1] == "0 FailedScheduling Coscheduling -> Unschedulable"
     assert set(story.nodes.values()) == {"n"}
 
 
-def test_members_are_tried_in_a_row():
-    story = Story(node("n", cpu="3"), plugins=[COSCHEDULING])
+def test_coscheduling_schedules_pods_of_a_group_consecutively():
+    story = ScriptedRun(node("n", cpu="3"), plugins=[COSCHEDULING])
     story.create(
         0, member("a1", group="a"), member("b1", group="b"), member("a2", group="a"), member("b2", group="b")
     )
@@ -123,21 +125,21 @@ def running(name, namespace, cpu):
         pytest.param([("a", "2"), ("b", "2")], "c", "", id="a namespace without a quota"),
     ],
 )
-def test_quotas(used, namespace, message):
-    objects = [node("n", cpu="20"), *(running(f"p{i}", *one) for i, one in enumerate(used))]
+def test_capacity_scheduling_enforces_max_and_borrowing_limits(used, namespace, message):
+    objects = [node("n", cpu="20"), *(running(f"p{i}", *item) for i, item in enumerate(used))]
     answer = try_plugin(CAPACITY, objects, pod("x", namespace=namespace, requests={"cpu": "1"}), QUOTAS)
     assert answer.node == (None if message else "n")
     assert message in answer.message
 
 
-def test_room_that_was_borrowed_comes_back():
+def test_capacity_scheduling_retries_a_pod_when_quota_is_freed():
     from builders import profile
 
     enabled = {"multiPoint": {"enabled": [{"name": "CapacityScheduling"}]}}
     config = profile(
         "CapacityScheduling", {"quotas": [{"namespace": "default", "max": {"cpu": "1"}}]}, plugins=enabled
     )
-    story = Story(node("n"), plugins=[CAPACITY], config=config)
+    story = ScriptedRun(node("n"), plugins=[CAPACITY], config=config)
     story.create(0, pod("a", requests={"cpu": "1"})).create(1, pod("b", requests={"cpu": "1"}))
     story.delete(10, "Pod", "a", grace=0).play()
     assert story.nodes == {"b": "n"}
@@ -152,18 +154,18 @@ SIZES = [node("small", cpu="2", memory="2Gi"), node("middle"), node("large", cpu
     ("mode", "scores"),
     [("Least", {"small": 100, "middle": 59, "large": 0}), ("Most", {"small": 0, "middle": 40, "large": 100})],
 )
-def test_nodes_are_scored_by_their_size(mode, scores):
+def test_allocatable_plugin_scores_nodes_by_size(mode, scores):
     assert try_plugin(ALLOCATABLE, SIZES, pod("p"), {"mode": mode}).scores == scores
 
 
-def test_equal_nodes_get_nothing():
+def test_allocatable_plugin_scores_equal_nodes_zero():
     assert try_plugin(ALLOCATABLE, [node("a"), node("b")], pod("p")).scores == {"a": 0, "b": 0}
 
 
 # LoadAware
 
 
-def test_nodes_are_filled_up_to_the_target(tmp_path):
+def test_load_aware_plugin_prefers_nodes_near_target_utilization(tmp_path):
     path = tmp_path / "load.json"
     busy = {"idle": 0, "near": 15, "over": 50, "full": 90}
     path.write_text(json.dumps({"nodes": {name: {"cpu": load} for name, load in busy.items()}}))
@@ -189,6 +191,6 @@ def test_nodes_are_filled_up_to_the_target(tmp_path):
         ),
     ],
 )
-def test_arguments_are_validated(plugin, args, message):
+def test_example_plugins_reject_invalid_args(plugin, args, message):
     with pytest.raises(ConfigurationError, match=message):
         try_plugin(plugin, [node("n")], pod("p"), args)

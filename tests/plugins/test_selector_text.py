@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.objects.selectors import EVERYTHING, NOTHING, Requirement, Selector
-from kschedctl.plugins.explanations.wording import selector_text
+from kschedctl.plugins.explanations.formatting import selector_text
 
 WEB = Requirement("app", "In", ("web",))
 REVISION = Requirement("pod-template-hash", "In", ("new7",))
@@ -26,5 +26,5 @@ NO_CANARY = Requirement("track", "NotIn", ("canary",))
         ),
     ],
 )
-def test_every_requirement_is_told_once(selector, text):
+def test_selector_is_formatted_like_kubectl_without_duplicates(selector, text):
     assert selector_text(selector) == text

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from builders import HOST, ZONE, Data, decide, node, pod, profile, session
 
-from kschedctl.framework.status import Background, BackgroundOf
+from kschedctl.framework.status import Background, BackgroundPhase
 from kschedctl.scheduling.decision import Decision
 
 WEB = {"app": "web"}
@@ -16,24 +16,24 @@ def constraint(key: str = ZONE, skew: int = 1, how: str = "DoNotSchedule", **mor
     return chosen | {"labelSelector": {"matchLabels": WEB}} | more
 
 
-def decided(
+def decision_for(
     *constraints: Data, more: tuple[Data, ...] = (), labels: dict[str, str] = WEB, **spec: Any
 ) -> Decision:
     """Evaluate a pod on zones a (3 web pods), b (2) and c (1), and on n6 without a zone (2)."""
     nodes = [node(f"n{i}", zone) for i, zone in enumerate(("a", "a", "b", "b", "c", ""), 1)]
     places = ("n1", "n1", "n2", "n3", "n4", "n5", "n6", "n6")
     running = [pod(f"w{i}", on, labels=WEB) for i, on in enumerate(places)]
-    asked = session(nodes, running, *more, every_failure=True)
-    return decide(asked, pod("new", labels=labels, topologySpreadConstraints=list(constraints), **spec))
+    loaded = session(nodes, running, *more, every_failure=True)
+    return decide(loaded, pod("new", labels=labels, topologySpreadConstraints=list(constraints), **spec))
 
 
 def texts(decision: Decision, name: str) -> list[str]:
-    return [detail.text for detail in decision.details_of(decision.cluster.nodes.row_of[name])]
+    return [detail.text for detail in decision.row_details(decision.cluster.nodes.row_of[name])]
 
 
-def only(decision: Decision, asked: BackgroundOf = BackgroundOf.FILTER) -> Background:
-    (found,) = [one for one in decision.background() if one.asked is asked]
-    return found
+def only(decision: Decision, asked: BackgroundPhase = BackgroundPhase.FILTER) -> Background:
+    (result,) = [item for item in decision.plugin_tables() if item.phase is asked]
+    return result
 
 
 def by_domain(background: Background, column: str) -> dict[str, Any]:
@@ -41,8 +41,8 @@ def by_domain(background: Background, column: str) -> dict[str, Any]:
     return {str(row[0]): row[at] for row in background.rows}
 
 
-def test_a_node_says_its_count_the_minimum_and_the_skew() -> None:
-    decision = decided(constraint())
+def test_detail_shows_domain_count_minimum_and_resulting_skew() -> None:
+    decision = decision_for(constraint())
 
     assert texts(decision, "n1") == [
         f"Topology spread over {ZONE} exceeds maxSkew 1: a has 3 pods matching app=web, compared with 1 in c, skew "
@@ -52,18 +52,18 @@ def test_a_node_says_its_count_the_minimum_and_the_skew() -> None:
     assert texts(decision, "n5") == []
 
 
-def test_nodes_of_one_cause_share_a_subject() -> None:
-    decision = decided(constraint())
+def test_nodes_rejected_for_the_same_cause_share_a_summary() -> None:
+    decision = decision_for(constraint())
 
-    subjects = {d.subject for row in range(6) for d in decision.details_of(row) if ZONE in d.subject}
+    subjects = {d.subject for row in range(6) for d in decision.row_details(row) if ZONE in d.subject}
     assert subjects == {
         f"Topology spread over {ZONE} exceeds maxSkew 1",
         f"Missing node label {ZONE}, required by topology spread",
     }
 
 
-def test_a_pod_that_does_not_match_its_selector_adds_nothing() -> None:
-    decision = decided(constraint(), labels={"app": "other"})
+def test_detail_notes_that_a_non_matching_pod_adds_no_skew() -> None:
+    decision = decision_for(constraint(), labels={"app": "other"})
 
     assert texts(decision, "n1") == [
         f"Topology spread over {ZONE} exceeds maxSkew 1: a has 3 pods matching app=web, compared with 1 in c, this "
@@ -72,14 +72,14 @@ def test_a_pod_that_does_not_match_its_selector_adds_nothing() -> None:
     assert "this pod does not match the selector and adds nothing" in only(decision).notes[0]
 
 
-def test_every_constraint_that_is_violated_is_told() -> None:
-    decision = decided(constraint(), constraint(HOST))
+def test_every_violated_constraint_is_reported() -> None:
+    decision = decision_for(constraint(), constraint(HOST))
 
     assert [text.split()[3] for text in texts(decision, "n1")] == [ZONE, HOST]
 
 
-def test_domains_stand_with_their_counts_fewest_first() -> None:
-    background = only(decided(constraint()))
+def test_domain_table_lists_pod_counts_in_ascending_order() -> None:
+    background = only(decision_for(constraint()))
 
     assert background.title == f"Topology spread of app=web in default over {ZONE}, maxSkew 1"
     assert background.columns == ("domain", "pods", "nodes", "counted", "skew", "fits")
@@ -94,8 +94,8 @@ def test_domains_stand_with_their_counts_fewest_first() -> None:
     )
 
 
-def test_too_few_domains() -> None:
-    decision = decided(constraint(minDomains=4))
+def test_note_explains_that_min_domains_is_not_met() -> None:
+    decision = decision_for(constraint(minDomains=4))
 
     assert (
         only(decision).notes[0] == "Missing domains count as empty (minDomains is 4, but nodes exist in 3); "
@@ -127,15 +127,15 @@ TAINTED = node("n7", "d", taints=("dedicated=gpu:NoSchedule",))
         ),
     ],
 )
-def test_tainted_nodes(policy: str, counted: bool, note: str) -> None:
-    background = only(decided(constraint(nodeTaintsPolicy=policy), more=(TAINTED,)))
+def test_note_says_whether_tainted_nodes_count_for_skew(policy: str, counted: bool, note: str) -> None:
+    background = only(decision_for(constraint(nodeTaintsPolicy=policy), more=(TAINTED,)))
 
     assert by_domain(background, "counted")["d"] is counted
     assert note in background.notes
 
 
-def test_a_minimum_where_the_pod_cannot_go_is_pointed_out() -> None:
-    background = only(decided(constraint(), more=(TAINTED,)))
+def test_note_says_if_the_pod_cannot_use_the_emptiest_domain() -> None:
+    background = only(decision_for(constraint(), more=(TAINTED,)))
 
     assert (
         background.notes[0] == "The emptiest domain has 0 matching pods (d, which the pod cannot use); "
@@ -154,14 +154,14 @@ def test_a_minimum_where_the_pod_cannot_go_is_pointed_out() -> None:
         ),
     ],
 )
-def test_nodes_that_the_pod_does_not_select(policy: str, counted: bool, cause: str) -> None:
+def test_note_says_whether_unselected_nodes_count_for_skew(policy: str, counted: bool, cause: str) -> None:
     other = node("n7", "d", labels={"disk": "hdd"})
     selected = {
         "requiredDuringSchedulingIgnoredDuringExecution": {
             "nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "DoesNotExist"}]}]
         }
     }
-    decision = decided(
+    decision = decision_for(
         constraint(nodeAffinityPolicy=policy), more=(other,), affinity={"nodeAffinity": selected}
     )
 
@@ -170,50 +170,52 @@ def test_nodes_that_the_pod_does_not_select(policy: str, counted: bool, cause: s
     assert any(f"n7 ({cause})" in note for note in background.notes)
 
 
-def test_a_node_that_lacks_the_key_of_another_constraint() -> None:
-    decision = decided(constraint(), constraint("rack", 9))
+def test_note_lists_nodes_lacking_the_key_of_another_constraint() -> None:
+    decision = decision_for(constraint(), constraint("rack", 9))
 
-    zone = decision.background()[0]
+    zone = decision.plugin_tables()[0]
     assert (
         "Not counted for skew: n1, n2, n3, n4, n5 (lacks the key of another hard constraint)." in zone.notes
     )
     assert set(by_domain(zone, "counted").values()) == {False}
 
 
-def test_an_empty_selector_counts_nothing() -> None:
-    background = only(decided(constraint(labelSelector={})))
+def test_note_says_that_an_empty_selector_counts_no_pods() -> None:
+    background = only(decision_for(constraint(labelSelector={})))
 
     assert set(by_domain(background, "pods").values()) == {0}
     assert "The selector is empty: kube-scheduler counts no running pod for it." in background.notes
 
 
-def test_wished_spread_says_what_each_domain_adds() -> None:
-    background = only(decided(constraint(how="ScheduleAnyway")), BackgroundOf.SCORE)
+def test_schedule_anyway_table_shows_the_score_of_each_domain() -> None:
+    background = only(decision_for(constraint(how="ScheduleAnyway")), BackgroundPhase.SCORE)
 
     assert background.rows == (("c", 1, 1.61), ("b", 2, 3.22), ("a", 3, 4.83))
     assert background.notes[-1] == "Score 0: n6 (missing a topology label)."
 
 
-def test_default_constraints_are_told_as_such() -> None:
+def test_default_constraints_are_labeled_as_defaults() -> None:
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": {"selector": WEB}}
-    asked = session(node("n1", "a"), node("n2", "b"), service, every_failure=True)
-    found = decide(asked, pod("new", labels=WEB)).background()
+    loaded = session(node("n1", "a"), node("n2", "b"), service, every_failure=True)
+    result = decide(loaded, pod("new", labels=WEB)).plugin_tables()
 
-    assert [one.title for one in found] == [
+    assert [item.title for item in result] == [
         f"Topology spread of app=web in default over {HOST}, ScheduleAnyway",
         f"Topology spread of app=web in default over {ZONE}, ScheduleAnyway",
     ]
-    assert all("This is a default constraint." in one.notes[-1] for one in found)
+    assert all("This is a default constraint." in item.notes[-1] for item in result)
 
 
-def test_nothing_is_said_where_nothing_is_asked() -> None:
-    asked = session(node("n1", "a"), every_failure=True)
+def test_no_spread_table_for_a_pod_without_constraints() -> None:
+    loaded = session(node("n1", "a"), every_failure=True)
 
-    assert decide(asked, pod("new")).background() == ()
+    assert decide(loaded, pod("new")).plugin_tables() == ()
 
 
-def test_a_disabled_filter_has_no_background() -> None:
+def test_no_spread_table_if_the_plugin_is_disabled() -> None:
     off = profile(plugins={"multiPoint": {"disabled": [{"name": "PodTopologySpread"}]}})
-    asked = session(node("n1", "a"), config=off, every_failure=True)
+    loaded = session(node("n1", "a"), config=off, every_failure=True)
 
-    assert decide(asked, pod("new", labels=WEB, topologySpreadConstraints=[constraint()])).background() == ()
+    assert (
+        decide(loaded, pod("new", labels=WEB, topologySpreadConstraints=[constraint()])).plugin_tables() == ()
+    )

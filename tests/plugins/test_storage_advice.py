@@ -21,18 +21,18 @@ CLAIM = [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]
     ],
     ids=["no claim", "no class", "immediate binding", "no volume"],
 )
-def test_a_claim_that_no_node_can_mend(objects, plugin, advice):
+def test_missing_or_unbound_pvc_gets_specific_advice(objects, plugin, advice):
     decision = decide(session(node("n1"), objects), pod("p", volumes=CLAIM))
     assert decision.pre_filter is not None
     assert decision.pre_filter.plugin == plugin
     assert advice in str(decision.advice())
 
 
-def test_no_advice_where_nodes_are_looked_at():
+def test_no_storage_advice_for_an_ordinary_filter_failure():
     assert decide(session(node("n1", cpu="1")), pod("p", cpu="2")).advice() is None
 
 
-def test_no_advice_where_several_plugins_leave_no_node():
+def test_no_storage_advice_if_node_affinity_excludes_all_nodes():
     names = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["other"]}]}]
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": names}}
     decision = decide(session(node("n1")), pod("p", affinity={"nodeAffinity": required}))

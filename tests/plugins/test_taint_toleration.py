@@ -9,9 +9,9 @@ TAINTED = f"{UU} TaintToleration: node(s) had untolerated taint(s)"
 KEY = {"key": "k", "effect": "NoSchedule"}
 
 
-def refused(taints, tolerations, **options):
-    asked = session(node("n1", taints=taints), **options)
-    return rejections(decide(asked, pod("p", tolerations=tolerations))).get("n1")
+def rejection(taints, tolerations, **options):
+    loaded = session(node("n1", taints=taints), **options)
+    return rejections(decide(loaded, pod("p", tolerations=tolerations))).get("n1")
 
 
 @pytest.mark.parametrize(
@@ -37,21 +37,21 @@ def refused(taints, tolerations, **options):
         pytest.param("k:NoSchedule", {"key": "k", "operator": "Equal"}, True, id="empty values are equal"),
     ],
 )
-def test_toleration_of_one_taint(taint, toleration, tolerated):
-    assert refused([taint], [toleration]) == (None if tolerated else TAINTED)
+def test_toleration_must_match_taint_key_value_and_effect(taint, toleration, tolerated):
+    assert rejection([taint], [toleration]) == (None if tolerated else TAINTED)
 
 
 @pytest.mark.parametrize("effect", ["PreferNoSchedule", ""])
-def test_other_effects_never_filter(effect):
-    assert refused([f"k=v:{effect}"], []) is None
+def test_prefer_no_schedule_and_empty_effects_never_filter(effect):
+    assert rejection([f"k=v:{effect}"], []) is None
 
 
-def test_the_first_patches_of_1_34_name_the_first_taint_that_is_not_tolerated():
+def test_first_untolerated_taint_is_named_in_1_34_1():
     taints = ["soft=x:PreferNoSchedule", "fine=1:NoSchedule", "bad=2:NoExecute", "worse=3:NoSchedule"]
     tolerations = [{"key": "fine", "operator": "Exists"}]
     reason = "node(s) had untolerated taint {bad: 2}"
-    found = refused(taints, tolerations, version=V1_34.at_patch(1))
-    assert found == f"{UU} TaintToleration: {reason}"
+    result = rejection(taints, tolerations, version=V1_34.at_patch(1))
+    assert result == f"{UU} TaintToleration: {reason}"
 
 
 @pytest.mark.parametrize(
@@ -64,33 +64,33 @@ def test_the_first_patches_of_1_34_name_the_first_taint_that_is_not_tolerated():
         pytest.param("Gt", "-1", True, id="5 > -1"),
     ],
 )
-def test_comparison_needs_its_gate(operator, value, tolerated):
+def test_lt_and_gt_tolerations_compare_integers_if_the_gate_is_on(operator, value, tolerated):
     toleration = [{"key": "k", "operator": operator, "value": value, "effect": "NoSchedule"}]
     gate = {"TaintTolerationComparisonOperators": True}
-    assert refused(["k=5:NoSchedule"], toleration, gates=gate) == (None if tolerated else TAINTED)
+    assert rejection(["k=5:NoSchedule"], toleration, gates=gate) == (None if tolerated else TAINTED)
 
 
-def test_score_is_the_reversed_share_of_intolerable_soft_taints():
+def test_more_untolerated_prefer_no_schedule_taints_lower_the_score():
     soft = ["a:PreferNoSchedule", "b:PreferNoSchedule", "c:PreferNoSchedule"]
-    asked = session(node("n1"), node("n2", taints=soft[:1]), node("n3", taints=soft))
-    decision = decide(asked, pod("p"))
+    loaded = session(node("n1"), node("n2", taints=soft[:1]), node("n3", taints=soft))
+    decision = decide(loaded, pod("p"))
     assert column(decision, "TaintToleration", "raw") == {"n1": 0, "n2": 1, "n3": 3}
     assert column(decision, "TaintToleration") == {"n1": 100, "n2": 67, "n3": 0}
     assert column(decision, "TaintToleration", "weighted") == {"n1": 300, "n2": 201, "n3": 0}
 
 
-def test_nothing_intolerable_scores_100_everywhere():
+def test_untainted_nodes_all_score_100():
     decision = decide(session(node("n1"), node("n2")), pod("p"))
     assert column(decision, "TaintToleration") == {"n1": 100, "n2": 100}
 
 
-def test_repeated_soft_taints_count_each():
+def test_prefer_no_schedule_taints_with_the_same_key_count_separately():
     twice = ["a=1:PreferNoSchedule", "a=2:PreferNoSchedule"]
     decision = decide(session(node("n1", taints=twice), node("n2", taints=twice[:1])), pod("p"))
     assert column(decision, "TaintToleration", "raw") == {"n1": 2, "n2": 1}
 
 
-def test_a_hard_toleration_does_not_help_against_a_soft_taint():
+def test_no_schedule_toleration_does_not_cover_prefer_no_schedule():
     hard = {"key": "a", "operator": "Exists", "effect": "NoSchedule"}
     decision = decide(session(node("n1", taints=["a:PreferNoSchedule"])), pod("p", tolerations=[hard]))
     assert column(decision, "TaintToleration", "raw") == {"n1": 1}
@@ -115,15 +115,15 @@ CORDON = "node.kubernetes.io/unschedulable"
         ),
     ],
 )
-def test_cordoned_node(toleration, helps):
-    asked = session(node("n1", cordoned=True))
-    found = rejections(decide(asked, pod("p", tolerations=[toleration] if toleration else [])))
-    assert found == ({} if helps else {"n1": f"{UU} NodeUnschedulable: node(s) were unschedulable"})
+def test_cordoned_node_requires_the_unschedulable_toleration(toleration, helps):
+    loaded = session(node("n1", cordoned=True))
+    result = rejections(decide(loaded, pod("p", tolerations=[toleration] if toleration else [])))
+    assert result == ({} if helps else {"n1": f"{UU} NodeUnschedulable: node(s) were unschedulable"})
 
 
-def test_the_taint_of_a_cordoned_node_is_the_business_of_taints():
-    asked = session(node("n1", taints=[f"{CORDON}:NoSchedule"]))
-    assert rejections(decide(asked, pod("p"))) == {"n1": TAINTED}
+def test_unschedulable_taint_alone_is_rejected_by_taint_toleration():
+    loaded = session(node("n1", taints=[f"{CORDON}:NoSchedule"]))
+    assert rejections(decide(loaded, pod("p"))) == {"n1": TAINTED}
 
 
 @pytest.mark.parametrize(
@@ -150,8 +150,8 @@ def test_the_taint_of_a_cordoned_node_is_the_business_of_taints():
         ),
     ],
 )
-def test_details_tell_by_how_little_a_toleration_misses(tolerations, near):
+def test_detail_shows_how_a_similar_toleration_differs_from_the_taint(tolerations, near):
     gates = {"TaintTolerationComparisonOperators": True}
-    asked = session(node("n1", taints=["k=v:NoSchedule"]), every_failure=True, gates=gates)
-    (detail,) = decide(asked, pod("p", tolerations=tolerations)).details_of(0)
+    loaded = session(node("n1", taints=["k=v:NoSchedule"]), every_failure=True, gates=gates)
+    (detail,) = decide(loaded, pod("p", tolerations=tolerations)).row_details(0)
     assert detail.text == f"Untolerated taint k=v:NoSchedule{near}"

@@ -45,11 +45,13 @@ FIXTURES = Path(__file__).parents[2] / "fixtures"
         ("affinity-namespace-selector/pod", {"n2"}, "The namespace selector env!=prod excludes prod"),
     ],
 )
-def test_fixture(pod: str, nodes: set[str], note: str | None) -> None:
+def test_spread_and_affinity_fixtures_give_their_documented_results(
+    pod: str, nodes: set[str], note: str | None
+) -> None:
     scheduler = scheduler_of(version="1.36.5")
     cluster = Cluster.load(str(FIXTURES / Path(pod).parent / "cluster.yaml"), scheduler=scheduler)
     (answer,) = explain(cluster, str(FIXTURES / f"{pod}.yaml"))
 
     assert {node.name for node in answer.nodes if node.feasible} == nodes
     notes = [note for background in answer.background for note in background.notes]
-    assert note is None or any(told.startswith(note) for told in notes)
+    assert note is None or any(reported.startswith(note) for reported in notes)

@@ -13,6 +13,7 @@ from storage_builders import (
     csi_driver,
     csi_node,
     decide,
+    detail_messages,
     local_class,
     node,
     place_pod,
@@ -20,7 +21,6 @@ from storage_builders import (
     reasons,
     scheduler,
     storage_class,
-    told,
     victims,
     volume,
 )
@@ -28,8 +28,13 @@ from storage_builders import (
 from kschedctl.framework.status import Code, Status
 from kschedctl.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.plugins.volume_binding import NO_ROOM, UNBINDABLE, UNREACHABLE, VOLUME_MISSING
-from kschedctl.reports.explain.nodes import node_reports
+from kschedctl.plugins.volume_binding import (
+    REASON_BIND_CONFLICT,
+    REASON_NODE_CONFLICT,
+    REASON_NOT_ENOUGH_SPACE,
+    REASON_PV_NOT_EXIST,
+)
+from kschedctl.reports.explain.node_reports import node_reports
 
 NODES = (node("n1", "a"), node("n2", "b"))
 FAST, LOCAL = storage_class("fast"), local_class()
@@ -69,21 +74,23 @@ OWNED = {"ownerReferences": [{"controller": True, "uid": "u"}]}
         ),
     ],
 )
-def test_claims_that_stop_the_pod(claims, volumes, text):
+def test_lost_deleted_or_unbound_pvc_is_rejected_in_pre_filter(claims, volumes, text):
     decision = decide(cluster(*NODES, *claims), pod("p", *volumes, uid="u"))
     assert decision.pre_filter is not None
     assert (decision.pre_filter.plugin, decision.pre_filter.message) == ("VolumeBinding", text)
     assert decision.event == f"0/2 nodes are available: {text}. not found"
 
 
-def refusals(*objects, volumes=("c",)):
+def rejection_reasons(*objects, volumes=("c",)):
     return reasons(decide(cluster(*NODES, *objects), pod("p", *volumes, uid="u")))
 
 
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [
-        pytest.param([claim("c", volume="pv"), volume("pv", zone="a")], {"n2": (UNREACHABLE,)}, id="zonal"),
+        pytest.param(
+            [claim("c", volume="pv"), volume("pv", zone="a")], {"n2": (REASON_NODE_CONFLICT,)}, id="zonal"
+        ),
         pytest.param([claim("c", volume="pv"), volume("pv", phase="Failed")], {}, id="bound: phase unread"),
         pytest.param(
             [claim("c", volume="pv"), volume("pv", meta={"deletionTimestamp": "2026-01-01"})],
@@ -91,10 +98,14 @@ def refusals(*objects, volumes=("c",)):
             id="bound: deletion of the volume unread",
         ),
         pytest.param(
-            [LOCAL, claim("c", "local"), volume("pv", "local", on="n1")], {"n2": (UNBINDABLE,)}, id="local"
+            [LOCAL, claim("c", "local"), volume("pv", "local", on="n1")],
+            {"n2": (REASON_BIND_CONFLICT,)},
+            id="local",
         ),
         pytest.param(
-            [LOCAL, claim("c", "local")], {"n1": (UNBINDABLE,), "n2": (UNBINDABLE,)}, id="no local volume"
+            [LOCAL, claim("c", "local")],
+            {"n1": (REASON_BIND_CONFLICT,), "n2": (REASON_BIND_CONFLICT,)},
+            id="no local volume",
         ),
         pytest.param([FAST, claim("c"), volume("pv", on="n1")], {}, id="provisioned where none fits"),
         pytest.param(
@@ -104,7 +115,7 @@ def refusals(*objects, volumes=("c",)):
                 ),
                 claim("c"),
             ],
-            {"n2": (UNBINDABLE,)},
+            {"n2": (REASON_BIND_CONFLICT,)},
             id="outside the allowed topologies",
         ),
         pytest.param(
@@ -114,39 +125,42 @@ def refusals(*objects, volumes=("c",)):
                 csi_driver(storageCapacity=True),
                 capacity("fast", {"matchLabels": {ZONE: "a"}}, capacity="10Gi"),
             ],
-            {"n2": (NO_ROOM,)},
+            {"n2": (REASON_NOT_ENOUGH_SPACE,)},
             id="no room",
         ),
         pytest.param(
             [FAST, claim("c", meta={"annotations": {"volume.kubernetes.io/selected-node": "n1"}})],
-            {"n2": (UNBINDABLE,)},
+            {"n2": (REASON_BIND_CONFLICT,)},
             id="a node was selected",
         ),
         pytest.param(
             [FAST, claim("c", meta={"annotations": {"volume.kubernetes.io/selected-node": ""}})],
-            {"n1": (UNBINDABLE,), "n2": (UNBINDABLE,)},
+            {"n1": (REASON_BIND_CONFLICT,), "n2": (REASON_BIND_CONFLICT,)},
             id="the empty node was selected",
         ),
     ],
 )
-def test_refusals(objects, expected):
-    assert refusals(*objects) == expected
+def test_node_is_rejected_if_a_pv_is_unreachable_or_unprovisionable(objects, expected):
+    assert rejection_reasons(*objects) == expected
 
 
-def test_a_bound_ephemeral_claim_without_volume_is_refused_on_every_node():
+def test_ephemeral_pvc_bound_to_a_missing_pv_fails_on_every_node():
     bound = claim("p-scratch", volume="pv", meta=OWNED)
-    assert refusals(bound, volumes=[SCRATCH]) == {"n1": (VOLUME_MISSING,), "n2": (VOLUME_MISSING,)}
-
-
-def test_a_node_can_have_one_reason_for_bound_and_one_for_other_claims():
-    objects = (claim("c", volume="pv"), volume("pv", zone="a"), LOCAL, claim("d", "local"))
-    assert refusals(*objects, volumes=["d", "c"]) == {
-        "n1": (UNBINDABLE,),
-        "n2": (UNREACHABLE, UNBINDABLE),
+    assert rejection_reasons(bound, volumes=[SCRATCH]) == {
+        "n1": (REASON_PV_NOT_EXIST,),
+        "n2": (REASON_PV_NOT_EXIST,),
     }
 
 
-def test_the_first_unfit_claim_in_order_of_size_decides():
+def test_node_reports_failures_of_both_bound_and_unbound_pvcs():
+    objects = (claim("c", volume="pv"), volume("pv", zone="a"), LOCAL, claim("d", "local"))
+    assert rejection_reasons(*objects, volumes=["d", "c"]) == {
+        "n1": (REASON_BIND_CONFLICT,),
+        "n2": (REASON_NODE_CONFLICT, REASON_BIND_CONFLICT),
+    }
+
+
+def test_smallest_failing_pvc_determines_the_rejection_reason():
     objects = (
         FAST,
         LOCAL,
@@ -154,19 +168,19 @@ def test_the_first_unfit_claim_in_order_of_size_decides():
         claim("small", "local", "1Gi"),
         claim("big", "fast", "2Gi"),
     )
-    assert refusals(*objects, volumes=["big", "small"])["n1"] == (UNBINDABLE,)
+    assert rejection_reasons(*objects, volumes=["big", "small"])["n1"] == (REASON_BIND_CONFLICT,)
     swapped = (*objects[:3], claim("small", "fast", "1Gi"), claim("big", "local", "2Gi"))
-    assert refusals(*swapped, volumes=["big", "small"])["n1"] == (NO_ROOM,)
+    assert rejection_reasons(*swapped, volumes=["big", "small"])["n1"] == (REASON_NOT_ENOUGH_SPACE,)
 
 
-def test_smaller_claims_choose_first():
+def test_smaller_pvcs_are_matched_to_pvs_first():
     objects = (
         LOCAL,
         claim("c1", "local", "20Gi"),
         claim("c2", "local", "5Gi"),
         *(volume(f"pv{size}", "local", f"{size}Gi") for size in (10, 30)),
     )
-    assert refusals(*objects, volumes=["c1", "c2"]) == {}
+    assert rejection_reasons(*objects, volumes=["c1", "c2"]) == {}
 
 
 @pytest.mark.parametrize(
@@ -176,29 +190,32 @@ def test_smaller_claims_choose_first():
         pytest.param(14, 2, id="more come out as Go's sort leaves them"),
     ],
 )
-def test_which_of_many_equal_claims_goes_without_a_volume(number, unmatched):
+def test_unmatched_pvc_among_equal_sizes_follows_go_sort_order(number, unmatched):
     claims = [claim(f"c{i}", "local", "1Gi" if i % 2 else "2Gi") for i in range(number)]
     volumes = [volume(f"pv{i:02}", "local", "2Gi") for i in range(number - 1)]
     state = cluster(node("n1"), LOCAL, *claims, *volumes)
     decision = decide(state, pod("p", *(made.name for made in claims)))
-    assert reasons(decision) == {"n1": (UNBINDABLE,)}
-    assert [text.split(":")[0] for text in told(decision, "n1")] == [f"PVC c{unmatched}"]
+    assert reasons(decision) == {"n1": (REASON_BIND_CONFLICT,)}
+    assert [text.split(":")[0] for text in detail_messages(decision, "n1")] == [f"PVC c{unmatched}"]
 
 
-def test_one_claim_in_two_volumes_needs_two_volumes():
+def test_unbound_pvc_mounted_twice_needs_two_pvs():
     two = (LOCAL, claim("c", "local"), volume("pv", "local", on="n1"))
     mounted_twice = [{"name": name, "persistentVolumeClaim": {"claimName": "c"}} for name in ("one", "two")]
-    assert refusals(*two, volumes=mounted_twice)["n1"] == (UNBINDABLE,)
+    assert rejection_reasons(*two, volumes=mounted_twice)["n1"] == (REASON_BIND_CONFLICT,)
 
 
-def test_the_second_of_two_bound_claims_is_not_looked_at_after_a_missing_volume():
+def test_bound_pvc_check_stops_at_the_first_failure():
     bound = claim("p-scratch", volume="gone", meta=OWNED)
     objects = (bound, claim("c", volume="pv"), volume("pv", zone="a"))
-    assert refusals(*objects, volumes=[SCRATCH, "c"])["n2"] == (VOLUME_MISSING,)
-    assert refusals(*objects, volumes=["c", SCRATCH]) == {"n1": (VOLUME_MISSING,), "n2": (UNREACHABLE,)}
+    assert rejection_reasons(*objects, volumes=[SCRATCH, "c"])["n2"] == (REASON_PV_NOT_EXIST,)
+    assert rejection_reasons(*objects, volumes=["c", SCRATCH]) == {
+        "n1": (REASON_PV_NOT_EXIST,),
+        "n2": (REASON_NODE_CONFLICT,),
+    }
 
 
-def test_refusals_cannot_be_helped_by_eviction():
+def test_volume_binding_failure_cannot_be_fixed_by_preemption():
     state = cluster(*NODES, LOCAL, claim("c", "local"), pod("v", on="n1"))
     decision = decide(state, pod("p", "c", priority=10))
     assert codes(decision) == {"UnschedulableAndUnresolvable"}
@@ -222,13 +239,13 @@ def migrated(**more):
 @pytest.mark.parametrize(
     ("plugins", "expected"),
     [
-        pytest.param(EBS, {"n1": (UNREACHABLE,)}, id="migrated: the driver's own label counts"),
-        pytest.param(f"x,{EBS}", {"n1": (UNREACHABLE,)}, id="among others"),
+        pytest.param(EBS, {"n1": (REASON_NODE_CONFLICT,)}, id="migrated: the driver's own label counts"),
+        pytest.param(f"x,{EBS}", {"n1": (REASON_NODE_CONFLICT,)}, id="among others"),
         pytest.param(f"x, {EBS}", {}, id="names are not trimmed"),
         pytest.param("", {}, id="not migrated: labels alone restrict nothing here"),
     ],
 )
-def test_migrated_volume(plugins, expected):
+def test_migrated_in_tree_pv_requires_the_csi_zone_label(plugins, expected):
     nodes = (node("n1", "a"), bare_node("n2", {ZONE: "a", EBS_ZONE: "a"}))
     state = cluster(*nodes, csi_node("n1", plugins), csi_node("n2", plugins), *migrated())
     assert reasons(decide(state, pod("p", "c"))) == expected
@@ -240,7 +257,7 @@ def test_an_untranslatable_volume_fails_the_cycle():
     assert (decision.outcome, decision.message) == ("Error", UNTRANSLATABLE)
 
 
-def test_an_invalid_selector_fails_the_cycle():
+def test_invalid_pvc_selector_fails_the_cycle():
     wanted = claim("c", selector={"matchExpressions": [{"key": "k", "operator": "Near"}]})
     decision = decide(cluster(*NODES, FAST, wanted), pod("p", "c"))
     assert (decision.outcome, decision.message) == (
@@ -261,7 +278,9 @@ def test_an_invalid_selector_fails_the_cycle():
         pytest.param(V1_34, False, "", "", "Scheduled", id="off: the empty class is none"),
     ],
 )
-def test_volume_attributes_class(version, gate, claim_class, volume_class, expected):
+def test_pvc_volume_attributes_class_is_an_error_if_the_gate_is_off(
+    version, gate, claim_class, volume_class, expected
+):
     wanted = claim("c", "local", volumeAttributesClassName=claim_class)
     free = volume("pv", "local", volumeAttributesClassName=volume_class)
     by = scheduler(gates={} if gate else {"VolumeAttributesClass": False}, version=version)
@@ -274,7 +293,7 @@ def test_volume_attributes_class(version, gate, claim_class, volume_class, expec
         )
 
 
-def test_an_error_is_what_a_node_gives_when_its_pods_are_evicted():
+def test_volume_error_in_a_preemption_dry_run_fails_only_that_node():
     """The PVC becomes free when its pod is evicted, and only then is the volume checked."""
     wanted, disk = migrated(volumeID="aws://x/y")
     state = cluster(
@@ -292,67 +311,65 @@ def test_an_error_is_what_a_node_gives_when_its_pods_are_evicted():
     assert decision.preemption.failed == {1: Status(Code.ERROR, (UNTRANSLATABLE,), "VolumeBinding")}
 
 
-def test_two_pods_compete_for_one_volume():
+def test_second_pod_is_unschedulable_once_the_only_pv_is_taken():
     state = cluster(*NODES, LOCAL, claim("a", "local"), claim("b", "local"), volume("pv", "local", on="n1"))
     assert place_pod(state, pod("p", "a")) == "n1"
     decision = decide(state, pod("q", "b"))
-    assert reasons(decision) == {"n1": (UNBINDABLE,), "n2": (UNBINDABLE,)}
-    assert told(decision, "n1") == [
+    assert reasons(decision) == {"n1": (REASON_BIND_CONFLICT,), "n2": (REASON_BIND_CONFLICT,)}
+    assert detail_messages(decision, "n1") == [
         "PVC b: no matching PV of StorageClass local (pv bound to another PVC)"
         ", and the class has no provisioner"
     ]
 
 
-def test_without_filter_no_volume_is_promised():
+def test_no_pv_is_reserved_if_the_filter_is_disabled():
     state = cluster(*NODES, LOCAL, claim("a", "local"), claim("b", "local"), volume("pv", "local", on="n1"))
     config = profile(plugins={"filter": {"disabled": [{"name": "VolumeBinding"}]}})
     assert place_pod(state, pod("p", "a"), scheduler(config)) == "n1"
-    assert reasons(decide(state, pod("q", "b"))) == {"n2": (UNBINDABLE,)}
+    assert reasons(decide(state, pod("q", "b"))) == {"n2": (REASON_BIND_CONFLICT,)}
 
 
 @pytest.mark.parametrize(
     ("of_class", "expected"),
     [
-        pytest.param(LOCAL, {"n2": (UNBINDABLE,)}, id="no provisioner: only where the volume is"),
+        pytest.param(LOCAL, {"n2": (REASON_BIND_CONFLICT,)}, id="no provisioner: only where the volume is"),
         pytest.param(storage_class("local"), {}, id="elsewhere the class would make another one"),
     ],
 )
-def test_a_claim_matched_by_an_earlier_pod(of_class, expected):
+def test_pvc_matched_by_an_earlier_pod_fits_elsewhere_if_provisionable(of_class, expected):
     state = cluster(*NODES, of_class, claim("a", "local"), volume("pv", "local", on="n1"))
     assert place_pod(state, pod("p", "a")) == "n1"
     assert reasons(decide(state, pod("q", "a"))) == expected
 
 
-def test_a_claim_provisioned_for_an_earlier_pod():
+def test_pvc_being_provisioned_pins_later_pods_to_its_node():
     state = cluster(*NODES, FAST, claim("a"))
     assert place_pod(state, pod("p", "a")) == "n1"
     decision = decide(state, pod("q", "a"))
-    assert reasons(decision) == {"n2": (UNBINDABLE,)}
-    assert told(decision, "n2") == ["PVC a is being provisioned on node n1"]
+    assert reasons(decision) == {"n2": (REASON_BIND_CONFLICT,)}
+    assert detail_messages(decision, "n2") == ["PVC a is being provisioned on node n1"]
 
 
-def test_published_capacity_is_never_used_up():
+def test_csi_storage_capacity_is_not_reduced_by_placed_pods():
     room = (csi_driver(storageCapacity=True), capacity("fast", {}, capacity="10Gi"))
     state = cluster(node("n1"), FAST, *room, claim("a"), claim("b"))
     assert [place_pod(state, pod(name, name)) for name in "ab"] == ["n1", "n1"]
 
 
-def test_room_is_told_as_an_amount_where_it_is_published():
+def test_details_show_needed_and_free_csi_storage_capacity():
     in_zone_a = capacity("fast", {"matchLabels": {ZONE: "a"}}, capacity="4Gi")
     decision = decide(
         cluster(*NODES, FAST, claim("c"), csi_driver(storageCapacity=True), in_zone_a), pod("p", "c")
     )
     details = {report.name: report.all_failures[0].details for report in node_reports(decision)}
-    amounts = {
-        name: [(d.subject, d.needs, d.free, d.total) for d in found] for name, found in details.items()
-    }
+    amounts = {name: [(d.subject, d.needs, d.free, d.total) for d in item] for name, item in details.items()}
     assert amounts == {
         "n1": [("storage of class fast", 10 * 2**30, 4 * 2**30, None)],
         "n2": [("StorageClass fast has no CSIStorageCapacity", None, None, None)],
     }
 
 
-def test_read_write_once_claims_are_shared_freely():
+def test_read_write_once_pvc_in_use_does_not_restrict_nodes():
     state = cluster(*NODES, claim("a", volume="pv"), volume("pv"), pod("q", "a", on="n1"))
     assert reasons(decide(state, pod("p", "a"))) == {}
 
@@ -406,11 +423,11 @@ def local_volumes(one, other):
         pytest.param(None, [claim("c", volume="pv"), volume("pv")], {"n1": 0, "n2": 0}, id="bound claims"),
     ],
 )
-def test_scores(config, objects, expected):
+def test_storage_capacity_score_follows_the_configured_shape(config, objects, expected):
     assert scores(config, *objects) == expected
 
 
-def test_without_the_gate_there_is_no_column():
+def test_volume_binding_is_not_scored_if_the_gate_is_off():
     decision = decide(cluster(*NODES, FAST, claim("c")), pod("p", "c"))
     assert decision.scores is not None
     assert "VolumeBinding" not in [column.plugin for column in decision.scores.columns]

@@ -82,11 +82,11 @@ def candidates():
         ),
     ],
 )
-def test_the_reasons_told_for_each_node(session, candidates, candidate, expected):
-    record = session.enter(candidates[candidate])
+def test_storage_fixture_gives_the_expected_reason_for_each_node(session, candidates, candidate, expected):
+    record = session.add_candidate(candidates[candidate])
     with session.deciding(record) as decision:
-        found = {
-            name: [detail.text for detail in decision.details_of(row)]
+        result = {
+            name: [detail.text for detail in decision.row_details(row)]
             for row, name in enumerate(session.cluster.nodes.names)
         }
-        assert {name: texts for name, texts in found.items() if texts} == expected
+        assert {name: texts for name, texts in result.items() if texts} == expected

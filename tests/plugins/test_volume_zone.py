@@ -7,15 +7,15 @@ from storage_builders import (
     cluster,
     codes,
     decide,
+    detail_messages,
     node,
     pod,
     reasons,
     scheduler,
-    told,
     volume,
 )
 
-from kschedctl.plugins.volume_binding import UNREACHABLE
+from kschedctl.plugins.volume_binding import REASON_NODE_CONFLICT
 from kschedctl.plugins.volume_zone import REASON
 
 
@@ -29,16 +29,16 @@ def state(**more):
     )
 
 
-def test_only_nodes_with_another_zone_are_refused():
+def test_only_nodes_labeled_with_a_different_zone_are_rejected():
     decision = decide(state(), pod("p", "c"))
     assert reasons(decision) == {"n1": (REASON,)}
     assert codes(decision) == {"UnschedulableAndUnresolvable"}
-    assert told(decision, "n1") == ["PVC c is bound to PV pv, whose labels place it in zone b"]
+    assert detail_messages(decision, "n1") == ["PVC c is bound to PV pv, whose labels place it in zone b"]
 
 
-def test_node_affinity_of_the_volume_speaks_first():
+def test_pv_node_affinity_is_reported_before_zone_labels():
     decision = decide(state(zone="b"), pod("p", "c"))
-    assert reasons(decision) == {"n1": (UNREACHABLE,), "bare": (UNREACHABLE,)}
+    assert reasons(decision) == {"n1": (REASON_NODE_CONFLICT,), "bare": (REASON_NODE_CONFLICT,)}
 
 
 WITHOUT_BINDING = {
@@ -68,7 +68,7 @@ WITHOUT_BINDING = {
         ),
     ],
 )
-def test_what_is_missing(claims, config, text):
+def test_missing_pv_pvc_or_storage_class_is_rejected_in_pre_filter(claims, config, text):
     decision = decide(cluster(node("n1"), *claims), pod("p", "c"), scheduler(config))
     assert decision.pre_filter is not None
     assert (decision.pre_filter.plugin, decision.pre_filter.message) == ("VolumeZone", text)

@@ -3,7 +3,7 @@
 import pytest
 from builders import decide, node, pod, session
 
-from kschedctl.framework.versions import version_of
+from kschedctl.framework.versions import get_version
 
 ON = {"GenericWorkload": True, "GangScheduling": True}
 TOO_FEW = "waiting for minCount pods from a gang to appear in scheduling queue"
@@ -32,8 +32,8 @@ def member(name, group="w", key="0", **spec):
         pytest.param([workload(2), member("q", key="1")], member("p"), TOO_FEW, id="of another replica"),
     ],
 )
-def test_a_member_waits(objects, asked, text):
-    decision = decide(session(node("a"), objects, version=version_of("1.35"), gates=ON), asked)
+def test_pod_is_gated_until_its_workload_and_min_count_pods_exist(objects, asked, text):
+    decision = decide(session(node("a"), objects, version=get_version("1.35"), gates=ON), asked)
     assert str(decision.outcome) == "Gated"
     assert decision.message.startswith(text)
 
@@ -46,11 +46,11 @@ def test_a_member_waits(objects, asked, text):
         pytest.param([workload(1), member("q", on="a")], id="one that runs"),
     ],
 )
-def test_a_member_goes_on(objects):
-    decision = decide(session(node("a"), objects, version=version_of("1.35"), gates=ON), member("p"))
+def test_pod_is_scheduled_if_its_group_is_basic_or_reaches_min_count(objects):
+    decision = decide(session(node("a"), objects, version=get_version("1.35"), gates=ON), member("p"))
     assert str(decision.outcome) == "Scheduled"
 
 
-def test_without_the_gates_nobody_waits():
-    decision = decide(session(node("a"), version=version_of("1.35")), member("p"))
+def test_workload_ref_is_ignored_if_the_gates_are_off():
+    decision = decide(session(node("a"), version=get_version("1.35")), member("p"))
     assert str(decision.outcome) == "Scheduled"

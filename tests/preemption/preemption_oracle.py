@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
-from kschedctl.cluster.start_times import NO_START, start_of
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.runtime import Framework
 from kschedctl.framework.status import Code, Status
@@ -44,17 +44,17 @@ def expected(decision: Decision) -> Expected:
     oracle = _Oracle(decision.framework, decision.pod, cluster)
     candidates, failed = {}, {}
     for row in range(cluster.nodes.count):
-        status = decision.status_of(row)
+        status = decision.row_status(row)
         assert status is not None
         if status.code is not Code.UNSCHEDULABLE:
             continue
         start = cluster.mark()
-        found = oracle.victims_on(row)
+        result = oracle.victims_on(row)
         cluster.undo_to(start)
-        if isinstance(found, Status):
-            failed[row] = found
+        if isinstance(result, Status):
+            failed[row] = result
         else:
-            candidates[row] = found
+            candidates[row] = result
     return Expected(candidates, failed, oracle.choice(candidates))
 
 
@@ -91,7 +91,7 @@ class _Oracle:
         return self.cluster.pods.records[pod].pod.spec.priority or 0
 
     def start(self, pod: int) -> int:
-        return start_of(self.cluster.pods.records[pod].pod.status.start_time)
+        return parse_start_time(self.cluster.pods.records[pod].pod.status.start_time)
 
     def refused(self, row: int) -> Status | None:
         """Return why the pod does not fit, with or without the pods nominated to the node."""
@@ -112,10 +112,10 @@ class _Oracle:
         return self.status(row)
 
     def status(self, row: int) -> Status | None:
-        phase = self.framework.run_pre_filter(self.pod, self.cluster)
+        phase = self.framework.run_pre_filter_plugins(self.pod, self.cluster)
         assert phase.status is None
         rows = Rows(self.cluster, np.array([row]))
-        return self.framework.run_filters(self.pod, phase, rows).status_of(0)
+        return self.framework.run_filter_plugins(self.pod, phase, rows).row_status(0)
 
     def by_importance(self, pods: list[int]) -> list[int]:
         ordered = list(pods)
@@ -123,13 +123,13 @@ class _Oracle:
         def less(x: int, y: int) -> bool:
             if self.priority(x) != self.priority(y):
                 return self.priority(x) > self.priority(y)
-            return self.start(x) < self.start(y) or self.start(x) == self.start(y) == NO_START
+            return self.start(x) < self.start(y) or self.start(x) == self.start(y) == NO_START_TIME
 
         go_sort(ordered, less)
         return ordered
 
     def breaking(self, important: list[int]) -> frozenset[int]:
-        found = set()
+        result = set()
         for budget in self.cluster.objects.all(PodDisruptionBudget).values():
             left = budget.status.disruptions_allowed
             for pod in important:
@@ -138,8 +138,8 @@ class _Oracle:
                     continue
                 left -= 1
                 if left < 0:
-                    found.add(pod)
-        return frozenset(found)
+                    result.add(pod)
+        return frozenset(result)
 
     def choice(self, candidates: dict[int, tuple[tuple[int, ...], frozenset[int]]]) -> tuple[int, ...]:
         def top_start(victims: tuple[int, ...]) -> int:
@@ -170,14 +170,14 @@ def covers(budget: PodDisruptionBudget, record: PodRecord) -> bool:
         budget.namespace == record.namespace
         and bool(record.pod.labels)
         and bool(selector.requirements)
-        and not selector.nothing
+        and not selector.matches_nothing
         and selector.matches(record.pod.labels)
     )
 
 
-def found(decision: Decision) -> Expected:
+def actual_result(decision: Decision) -> Expected:
     """Return the actual result in the oracle's format."""
     result = decision.preemption
     assert result is not None
-    candidates = {row: (c.victims, c.breaking) for row, c in result.candidates.items()}
-    return Expected(candidates, dict(result.failed), result.chosen)
+    candidates = {row: (c.victims, c.violating_victims) for row, c in result.candidates.items()}
+    return Expected(candidates, dict(result.failed), result.best_rows)

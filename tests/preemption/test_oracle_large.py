@@ -3,7 +3,7 @@
 import random
 
 from builders import ZONE, decide, node, pod, session
-from preemption_oracle import expected, found
+from preemption_oracle import actual_result, expected
 
 NODES = 5_000
 PRIORITIES = (0, 10, 50, 100)
@@ -37,24 +37,24 @@ def budget(i, allowed):
     }
 
 
-def test_every_candidate():
+def test_victims_match_the_naive_reference_on_5000_nodes():
     budgets = [budget(i, i % 2) for i in range(4)]
-    asked = session(large_cluster(1), budgets)
-    decision = decide(asked, pod("vip", cpu="3", priority=60))
-    actual = found(decision)
+    loaded = session(large_cluster(1), budgets)
+    decision = decide(loaded, pod("vip", cpu="3", priority=60))
+    actual = actual_result(decision)
     assert len(actual.candidates) + len(actual.failed) == NODES
     assert 0 < len(actual.failed) < NODES
     assert actual == expected(decision)
 
 
-def test_every_candidate_with_spread():
+def test_victims_match_the_naive_reference_with_topology_spread():
     spread = {
         "maxSkew": 2,
         "topologyKey": ZONE,
         "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": {"matchLabels": {"app": "a1"}},
     }
-    asked = session(large_cluster(3))
+    loaded = session(large_cluster(3))
     vip = pod(
         "vip",
         labels={"app": "a1"},
@@ -63,6 +63,6 @@ def test_every_candidate_with_spread():
         priority=200,
         topologySpreadConstraints=[spread],
     )
-    decision = decide(asked, vip)
-    assert found(decision).candidates
-    assert found(decision) == expected(decision)
+    decision = decide(loaded, vip)
+    assert actual_result(decision).candidates
+    assert actual_result(decision) == expected(decision)

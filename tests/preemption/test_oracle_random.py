@@ -3,7 +3,7 @@
 from builders import HOST, ZONE, decide, node, pod, session
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
-from preemption_oracle import expected, found
+from preemption_oracle import actual_result, expected
 
 from kschedctl.scheduling.decision import Outcome
 
@@ -101,7 +101,7 @@ preemptors = st.builds(
 
 @settings(max_examples=300, suppress_health_check=[HealthCheck.filter_too_much, HealthCheck.too_slow])
 @given(clusters(), preemptors)
-def test_lockstep_finds_what_one_node_at_a_time_finds(objects, preemptor):
+def test_victims_match_the_naive_reference_on_random_clusters(objects, preemptor):
     decision = decide(session(objects), preemptor)
     assume(decision.outcome is Outcome.UNSCHEDULABLE)
-    assert found(decision) == expected(decision)
+    assert actual_result(decision) == expected(decision)

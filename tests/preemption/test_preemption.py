@@ -18,16 +18,16 @@ def victims(decision):
 
 def violations(decision):
     names = decision.cluster.nodes.names
-    return {names[row]: c.violations for row, c in decision.preemption.candidates.items()}
+    return {names[row]: c.num_pdb_violations for row, c in decision.preemption.candidates.items()}
 
 
 def chosen(decision):
-    return [decision.cluster.nodes.names[row] for row in decision.preemption.chosen]
+    return [decision.cluster.nodes.names[row] for row in decision.preemption.best_rows]
 
 
 def lost_by(decision):
     names = decision.cluster.nodes.names
-    return {names[row]: criterion for row, criterion in decision.preemption.criteria.items()}
+    return {names[row]: criterion for row, criterion in decision.preemption.eliminated_by.items()}
 
 
 def full(name, *priorities, zone="", starts=(), cpu="4", prefix=None):
@@ -43,7 +43,7 @@ def full(name, *priorities, zone="", starts=(), cpu="4", prefix=None):
 # Eligibility -----------------------------------------------------------------------------------------------
 
 
-def test_a_pod_that_never_preempts():
+def test_pod_with_preemption_policy_never_is_not_eligible():
     decision = decide(session(full("n1", 1)), pod("p", cpu="1", priority=10, preemptionPolicy="Never"))
     assert not decision.preemption.eligible
     assert decision.event.endswith(
@@ -70,26 +70,26 @@ def leaving(name, on, *, priority=1, reason="PreemptionByScheduler", status="Tru
         pytest.param(leaving("v", "n2"), True, id="on another node"),
     ],
 )
-def test_a_victim_that_is_still_leaving_the_nominated_node(there, eligible):
+def test_pod_does_not_preempt_again_while_its_victim_terminates(there, eligible):
     filler = pod("filler", "n1", cpu="4", priority=10)
-    asked = session(node("n1", cpu="8"), node("n2"), there, filler)
-    decision = decide(asked, pod("p", cpu="8", priority=10, nominated="n1"))
+    loaded = session(node("n1", cpu="8"), node("n2"), there, filler)
+    decision = decide(loaded, pod("p", cpu="8", priority=10, nominated="n1"))
     assert decision.preemption.eligible is eligible
     if not eligible:
         assert decision.event.endswith("not eligible due to a terminating pod on the nominated node.")
 
 
 @pytest.mark.parametrize("nominated", ["gone", "n2"])
-def test_a_nominated_node_that_is_lost_lets_it_preempt_again(nominated):
-    asked = session(full("n1", 1), node("n2", cordoned=True), leaving("v", "n2"))
-    decision = decide(asked, pod("p", cpu="1", priority=10, nominated=nominated))
+def test_pod_preempts_again_if_its_nominated_node_is_gone_or_cordoned(nominated):
+    loaded = session(full("n1", 1), node("n2", cordoned=True), leaving("v", "n2"))
+    decision = decide(loaded, pod("p", cpu="1", priority=10, nominated=nominated))
     assert victims(decision) == {"n1": ["n1-0"]}
 
 
 # Victims ---------------------------------------------------------------------------------------------------
 
 
-def test_greedy_reprieve():
+def test_lower_priority_pod_is_reprieved_if_evicting_it_is_unneeded():
     """The preemptor needs 3 of 4 CPUs. The higher-priority 2-CPU pod is evicted, and the 1-CPU pod stays."""
     pods = [pod("p10", "n1", cpu="2", priority=10), pod("p5", "n1", cpu="1", priority=5)]
     decision = decide(session(node("n1"), pods), pod("p", cpu="3", priority=20))
@@ -97,36 +97,36 @@ def test_greedy_reprieve():
 
 
 @pytest.mark.parametrize("priority", [10, 5])
-def test_pods_of_equal_or_higher_priority_stay(priority):
+def test_pods_of_equal_or_higher_priority_are_not_preempted(priority):
     decision = decide(session(full("n1", 10)), pod("p", cpu="1", priority=priority))
     assert decision.preemption.eligible
     assert decision.preemption.message == f"0/1 nodes are available: 1 {NO_VICTIMS}."
 
 
-def test_no_priority_is_0_and_beats_a_negative_one():
+def test_pod_without_priority_preempts_a_negative_priority_pod():
     decision = decide(session(full("n1", -1)), pod("p", cpu="1"))
     assert victims(decision) == {"n1": ["n1-0"]}
 
 
-def test_victims_come_most_important_first():
+def test_victims_are_ordered_by_priority_then_start_time():
     starts = [LATER, EARLY, LATE, EARLY]
     decision = decide(session(full("n1", 1, 1, 1, 2, starts=starts)), pod("p", cpu="4", priority=10))
     assert victims(decision) == {"n1": ["n1-3", "n1-1", "n1-2", "n1-0"]}
 
 
-def test_starts_are_instants():
+def test_start_times_are_compared_across_time_zones():
     starts = ["2024-01-01T02:30:00+02:00", "2024-01-01T00:00:00Z"]
     decision = decide(session(full("n1", 1, 1, starts=starts)), pod("p", cpu="4", priority=10))
     assert victims(decision) == {"n1": ["n1-1", "n1-0"]}
 
 
-def test_pods_without_start_are_the_least_important_in_reverse_order():
+def test_victims_without_start_time_sort_last_in_reverse_order():
     starts = [None, EARLY, None, None]
     decision = decide(session(full("n1", 1, 1, 1, 1, starts=starts)), pod("p", cpu="4", priority=10))
     assert victims(decision) == {"n1": ["n1-1", "n1-3", "n1-2", "n1-0"]}
 
 
-def test_many_equal_victims_follow_the_real_sort():
+def test_order_of_many_equal_victims_matches_go_sort():
     """Thirteen pods of two priorities end up in an order that is specific to Go's sort algorithm."""
     names = [f"v{i:02}" for i in range(13)]
     pods = [pod(n, "n1", cpu="1", priority=i % 2, start=EARLY) for i, n in enumerate(names)]
@@ -135,7 +135,7 @@ def test_many_equal_victims_follow_the_real_sort():
     assert victims(decision) == {"n1": [names[i] for i in order]}
 
 
-def test_message_without_candidates():
+def test_no_candidate_message_counts_nodes_by_reason():
     """Of five nodes, two are unresolvable, one has no victims, and two lack capacity even without their victims."""
     held = [pod(f"held{i}", f"s{i}", cpu="3", priority=100) for i in (1, 2)]
     low = [pod(f"low{i}", f"s{i}", cpu="1", priority=1) for i in (1, 2)]
@@ -146,14 +146,14 @@ def test_message_without_candidates():
     )
 
 
-def test_nominated_pods_hold_their_room_against_the_preemptor():
+def test_equal_priority_nominated_pod_can_prevent_preemption():
     rival = pod("rival", cpu="3", priority=10, nominated="n1")
     decision = decide(session(full("n1", 1), rival), pod("p", cpu="2", priority=10))
     assert victims(decision) == {}
     assert decision.preemption.message == "0/1 nodes are available: 1 Insufficient cpu."
 
 
-def test_lower_nominated_pods_do_not_count():
+def test_lower_priority_nominated_pod_does_not_prevent_preemption():
     rival = pod("rival", cpu="3", priority=5, nominated="n1")
     decision = decide(session(full("n1", 1), rival), pod("p", cpu="2", priority=10))
     assert victims(decision) == {"n1": ["n1-0"]}
@@ -196,13 +196,13 @@ def three():
         pytest.param([budget("b", 0, selector=DB, namespace="other")], 0, id="another namespace"),
     ],
 )
-def test_violations(budgets, count):
+def test_victims_beyond_disruptions_allowed_count_as_pdb_violations(budgets, count):
     decision = decide(session(three(), budgets), pod("p", cpu="3", priority=10))
     assert violations(decision) == {"n1": count}
     assert victims(decision) == {"n1": ["v1", "v2", "v3"]}
 
 
-def test_budgets_do_not_cover_pods_without_labels():
+def test_pdbs_do_not_match_pods_without_labels():
     every = {"matchExpressions": [{"key": "app", "operator": "DoesNotExist"}]}
     bare = [pod("v1", "n1", cpu="1", priority=1), pod("v2", "n1", cpu="1", priority=1, labels={"x": "y"})]
     decision = decide(
@@ -211,7 +211,7 @@ def test_budgets_do_not_cover_pods_without_labels():
     assert violations(decision) == {"n1": 1}
 
 
-def test_those_that_break_a_budget_are_reprieved_first():
+def test_pdb_violating_victims_are_reprieved_first():
     """One disruption is allowed. v2 and v3 would violate the PDB, so they are reprieved first and v1 is the victim."""
     decision = decide(session(three(), budget("b", 1, selector=DB)), pod("p", cpu="1", priority=10))
     assert victims(decision) == {"n1": ["v1"]}
@@ -266,20 +266,20 @@ def on(name, *victims, **more):
         ),
     ],
 )
-def test_choice(worlds, winners, loser, criterion):
+def test_node_is_chosen_by_victim_priority_then_sum_then_start_time(worlds, winners, loser, criterion):
     decision = decide(session(*worlds), pod("p", cpu="4", priority=10))
     assert chosen(decision) == winners
     assert decision.cluster.nodes.names[decision.preemption.nominated] == winners[0]
     assert lost_by(decision) == ({} if loser is None else {loser: criterion})
 
 
-def test_fewer_violations_come_before_everything():
+def test_fewer_pdb_violations_outrank_lower_victim_priority():
     low, high = (
         pod("low", "n1", cpu="4", priority=1, labels={"app": "db"}),
         pod("high", "n2", cpu="4", priority=9),
     )
-    asked = session(node("n1"), node("n2"), low, high, budget("b", 0, selector=DB))
-    decision = decide(asked, pod("p", cpu="4", priority=10))
+    loaded = session(node("n1"), node("n2"), low, high, budget("b", 0, selector=DB))
+    decision = decide(loaded, pod("p", cpu="4", priority=10))
     assert chosen(decision) == ["n2"]
     assert lost_by(decision) == {"n1": "PDB violations"}
 
@@ -287,7 +287,7 @@ def test_fewer_violations_come_before_everything():
 # Other cases -----------------------------------------------------------------------------------------------
 
 
-def test_a_rejection_of_the_pod_as_a_whole_is_hopeless():
+def test_pre_filter_rejection_skips_preemption():
     """PreFilter ends before DynamicResources writes its state, so its PostFilter fails and preemption never runs."""
     conflict = [{"key": "metadata.name", "operator": "In", "values": [name]} for name in ("n1", "n2")]
     terms = {"nodeSelectorTerms": [{"matchFields": conflict}]}
@@ -296,14 +296,14 @@ def test_a_rejection_of_the_pod_as_a_whole_is_hopeless():
     assert decision.event == "0/1 nodes are available: pod affinity terms conflict. not found"
 
 
-def test_without_default_preemption_nothing_is_said():
+def test_event_omits_preemption_if_default_preemption_is_disabled():
     config = profile(plugins={"postFilter": {"disabled": [{"name": "DefaultPreemption"}]}})
     decision = decide(session(full("n1", 1), config=config), pod("p", cpu="1", priority=10))
     assert decision.preemption is None
     assert decision.event.endswith("no new claims to deallocate")
 
 
-def test_only_pods_of_the_node_are_removed():
+def test_preemption_never_evicts_pods_on_other_nodes():
     """Both nodes of the zone have matching pods, so preempting on either node alone does not help."""
     spread = {
         "topologyKey": ZONE,

@@ -19,13 +19,13 @@ NODES = [node("a"), node("b")]
 HOSTS = "kubernetes.io/hostname"
 
 
-def thing(kind, name="x", version="v1", namespace=None, **fields):
+def manifest(kind, name="x", version="v1", namespace=None, **fields):
     metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
 
 
 def budget(name="x"):
-    return thing(
+    return manifest(
         "PodDisruptionBudget", name, "policy/v1", "default", spec={"selector": {"matchLabels": {"no": "no"}}}
     )
 
@@ -36,7 +36,7 @@ def replica_set(name="web-1", image="a"):
         "spec": {"containers": [{"name": "a", "image": image}]},
     }
     spec = {"replicas": 1, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    return thing("ReplicaSet", name, "apps/v1", "default", spec=spec)
+    return manifest("ReplicaSet", name, "apps/v1", "default", spec=spec)
 
 
 def owned(name, on="", kind="ReplicaSet", **more):
@@ -62,7 +62,7 @@ def preferred(selector):
     }
 
 
-CLAIM = thing(
+CLAIM = manifest(
     "PersistentVolumeClaim",
     "data",
     namespace="default",
@@ -75,7 +75,7 @@ VOLUMES = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
 
 def volume(**source):
     reference = {"kind": "PersistentVolumeClaim", "namespace": "default", "name": "data"}
-    return thing(
+    return manifest(
         "PersistentVolume", "pv", spec={"claimRef": reference, "accessModes": ["ReadWriteOnce"], **source}
     )
 
@@ -98,11 +98,11 @@ def load(tmp_path, monkeypatch):
     return load_objects
 
 
-def told(summary):
+def absent_kinds(summary):
     """Map the kind of each `kind-absent` caveat to whether it may change the result."""
-    found = [c for c in summary.caveats if c.code == "kind-absent"]
-    assert all(c.message.startswith("no ") for c in found)
-    return {c.message.split()[1]: c.may_change_answer for c in found}
+    result = [c for c in summary.caveats if c.code == "kind-absent"]
+    assert all(c.message.startswith("no ") for c in result)
+    return {c.message.split()[1]: c.may_change_answer for c in result}
 
 
 FULL = [pod("low", "a", **BIG), pod("low-2", "b", **BIG)]
@@ -117,7 +117,9 @@ EXPLAINED = [
     pytest.param([], pod("p", affinity=preferred(TEAM)), {"Namespace": True}, id="preferred"),
     pytest.param([], pod("p", affinity=affinity({})), {}, id="affinity to every namespace"),
     pytest.param([], pod("p", affinity=affinity(None)), {}, id="affinity to the own namespace"),
-    pytest.param([thing("Namespace", "default")], pod("p", affinity=affinity(TEAM)), {}, id="some namespace"),
+    pytest.param(
+        [manifest("Namespace", "default")], pod("p", affinity=affinity(TEAM)), {}, id="some namespace"
+    ),
     pytest.param(
         [pod("q", "a", affinity=affinity(TEAM, "podAntiAffinity", {"app": "web"}))],
         pod("p", labels={"app": "web"}),
@@ -132,7 +134,7 @@ EXPLAINED = [
     ),
     pytest.param([CLAIM, CSI], pod("p", volumes=VOLUMES), {"CSINode": True}, id="an attached volume"),
     pytest.param(
-        [CLAIM, CSI, thing("CSINode", "a", "storage.k8s.io/v1", spec={"drivers": []})],
+        [CLAIM, CSI, manifest("CSINode", "a", "storage.k8s.io/v1", spec={"drivers": []})],
         pod("p", volumes=VOLUMES),
         {},
         id="an attached volume, and some CSINode",
@@ -172,16 +174,16 @@ EXPLAINED = [
 
 class TestExplain:
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
-    def test_only_what_is_read_is_told(self, load, objects, candidate, expected):
+    def test_absent_kind_is_a_caveat_only_if_the_pod_depends_on_it(self, load, objects, candidate, expected):
         answer = explain_pod(load(*NODES, *objects), made(candidate))
-        assert told(answer.cluster) == expected
+        assert absent_kinds(answer.cluster) == expected
 
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
-    def test_objects_from_elsewhere_lack_nothing(self, objects, candidate, expected):
-        cluster = Cluster([made(one) for one in [*NODES, *objects]], scheduler_of())
-        assert told(explain_pod(cluster, made(candidate)).cluster) == {}
+    def test_cluster_built_in_python_has_no_absent_kind_caveats(self, objects, candidate, expected):
+        cluster = Cluster([made(item) for item in [*NODES, *objects]], scheduler_of())
+        assert absent_kinds(explain_pod(cluster, made(candidate)).cluster) == {}
 
-    def test_the_text_says_what_to_do(self, load):
+    def test_caveat_includes_kubectl_command_and_assumption(self, load):
         (caveat,) = explain_pod(load(*NODES, *FULL), made(pod("p", priority=9, **SMALL))).cluster.caveats
         assert caveat.message == (
             "no PodDisruptionBudget in the input (kubectl get poddisruptionbudgets -A): "
@@ -196,7 +198,9 @@ class TestExplain:
             pytest.param(["ScheduleAnyway", "DoNotSchedule"], {"ReplicaSet": True}, id="hard"),
         ],
     )
-    def test_default_constraints_of_the_profile_count(self, load, tmp_path, constraints, expected):
+    def test_default_spread_constraints_make_absent_replica_sets_matter(
+        self, load, tmp_path, constraints, expected
+    ):
         defaults = [
             {"maxSkew": 1, "topologyKey": HOSTS, "whenUnsatisfiable": action} for action in constraints
         ]
@@ -208,16 +212,16 @@ class TestExplain:
         }
         (tmp_path / "scheduler.json").write_text(json.dumps(config))
         cluster = load(*NODES, scheduler=scheduler_of("scheduler.json"))
-        assert told(explain_pod(cluster, made(owned("p"))).cluster) == expected
+        assert absent_kinds(explain_pod(cluster, made(owned("p"))).cluster) == expected
 
-    def test_manifests_do_not_make_up_for_the_cluster(self, load, tmp_path):
+    def test_pdb_in_manifests_does_not_clear_absent_pdb_caveat(self, load, tmp_path):
         cluster = load(*NODES, *FULL)
         items = [pod("p", priority=9, **SMALL), budget()]
         (tmp_path / "manifests.json").write_text(
             json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
         )
         (answer,) = explain(cluster, "manifests.json")
-        assert told(answer.cluster) == {"PodDisruptionBudget": False}
+        assert absent_kinds(answer.cluster) == {"PodDisruptionBudget": False}
 
     @pytest.mark.parametrize(
         ("taken_at", "expected"), [("2026-03-01T10:00:00Z", {}), ("", {"PodDisruptionBudget": False})]
@@ -227,31 +231,33 @@ class TestExplain:
         save_snapshot(Snapshot(Header(taken_at=taken_at), [made(obj) for obj in [*NODES, *FULL]]), path)
         answer = explain_pod(Cluster.load(path), made(pod("p", priority=9, **SMALL)))
         assert answer.preemption is not None
-        assert told(answer.cluster) == expected
+        assert absent_kinds(answer.cluster) == expected
 
-    def test_the_replica_set_of_a_deployment_in_a_manifest_is_there(self, load, tmp_path):
+    def test_deployment_manifest_gets_no_absent_replica_set_caveat(self, load, tmp_path):
         deployment = replica_set("web") | {"kind": "Deployment"}
         (tmp_path / "web.json").write_text(json.dumps(deployment))
-        assert told(explain(load(*NODES), str(tmp_path / "web.json"))[0].cluster) == {}
+        assert absent_kinds(explain(load(*NODES), str(tmp_path / "web.json"))[0].cluster) == {}
         assert (
-            told(simulate(load(*NODES), SimulationQuestion(manifests=[str(tmp_path / "web.json")])).cluster)
+            absent_kinds(
+                simulate(load(*NODES), SimulationQuestion(manifests=[str(tmp_path / "web.json")])).cluster
+            )
             == {}
         )
 
 
 class TestManyPods:
-    def test_a_kind_is_told_once(self, load):
+    def test_absent_kind_is_reported_once_for_many_pods(self, load):
         waiting = [owned(f"p{i}", cpu=f"{i}m") for i in range(1, 4)]
-        assert told(simulate(load(*NODES, *waiting)).cluster) == {"ReplicaSet": False}
+        assert absent_kinds(simulate(load(*NODES, *waiting)).cluster) == {"ReplicaSet": False}
 
-    def test_a_simulation_that_preempts_reads_budgets(self, load):
+    def test_absent_pdbs_are_a_caveat_only_if_simulation_preempts(self, load):
         cluster = load(*NODES, *FULL, pod("high", priority=9, **SMALL))
-        assert told(simulate(cluster).cluster) == {"PodDisruptionBudget": False}
-        assert told(simulate(cluster, SimulationQuestion(preemption=False)).cluster) == {}
+        assert absent_kinds(simulate(cluster).cluster) == {"PodDisruptionBudget": False}
+        assert absent_kinds(simulate(cluster, SimulationQuestion(preemption=False)).cluster) == {}
 
-    def test_pods_that_changes_displace_are_read_too(self, load):
+    def test_displaced_pods_also_trigger_absent_kind_caveats(self, load):
         cluster = load(*NODES, owned("p", "a"))
-        assert told(simulate(cluster, SimulationQuestion(changes=[DrainNodes("a")])).cluster) == {
+        assert absent_kinds(simulate(cluster, SimulationQuestion(changes=[DrainNodes("a")])).cluster) == {
             "ReplicaSet": False
         }
 
@@ -263,8 +269,8 @@ class TestManyPods:
             pytest.param([replica_set(), owned("p", "b")], {}, id="the node is empty"),
         ],
     )
-    def test_a_drain_hangs_on_budgets(self, load, objects, expected):
-        assert told(drain(load(*NODES, *objects), DrainQuestion(nodes=["a"])).cluster) == expected
+    def test_absent_pdbs_are_a_caveat_if_drain_evicts_pods(self, load, objects, expected):
+        assert absent_kinds(drain(load(*NODES, *objects), DrainQuestion(nodes=["a"])).cluster) == expected
 
     @pytest.mark.parametrize(
         ("change", "expected"),
@@ -273,19 +279,19 @@ class TestManyPods:
             pytest.param(AddNode(like="a"), {}, id="a copy, whose daemons are copied"),
         ],
     )
-    def test_new_nodes_get_daemons(self, load, tmp_path, change, expected):
+    def test_absent_daemonsets_are_a_caveat_for_nodes_from_templates(self, load, tmp_path, change, expected):
         cluster = load(*NODES, pod("p", **SMALL))
-        assert told(simulate(cluster, SimulationQuestion(changes=[change])).cluster) == expected
+        assert absent_kinds(simulate(cluster, SimulationQuestion(changes=[change])).cluster) == expected
         shapes = [("shape", change)]
         (tmp_path / "pod.json").write_text(json.dumps(pod("q", **SMALL)))
         assert (
-            told(
+            absent_kinds(
                 capacity(cluster, CapacityQuestion(manifests=["pod.json"], target=20, shapes=shapes)).cluster
             )
             == expected
         )
 
-    def test_a_gate_tells_it_of_each_scenario(self, load, tmp_path):
+    def test_gate_reports_absent_kinds_for_each_scenario(self, load, tmp_path):
         cluster = load(*NODES, *FULL, pod("high", priority=9, **SMALL))
         scenario = {
             "apiVersion": "kschedctl.dev/v1alpha1",
@@ -295,11 +301,11 @@ class TestManyPods:
         for name in ("one", "two"):
             (tmp_path / f"{name}.json").write_text(json.dumps(scenario | {"metadata": {"name": name}}))
         answer = gate(["one.json", "two.json"], lambda _: cluster)
-        simulations = [found.simulation for found in answer.scenarios]
-        assert [told(s.cluster) for s in simulations if s] == [{"PodDisruptionBudget": False}] * 2
+        simulations = [result.simulation for result in answer.scenarios]
+        assert [absent_kinds(s.cluster) for s in simulations if s] == [{"PodDisruptionBudget": False}] * 2
 
-    def test_what_capacity_places_is_read(self, load, tmp_path):
+    def test_capacity_reports_absent_kinds_that_its_pods_depend_on(self, load, tmp_path):
         (tmp_path / "pod.json").write_text(json.dumps(pod("q", affinity=affinity(TEAM))))
-        assert told(capacity(load(*NODES), CapacityQuestion(manifests=["pod.json"], limit=3)).cluster) == {
-            "Namespace": True
-        }
+        assert absent_kinds(
+            capacity(load(*NODES), CapacityQuestion(manifests=["pod.json"], limit=3)).cluster
+        ) == {"Namespace": True}

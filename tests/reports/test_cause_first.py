@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from builders import node, pod
 
-from kschedctl.reports.document import capped_facts, wanted
-from kschedctl.reports.medium import Medium
+from kschedctl.reports.document import blocks_for_medium, capped_facts
+from kschedctl.reports.output_media import OutputMedium
 from tests.consistency import cli
 from tests.simulation.files import catalogue, scenario
 
@@ -76,7 +76,7 @@ def report(in_tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_cloud_node_names_fit(report, golden, command):
+def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
     out = report(command, cpu="2", replicas=4).stdout
 
     assert max(map(len, out.splitlines())) <= 80
@@ -130,7 +130,7 @@ def test_blocked_drain_has_no_utilization(report):
     assert "AFTER" not in report("drain", objects=[pod("bare", NODES[0], cpu="100m")]).stdout
 
 
-def test_karpenter_nodes_are_not_added_by_hand(report):
+def test_fix_suggests_karpenter_node_pool_instead_of_adding_a_node(report):
     large = node("large", cpu="16", labels={"karpenter.sh/nodepool": "batch"})
 
     out = " ".join(report("simulate", objects=[large], cpu="10", replicas=2).stdout.split())
@@ -139,7 +139,7 @@ def test_karpenter_nodes_are_not_added_by_hand(report):
     assert "Add 1 node" not in out
 
 
-def test_gate_explains_a_fatal_failure(report):
+def test_gate_explains_why_zone_loss_is_not_survived(report):
     report("gate", cpu="2")
     Path("gate.json").write_text(json.dumps(scenario({"survives": {"zones": 1}}, manifests=["release.json"])))
 
@@ -149,11 +149,13 @@ def test_gate_explains_a_fatal_failure(report):
     assert "or add capacity that this pod can use" in out
 
 
-@pytest.mark.parametrize(("medium", "last"), [(Medium.TABLE, "15 more, see -o wide"), (Medium.WIDE, "19")])
+@pytest.mark.parametrize(
+    ("medium", "last"), [(OutputMedium.TABLE, "15 more, see -o wide"), (OutputMedium.WIDE, "19")]
+)
 def test_long_lists_are_capped_by_default(medium, last):
     rows = [(label, str(number)) for label in ("caveat", "note") for number in range(20)]
 
-    (block,) = wanted(capped_facts(rows, ["note"]), medium)
+    (block,) = blocks_for_medium(capped_facts(rows, ["note"]), medium)
 
     assert sum(fact.label == "caveat" for fact in block.facts) == 20
     assert block.facts[-1].texts == [last]

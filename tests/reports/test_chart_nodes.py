@@ -8,12 +8,12 @@ from builders import node, pod
 
 from commands import main
 from kschedctl.reports.capacity import document as capacity
-from kschedctl.reports.document import Context
+from kschedctl.reports.charts import CurveChart, NodeGrid, UtilizationStrips
+from kschedctl.reports.document import DocumentContext
 from kschedctl.reports.drain import document as drain
 from kschedctl.reports.explain import document as explain
-from kschedctl.reports.figures import Curves, NodeGrid, Strips
 from kschedctl.reports.simulate import document as simulate
-from kschedctl.writers.catalogue import CATALOGUE
+from kschedctl.writers.report_kinds import REPORT_KINDS
 
 LAYOUTS = {"capacity": capacity, "drain": drain, "explain": explain, "simulate": simulate}
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
@@ -38,13 +38,15 @@ def document(tmp_path, monkeypatch, capsys):
         with pytest.raises(SystemExit):
             main.run((command, *arguments, "-c", "cluster.json", "-o", "json"))
         data = json.loads(capsys.readouterr().out)
-        return LAYOUTS[command].document(msgspec.convert(data, CATALOGUE[data["kind"]].type()), Context())
+        return LAYOUTS[command].document(
+            msgspec.convert(data, REPORT_KINDS[data["kind"]].type()), DocumentContext()
+        )
 
     return run
 
 
 def chart(document, kind):
-    return next(figure for figure in document.figures() if isinstance(figure, kind))
+    return next(figure for figure in document.build_charts() if isinstance(figure, kind))
 
 
 def key_figures(document):
@@ -79,7 +81,7 @@ def key_figures(document):
         ),
     ],
 )
-def test_nodes_are_drained_only_if_the_drain_succeeds(document, objects, label):
+def test_nodes_are_labeled_drained_only_if_the_drain_succeeds(document, objects, label):
     grid = chart(document("drain", "a", "b", objects=objects), NodeGrid)
     labels = sorted((name, group.label) for group in grid.groups for name, _ in group.nodes)
     assert labels[:2] == [("a", label), ("b", label if label == "drained" else "no blocker on this node")]
@@ -93,11 +95,11 @@ def test_drain_key_figures_count_blocked_pods(document):
 
 def test_explain_ignores_free_capacity_on_tainted_nodes(document):
     explained = document("explain", "large.json")
-    assert chart(explained, Curves).curves[0].points == [(0, 4000), (1, 2000)]
+    assert chart(explained, CurveChart).curves[0].points == [(0, 4000), (1, 2000)]
     assert list(key_figures(explained).values()) == ["0 of 4", "3", "7", "4"]
 
 
 @pytest.mark.parametrize("command", ["simulate", "capacity"])
 def test_utilization_ignores_tainted_nodes(document, command):
-    cpu = chart(document(command, "large.json"), Strips).strips[0]
+    cpu = chart(document(command, "large.json"), UtilizationStrips).strips[0]
     assert cpu.told == "8 free on 3 nodes, at most 4 on one node"

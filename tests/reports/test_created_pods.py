@@ -53,22 +53,22 @@ def manifests(tmp_path):
     return [str(path)]
 
 
-def told(summary):
+def caveat_counts(summary):
     codes = [caveat.code for caveat in summary.caveats]
     return codes.count("multi-attach"), codes.count("namespace-node-selector")
 
 
-def test_explain(cluster, manifests):
-    assert [told(answer.cluster) for answer in explain(cluster, *manifests)] == [(1, 1), (1, 1)]
+def test_explain_warns_of_multi_attach_and_namespace_node_selector(cluster, manifests):
+    assert [caveat_counts(answer.cluster) for answer in explain(cluster, *manifests)] == [(1, 1), (1, 1)]
 
 
-def test_simulate_tells_a_claim_once(cluster, manifests):
+def test_simulate_warns_of_multi_attach_once_per_pvc(cluster, manifests):
     answer = simulate(cluster, SimulationQuestion(manifests=manifests))
     assert answer.placed == 2
-    assert told(answer.cluster) == (1, 1)
+    assert caveat_counts(answer.cluster) == (1, 1)
 
 
-def test_a_drained_pod_takes_its_claim_along(cluster):
+def test_drained_pod_gets_no_multi_attach_warning_for_its_own_pvc(cluster):
     answer = drain(cluster, DrainQuestion(nodes=["n1"]))
     assert answer.possible
-    assert told(answer.cluster) == (0, 1)
+    assert caveat_counts(answer.cluster) == (0, 1)

@@ -34,15 +34,15 @@ def _quota(hard, used=None, **spec):
         pytest.param(_quota({"requests.cpu": "2"}, scopes=["BestEffort"]), None, id="of some pods alone"),
     ],
 )
-def test_quotas(quota, told):
+def test_caveat_is_added_only_if_pod_would_exceed_quota(quota, told):
     loaded = session([node("n1"), pod("runs", "n1", cpu="1500m"), quota])
     decision = decide(loaded, pod("new", cpu="1"))
-    found = [caveat.message for caveat in exceeded_quotas([decision.pod], decision.cluster)]
-    assert len(found) == (told is not None)
-    assert told is None or told in found[0]
+    result = [caveat.message for caveat in exceeded_quotas([decision.pod], decision.cluster)]
+    assert len(result) == (told is not None)
+    assert told is None or told in result[0]
 
 
-def test_a_quota_of_another_namespace():
+def test_quota_in_another_namespace_is_ignored():
     loaded = session([node("n1"), _quota({"pods": "0"})])
     decision = decide(loaded, pod("new", namespace="other"))
     assert not list(exceeded_quotas([decision.pod], decision.cluster))

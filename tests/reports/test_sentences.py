@@ -8,8 +8,8 @@ from kschedctl.reports.explain.model import (
     PreemptionReport,
     Victim,
 )
-from kschedctl.reports.explain.sentences import preemption
-from kschedctl.reports.sentences import listed, plural
+from kschedctl.reports.explain.sentences import preemption_text
+from kschedctl.reports.sentences import join_names, plural
 
 
 @pytest.mark.parametrize(
@@ -21,11 +21,11 @@ from kschedctl.reports.sentences import listed, plural
         (["a", "b", "c", "d", "e"], "a, b, c and 2 more"),
     ],
 )
-def test_names_are_listed_as_in_a_sentence(names, text):
-    assert listed(names) == text
+def test_name_lists_use_commas_and_truncate_after_four(names, text):
+    assert join_names(names) == text
 
 
-def test_one_is_not_many():
+def test_nouns_are_pluralized_unless_count_is_one():
     assert [plural(count, "node") for count in (0, 1, 2)] == ["0 nodes", "1 node", "2 nodes"]
 
 
@@ -98,5 +98,5 @@ def report(candidates=(), chosen=(), failures=(), *, eligible=True, message=""):
         ),
     ],
 )
-def test_preemption_is_told_in_a_sentence(found, text):
-    assert preemption(found) == text
+def test_preemption_summary_names_nodes_victims_or_failure_reason(found, text):
+    assert preemption_text(found) == text

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kschedctl.reports.simulate.model import TimelineEvent
-from kschedctl.reports.simulate.timeline import told
+from kschedctl.reports.simulate.timeline import timeline_rows
 
 
 def event(at: float, what: str, pod: str, **more: Any) -> TimelineEvent:
@@ -88,5 +88,5 @@ def failed(
         ),
     ],
 )
-def test_sentences(events, expected):
-    assert told(events) == expected
+def test_scheduling_events_are_summarized_as_timeline_sentences(events, expected):
+    assert timeline_rows(events) == expected

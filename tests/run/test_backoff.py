@@ -19,13 +19,15 @@ def at(seconds):
         pytest.param(1, 0, [0, 0, 0], id="none at all"),
     ],
 )
-def test_duration(initial, maximum, seconds):
+def test_backoff_doubles_per_failure_up_to_the_maximum(initial, maximum, seconds):
     backoff = Backoff(initial, maximum)
-    assert [backoff.duration(n) for n in range(len(seconds))] == [s * SECOND for s in seconds]
+    assert [backoff.calculate_backoff_duration(n) for n in range(len(seconds))] == [
+        s * SECOND for s in seconds
+    ]
 
 
-def test_many_failures_wait_no_longer():
-    assert Backoff().duration(10_000) == 10 * SECOND
+def test_backoff_stays_at_the_maximum_after_many_failures():
+    assert Backoff().calculate_backoff_duration(10_000) == 10 * SECOND
 
 
 @pytest.mark.parametrize(
@@ -37,17 +39,17 @@ def test_many_failures_wait_no_longer():
         pytest.param(0.0, 2.0, True, id="the flush of second 2"),
     ],
 )
-def test_waits_end_with_their_second(failed, now, over):
+def test_backoff_expiry_is_rounded_up_to_the_next_second(failed, now, over):
     backoff = Backoff()
     assert backoff.has_ended(backoff.expiry(at(failed), 1), at(now)) is over
 
 
-def test_without_popping_when_idle_times_are_exact():
-    backoff = Backoff(pops_when_idle=False)
+def test_backoff_expiry_is_exact_without_pop_from_backoff_queue():
+    backoff = Backoff(pop_from_backoff_q=False)
     expiry = backoff.expiry(at(12.3), 1)
     assert [backoff.has_ended(expiry, at(now)) for now in (13.29, 13.3, 13.31)] == [False, False, True]
 
 
-def test_who_never_failed_waits_for_nothing():
+def test_pod_that_never_failed_has_no_backoff():
     backoff = Backoff()
     assert backoff.has_ended(backoff.expiry(at(5), 0), at(5))

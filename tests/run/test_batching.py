@@ -2,9 +2,9 @@
 
 import pytest
 from builders import node, pod, profile
-from run_builders import Story
+from run_builders import ScriptedRun
 
-from kschedctl.framework.versions import version_of
+from kschedctl.framework.versions import get_version
 
 PACKED = profile(
     "NodeResourcesFit",
@@ -14,15 +14,15 @@ PACKED = profile(
 """The smallest node scores highest, and default topology spreading is disabled."""
 
 
-def one(name, cpu="1", **parts):
+def batch_pod(name, cpu="1", **parts):
     return pod(name, cpu=cpu, **parts)
 
 
 def story(*more, size="1", version="1.36", gates=None):
     """Schedule the first pod on `a`, ahead of `b` and `c`, then add the node `new`, which outscores those two."""
     nodes = [node(name, cpu=cpu) for name, cpu in {"a": size, "b": "4", "c": "8"}.items()]
-    found = Story(nodes, *more, config=PACKED, version=version_of(version), gates=gates)
-    return found.create(0, one("first")).create(5, node("new", cpu="1"))
+    result = ScriptedRun(nodes, *more, config=PACKED, version=get_version(version), gates=gates)
+    return result.create(0, batch_pod("first")).create(5, node("new", cpu="1"))
 
 
 @pytest.mark.parametrize(
@@ -35,9 +35,9 @@ def story(*more, size="1", version="1.36", gates=None):
         pytest.param("1.36", {"OpportunisticBatching": False}, "new", id="switched off"),
     ],
 )
-def test_the_second_node_of_the_first_pod_is_taken_although_a_better_one_came(version, gates, where):
-    found = story(version=version, gates=gates).create(10, one("second")).play()
-    assert (found.nodes["first"], found.nodes["second"]) == ("a", where)
+def test_batched_pod_uses_the_cached_runner_up_despite_a_better_node(version, gates, where):
+    result = story(version=version, gates=gates).create(10, batch_pod("second")).play()
+    assert (result.nodes["first"], result.nodes["second"]) == ("a", where)
 
 
 @pytest.mark.parametrize(
@@ -54,51 +54,53 @@ def test_the_second_node_of_the_first_pod_is_taken_although_a_better_one_came(ve
         pytest.param({"cpu": "500m"}, False, id="requests"),
     ],
 )
-def test_alike_is_what_plugins_read(parts, alike):
-    found = story()
-    found.change(6, "Node", "new", {"metadata.labels": {"kubernetes.io/os": "linux"}})
-    found.create(10, one("second", **parts)).play()
-    assert found.nodes["second"] == ("b" if alike else "new")
+def test_pods_are_batched_only_if_scheduling_fields_match(parts, alike):
+    result = story()
+    result.change(6, "Node", "new", {"metadata.labels": {"kubernetes.io/os": "linux"}})
+    result.create(10, batch_pod("second", **parts)).play()
+    assert result.nodes["second"] == ("b" if alike else "new")
 
 
 @pytest.mark.parametrize(
     ("version", "where"), [pytest.param("1.36", "new", id="1.36"), pytest.param("1.37", "a", id="1.37")]
 )
-def test_a_node_that_is_not_full(version, where):
+def test_node_with_capacity_left_ends_the_batch_before_1_37(version, where):
     """Through 1.36, the cycle starts over. Later versions rescore the node and rank it among the cached nodes."""
-    found = story(size="3", version=version).create(10, one("second")).play()
-    assert (found.nodes["first"], found.nodes["second"]) == ("a", where)
+    result = story(size="3", version=version).create(10, batch_pod("second")).play()
+    assert (result.nodes["first"], result.nodes["second"]) == ("a", where)
 
 
-def test_a_pod_that_fails_in_between_ends_a_batch():
-    found = story().create(7, one("large", cpu="99")).create(10, one("second")).play()
-    assert found.nodes == {"first": "a", "large": "", "second": "new"}
+def test_unschedulable_pod_in_between_ends_the_batch():
+    result = story().create(7, batch_pod("large", cpu="99")).create(10, batch_pod("second")).play()
+    assert result.nodes == {"first": "a", "large": "", "second": "new"}
 
 
-def test_a_node_that_is_gone_ends_a_batch():
-    found = story().delete(6, "Node", "a").create(10, one("second")).play()
-    assert found.nodes["second"] == "new"
+def test_deleting_the_last_chosen_node_ends_the_batch():
+    result = story().delete(6, "Node", "a").create(10, batch_pod("second")).play()
+    assert result.nodes["second"] == "new"
 
 
-def test_a_hint_that_does_not_fit_is_not_taken():
-    found = story().change(6, "Node", "b", {"spec.unschedulable": True}).create(10, one("second")).play()
-    assert found.nodes["second"] == "new"
+def test_batch_hint_for_an_infeasible_node_is_ignored():
+    result = (
+        story().change(6, "Node", "b", {"spec.unschedulable": True}).create(10, batch_pod("second")).play()
+    )
+    assert result.nodes["second"] == "new"
 
 
-def test_a_hint_is_no_nomination():
+def test_batch_hint_does_not_delay_preemption_like_a_nomination():
     """If the hint were a nomination, the preemptor would have to wait for the victim terminating on that node."""
     nodes = [node(name, cpu=cpu) for name, cpu in {"a": "1", "b": "4", "c": "8"}.items()]
     low = [pod(f"low-{on}", on=on, cpu=cpu, priority=0) for on, cpu in {"b": "2", "c": "4"}.items()]
-    found = Story(nodes, low, config=PACKED).create(0, one("first", priority=9))
-    found.create(6, pod("full-b", on="b", cpu="2", priority=9), pod("full-c", on="c", cpu="4", priority=9))
+    result = ScriptedRun(nodes, low, config=PACKED).create(0, batch_pod("first", priority=9))
+    result.create(6, pod("full-b", on="b", cpu="2", priority=9), pod("full-c", on="c", cpu="4", priority=9))
     preempted = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
-    found.change(6, "Pod", "low-b", {"status.conditions": [preempted]})
-    found.delete(7, "Pod", "low-b").create(8, one("second", priority=5)).play(20)
-    assert found.nodes["first"] == "a"
-    assert [line for line in found.of("second") if "Nominated" in line] == ["8 Nominated b"]
+    result.change(6, "Pod", "low-b", {"status.conditions": [preempted]})
+    result.delete(7, "Pod", "low-b").create(8, batch_pod("second", priority=5)).play(20)
+    assert result.nodes["first"] == "a"
+    assert [line for line in result.of("second") if "Nominated" in line] == ["8 Nominated b"]
 
 
-def test_pods_go_down_the_list_as_long_as_each_fills_its_node():
+def test_batched_pods_each_take_the_next_cached_node():
     nodes = [node(name, cpu="1") for name in "abcd"]
-    found = Story(nodes, config=PACKED).create(0, *(one(f"p{i}") for i in range(4))).play()
-    assert sorted(found.nodes.values()) == list("abcd")
+    result = ScriptedRun(nodes, config=PACKED).create(0, *(batch_pod(f"p{i}") for i in range(4))).play()
+    assert sorted(result.nodes.values()) == list("abcd")

@@ -1,7 +1,7 @@
 """Stale image states after nodes are added, updated or removed."""
 
 from builders import node, pod
-from run_builders import Story
+from run_builders import ScriptedRun
 
 MIB = 1 << 20
 
@@ -21,45 +21,51 @@ def empty(*names):
 
 def seen(story):
     """Return the image's size in MiB and, for each node that has it, the node count that this node reports."""
-    spread = story.run.view.cluster.nodes.images["app:latest"]
-    counts = [len(spread.rows)] * len(spread.rows) if spread.known_counts is None else spread.known_counts
-    names = story.run.view.cluster.nodes.names
+    spread = story.run.cache.cluster.nodes.images["app:latest"]
+    counts = (
+        [len(spread.rows)] * len(spread.rows)
+        if spread.snapshot_node_counts is None
+        else spread.snapshot_node_counts
+    )
+    names = story.run.cache.cluster.nodes.names
     return spread.size // MIB, {names[row]: int(n) for row, n in zip(spread.rows, counts, strict=True)}
 
 
-def test_the_size_stays_that_of_the_first_node_after_it_went():
-    story = Story(with_image("a", 40), empty("b"), with_image("c", 900)).delete(0, "Node", "a")
+def test_image_size_from_the_first_node_outlives_that_node():
+    story = ScriptedRun(with_image("a", 40), empty("b"), with_image("c", 900)).delete(0, "Node", "a")
     assert seen(story.create(1, pod("x")).play()) == (40, {"c": 1})
     assert story.nodes["x"] == "b"
 
 
-def test_once_no_node_has_an_image_the_next_one_tells_its_size():
-    story = Story(with_image("a", 100), empty("b")).delete(0, "Node", "a").create(1, with_image("c", 900))
+def test_image_size_resets_once_no_node_has_the_image():
+    story = (
+        ScriptedRun(with_image("a", 100), empty("b")).delete(0, "Node", "a").create(1, with_image("c", 900))
+    )
     assert seen(story.create(2, pod("x")).play()) == (900, {"c": 1})
     assert story.nodes["x"] == "c"
 
 
-def test_a_node_that_gets_an_image_later_does_not_tell_its_size():
-    story = Story(empty("a"), with_image("b", 700)).create(0, pod("x"))
+def test_node_that_pulls_an_image_later_does_not_change_its_size():
+    story = ScriptedRun(empty("a"), with_image("b", 700)).create(0, pod("x"))
     story.change(1, "Node", "a", {"status.images": [{"names": ["app:latest"], "size_bytes": 300 * MIB}]})
     assert seen(story.create(2, pod("y")).play())[0] == 700
 
 
-def test_the_only_node_that_has_an_image_tells_another_size_when_it_changes():
-    story = Story(with_image("a", 100), with_image("c", 900)).delete(0, "Node", "a")
+def test_updating_the_only_node_with_an_image_refreshes_its_size():
+    story = ScriptedRun(with_image("a", 100), with_image("c", 900)).delete(0, "Node", "a")
     story.change(1, "Node", "c", {"spec.unschedulable": False}).create(2, pod("x"))
     assert seen(story.play())[0] == 900
 
 
-def test_a_node_counts_others_as_when_it_changed_last():
-    story = Story(with_image("a", 900), with_image("b", 900), busy("b"), empty("c"))
+def test_image_node_count_stays_stale_until_the_node_changes():
+    story = ScriptedRun(with_image("a", 900), with_image("b", 900), busy("b"), empty("c"))
     story.create(0, pod("first", nodeSelector={"kubernetes.io/hostname": "c"})).delete(10, "Node", "a")
     assert seen(story.create(11, pod("x")).play())[1] == {"b": 2}
     assert story.nodes["x"] == "b"
 
 
-def test_a_pod_on_a_node_lets_it_count_anew():
-    story = Story(with_image("a", 900), with_image("b", 900), busy("b"), empty("c"))
+def test_binding_a_pod_refreshes_the_image_node_count_of_its_node():
+    story = ScriptedRun(with_image("a", 900), with_image("b", 900), busy("b"), empty("c"))
     story.create(0, pod("first", nodeSelector={"kubernetes.io/hostname": "c"})).delete(10, "Node", "a")
     story.create(11, pod("second", nodeSelector={"kubernetes.io/hostname": "b"}))
     assert seen(story.create(12, pod("x")).play())[1] == {"b": 1}

@@ -14,12 +14,12 @@ from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduling.apply_decision import evict_and_retry, place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import evict_and_retry, place
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.simulation.session import Session
 
-Told = dict[str, Any]
+Summary = dict[str, Any]
 
 MIB = 1024 * 1024
 IMAGES = ("registry.example/web:1", "registry.example/api:1", "registry.example/db:1")
@@ -45,7 +45,7 @@ def candidate(rng: random.Random, name: str) -> Data:
     return data
 
 
-def told(decision: Decision) -> Told:
+def decision_summary(decision: Decision) -> Summary:
     """Return the full content of a decision, with node names instead of rows."""
     names, records = decision.cluster.nodes.names, decision.cluster.pods.records
     preemption = decision.preemption
@@ -60,13 +60,13 @@ def told(decision: Decision) -> Told:
         "victims": None
         if preemption is None
         else {
-            names[row]: [records[victim].name for victim in found.victims]
-            for row, found in preemption.candidates.items()
+            names[row]: [records[victim].name for victim in item.victims]
+            for row, item in preemption.candidates.items()
         },
         "nominated": None
         if preemption is None or preemption.nominated is None
         else names[preemption.nominated],
-        "why": {names[row]: str(decision.status_of(row)) for row in decision.cluster.present.order.tolist()}
+        "why": {names[row]: str(decision.row_status(row)) for row in decision.cluster.present.order.tolist()}
         if decision.filters is not None
         else None,
         "next": decision.cluster.next_start,
@@ -76,14 +76,14 @@ def told(decision: Decision) -> Told:
 def follow(session: Session, decision: Decision) -> object:
     """Place the pod, evicting victims first if needed, and return the result."""
     if decision.outcome is Outcome.SCHEDULED:
-        return place(decision)
+        return place_pod(decision)
     if decision.preemption is None or decision.preemption.nominated is None:
         return None
     again = evict_and_retry(session.scheduler, decision)
-    found = told(again)
+    result = decision_summary(again)
     if again.outcome is Outcome.SCHEDULED:
-        place(again)
-    return found
+        place_pod(again)
+    return result
 
 
 def cleared(session: Session, lost: list[str]) -> None:
@@ -93,13 +93,13 @@ def cleared(session: Session, lost: list[str]) -> None:
             session.cluster.remove(pod)
 
 
-def columns(session: Session) -> Told:
+def columns(session: Session) -> Summary:
     """Return the node and pod state that a decision reads."""
     cluster = session.cluster
     return {
         "requested": cluster.usage.requested.tolist(),
         "pods": [list(listed) for listed in cluster.usage.pods],
-        "node": cluster.pods.node.tolist()[: session._loaded],
+        "node": cluster.pods.node.tolist()[: session._loaded_count],
         "order": cluster.present.order.tolist(),
         "nominations": {name: list(pods) for name, pods in cluster.nominations.items() if pods},
         "start": cluster.next_start,
@@ -109,9 +109,11 @@ def columns(session: Session) -> Told:
 def play(seed: int, options: SchedulingOptions, config: Data | None = None, nodes: int = 12) -> None:
     """Lose nodes of one cluster several times, undoing each loss but keeping the caches for equivalent pods."""
     rng = random.Random(seed)
-    objects = [with_images(rng, one) if one["kind"] == "Node" else one for one in random_objects(rng, nodes)]
+    objects = [
+        with_images(rng, item) if item["kind"] == "Node" else item for item in random_objects(rng, nodes)
+    ]
     configuration = load_configuration(config, V1_36, feature_gates(V1_36, {}), IN_TREE)
-    masked, rebuilt = (Session([made(one) for one in objects], configuration, options) for _ in range(2))
+    masked, rebuilt = (Session([made(item) for item in objects], configuration, options) for _ in range(2))
     kinds = [candidate(rng, "") for _ in range(5)]
     before, number = columns(masked), 0
     for trial in range(4):
@@ -127,9 +129,9 @@ def play(seed: int, options: SchedulingOptions, config: Data | None = None, node
             data = msgspec.json.decode(msgspec.json.encode(rng.choice(kinds)))
             data["metadata"]["name"] = f"p{number}"
             decisions = [s.scheduler.decide(enter(s, data), s.cluster) for s in (masked, rebuilt)]
-            assert told(decisions[0]) == told(decisions[1])
-            found = [follow(s, d) for s, d in zip((masked, rebuilt), decisions, strict=True)]
-            assert found[0] == found[1]
+            assert decision_summary(decisions[0]) == decision_summary(decisions[1])
+            result = [follow(s, d) for s, d in zip((masked, rebuilt), decisions, strict=True)]
+            assert result[0] == result[1]
         for session, mark in zip((masked, rebuilt), marks, strict=True):
             session.cluster.undo_to(mark)
         assert columns(masked) == before
@@ -138,17 +140,17 @@ def play(seed: int, options: SchedulingOptions, config: Data | None = None, node
 @pytest.mark.parametrize("reuse", [True, False], ids=["reused", "in full"])
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
-def test_all_nodes_scored(seed: int, reuse: bool) -> None:
+def test_masking_nodes_equals_rebuilding_the_cluster_without_them(seed: int, reuse: bool) -> None:
     play(seed, SchedulingOptions(tie_break=TieBreak.UPSTREAM, reuse=reuse))
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_nodes_sampled_as_upstream(seed: int) -> None:
+def test_masking_nodes_equals_rebuilding_with_node_sampling(seed: int) -> None:
     options = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
     play(seed, options, profile(percentageOfNodesToScore=20), nodes=130)
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10, 16))
-def test_few_nodes_that_are_full(seed: int) -> None:
+def test_masking_nodes_equals_rebuilding_in_a_small_full_cluster(seed: int) -> None:
     play(seed, SchedulingOptions(tie_break=TieBreak.UPSTREAM), nodes=5)

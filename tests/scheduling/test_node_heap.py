@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 
 from kschedctl.scheduling.node_heap import NodeHeap
-from kschedctl.scheduling.tie_break import heap_choice
+from kschedctl.scheduling.tie_break import heap_winner
 
 
 def emptied(totals):
@@ -23,17 +23,17 @@ def emptied(totals):
         pytest.param([5, 5, 5, 5], [0, 3, 2, 1], id="four equal ones"),
     ],
 )
-def test_order(totals, order):
+def test_pop_order_of_tied_nodes_matches_go_heap(totals, order):
     assert [number for _, number in emptied(totals)] == order
 
 
 @given(st.lists(st.integers(0, 4), max_size=12))
-def test_totals_fall_and_every_node_comes_once(totals):
-    found = emptied(totals)
-    assert [total for total, _ in found] == sorted(totals, reverse=True)
-    assert sorted(number for _, number in found) == list(range(len(totals)))
+def test_every_node_is_popped_once_in_descending_score_order(totals):
+    result = emptied(totals)
+    assert [total for total, _ in result] == sorted(totals, reverse=True)
+    assert sorted(number for _, number in result) == list(range(len(totals)))
 
 
 @given(st.lists(st.integers(0, 4), min_size=1, max_size=12))
-def test_the_first_is_the_choice_of_a_cycle(totals):
-    assert emptied(totals)[0][1] == heap_choice(np.flatnonzero(np.array(totals) == max(totals)), len(totals))
+def test_first_popped_node_is_the_one_the_scheduler_selects(totals):
+    assert emptied(totals)[0][1] == heap_winner(np.flatnonzero(np.array(totals) == max(totals)), len(totals))

@@ -5,7 +5,7 @@ import pytest
 from builders import decide, enter, node, pod, profile, rejections, session
 
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.scheduling.node_search import sampling_target, search
+from kschedctl.scheduling.node_search import find_nodes_that_pass_filters, num_feasible_nodes_to_find
 from kschedctl.scheduling.options import Sampling
 
 
@@ -24,8 +24,8 @@ from kschedctl.scheduling.options import Sampling
         pytest.param(150, 70, 105, id="given"),
     ],
 )
-def test_target(nodes, percentage, target):
-    assert sampling_target(nodes, percentage) == target
+def test_number_of_nodes_to_find_follows_the_upstream_formula(nodes, percentage, target):
+    assert num_feasible_nodes_to_find(nodes, percentage) == target
 
 
 @pytest.mark.parametrize(
@@ -40,22 +40,24 @@ def test_target(nodes, percentage, target):
         pytest.param([0, 1, 2, 3], 9, 2, [1, 2], [1, 2], id="the start wraps"),
     ],
 )
-def test_walk(passing, start, target, examined, feasible):
+def test_search_wraps_around_and_stops_at_enough_feasible_nodes(passing, start, target, examined, feasible):
     passed = np.zeros(4, bool)
     passed[passing] = True
-    found = search(np.arange(4), passed, start, target)
-    assert found.examined.tolist() == examined
-    assert found.feasible.tolist() == feasible
+    result = find_nodes_that_pass_filters(np.arange(4), passed, start, target)
+    assert result.examined.tolist() == examined
+    assert result.feasible.tolist() == feasible
 
 
-def test_walk_over_a_narrowed_set():
+def test_search_visits_only_the_nodes_allowed_by_pre_filter():
     passed = np.ones(6, bool)
-    found = search(np.array([1, 3, 5]), passed, 4, None)
-    assert found.examined.tolist() == [3, 5, 1]
+    result = find_nodes_that_pass_filters(np.array([1, 3, 5]), passed, 4, None)
+    assert result.examined.tolist() == [3, 5, 1]
 
 
-def test_walk_over_nothing():
-    assert search(np.array([], np.int64), np.ones(3, bool), 2, 1).examined.tolist() == []
+def test_search_over_no_nodes_examines_nothing():
+    assert (
+        find_nodes_that_pass_filters(np.array([], np.int64), np.ones(3, bool), 2, 1).examined.tolist() == []
+    )
 
 
 def nodes(count, bad=0):
@@ -63,23 +65,23 @@ def nodes(count, bad=0):
     return [node(f"n{i:03}", cordoned=i < bad) for i in range(count)]
 
 
-def test_the_start_moves_on_by_what_was_looked_at():
-    asked = session(nodes(200), config=profile(percentageOfNodesToScore=50), sampling=Sampling.UPSTREAM)
-    candidate = enter(asked, pod("p"))
+def test_start_index_advances_by_the_number_of_evaluated_nodes():
+    loaded = session(nodes(200), config=profile(percentageOfNodesToScore=50), sampling=Sampling.UPSTREAM)
+    candidate = enter(loaded, pod("p"))
     starts = []
     for _ in range(3):
-        decision = asked.scheduler.decide(candidate, asked.cluster)
+        decision = loaded.scheduler.decide(candidate, loaded.cluster)
         assert (decision.evaluated, len(decision.feasible)) == (100, 100)
-        starts.append(asked.cluster.next_start)
+        starts.append(loaded.cluster.next_start)
     assert starts == [100, 0, 100]
 
 
-def test_a_target_that_is_not_met_returns_to_the_start():
-    asked = session(nodes(150, bad=120), sampling=Sampling.UPSTREAM)
-    asked.cluster.advance_start(7)
-    decision = decide(asked, pod("p"))
+def test_start_index_is_unchanged_after_evaluating_all_nodes():
+    loaded = session(nodes(150, bad=120), sampling=Sampling.UPSTREAM)
+    loaded.cluster.advance_start(7)
+    decision = decide(loaded, pod("p"))
     assert (decision.evaluated, len(decision.feasible)) == (150, 30)
-    assert asked.cluster.next_start == 7
+    assert loaded.cluster.next_start == 7
 
 
 @pytest.mark.parametrize(
@@ -90,7 +92,7 @@ def test_a_target_that_is_not_met_returns_to_the_start():
         pytest.param(None, 40, 120, id="that of the profile"),
     ],
 )
-def test_percentages(common, own, seen):
+def test_profile_percentage_of_nodes_to_score_overrides_the_global(common, own, seen):
     config = profile(**({} if own is None else {"percentageOfNodesToScore": own}))
     if common is not None:
         config["percentageOfNodesToScore"] = common
@@ -98,17 +100,17 @@ def test_percentages(common, own, seen):
     assert len(decision.feasible) == seen
 
 
-def test_nothing_to_score_ends_with_the_first_node():
+def test_search_stops_at_first_feasible_node_without_score_plugins():
     config = profile(plugins={"score": {"disabled": [{"name": "*"}]}})
     decision = decide(session(nodes(5, bad=2), config=config, sampling=Sampling.UPSTREAM), pod("p"))
     assert decision.selected_node == "n002"
     assert decision.evaluated == 3
 
 
-def test_a_nominated_node_that_fits_is_taken_without_a_search():
-    asked = session(nodes(150), sampling=Sampling.UPSTREAM)
-    decision = decide(asked, pod("p", nominated="n077"))
-    assert (decision.selected_node, decision.evaluated, asked.cluster.next_start) == ("n077", 1, 0)
+def test_feasible_nominated_node_is_selected_without_a_search():
+    loaded = session(nodes(150), sampling=Sampling.UPSTREAM)
+    decision = decide(loaded, pod("p", nominated="n077"))
+    assert (decision.selected_node, decision.evaluated, loaded.cluster.next_start) == ("n077", 1, 0)
 
 
 NO_PORTS_STATE = profile(plugins={"preFilter": {"disabled": [{"name": "NodePorts"}]}})
@@ -116,14 +118,14 @@ NO_PORTS_STATE = profile(plugins={"preFilter": {"disabled": [{"name": "NodePorts
 
 
 @pytest.mark.parametrize("nominated", ["", "n000"], ids=["alone", "after a nominated node that is refused"])
-def test_an_error_moves_the_start_by_what_was_looked_at_before(nominated):
-    asked = session(nodes(5, bad=2), config=NO_PORTS_STATE, sampling=Sampling.UPSTREAM)
-    decision = decide(asked, pod("p", nominated=nominated))
+def test_filter_error_advances_start_index_by_nodes_already_evaluated(nominated):
+    loaded = session(nodes(5, bad=2), config=NO_PORTS_STATE, sampling=Sampling.UPSTREAM)
+    decision = decide(loaded, pod("p", nominated=nominated))
     assert decision.outcome is Outcome.ERROR
-    assert asked.cluster.next_start == 2
+    assert loaded.cluster.next_start == 2
 
 
-def test_an_error_on_the_nominated_node_alone_is_not_heard_of():
+def test_filter_error_on_only_the_nominated_node_is_ignored():
     """The search is limited to a cordoned node, which never reaches the failing filter."""
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n000"]}]}
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
@@ -131,8 +133,8 @@ def test_an_error_on_the_nominated_node_alone_is_not_heard_of():
         "preFilter": {"disabled": [{"name": "NodePorts"}]},
         "filter": {"disabled": [{"name": "NodeAffinity"}]},
     }
-    asked = session(nodes(3, bad=1), config=profile(plugins=plugins))
-    decision = decide(asked, pod("p", nominated="n002", affinity={"nodeAffinity": required}))
+    loaded = session(nodes(3, bad=1), config=profile(plugins=plugins))
+    decision = decide(loaded, pod("p", nominated="n002", affinity={"nodeAffinity": required}))
     rest = "UnschedulableAndUnresolvable : node(s) didn't satisfy plugin(s) [NodeAffinity]"
     assert decision.outcome is Outcome.UNSCHEDULABLE
     assert rejections(decision)["n001"] == rejections(decision)["n002"] == rest

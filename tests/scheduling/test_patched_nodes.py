@@ -18,11 +18,11 @@ from msgspec.structs import replace
 from random_clusters import random_objects, random_pod
 
 from kschedctl.cluster.state import ClusterState
+from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import ContainerImage, Node, Taint
-from kschedctl.objects.resource import ResourceClaim
+from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import place
 from kschedctl.simulation.session import Session
 
 Ints = npt.NDArray[np.int64]
@@ -205,24 +205,26 @@ class Twin:
         cluster = self.asked.cluster
         now = change(cluster.nodes.objects[cluster.nodes.row_of[name]])
         cluster.patch_nodes([now])
-        self.objects = [now if isinstance(one, Node) and one.name == name else one for one in self.objects]
+        self.objects = [
+            now if isinstance(item, Node) and item.name == name else item for item in self.objects
+        ]
 
     def decide(self, kind: str, *, keep: bool = True) -> None:
         data = KINDS[kind](f"p{len(self.placed):02}")
-        anew = self.build()
-        anew.cluster.next_start = self.asked.cluster.next_start
+        rebuilt = self.build()
+        rebuilt.cluster.next_start = self.asked.cluster.next_start
         mark = self.asked.cluster.mark()
         decision = self.asked.scheduler.decide(enter(self.asked, data), self.asked.cluster)
-        expected = anew.scheduler.decide(enter(anew, data), anew.cluster)
+        expected = rebuilt.scheduler.decide(enter(rebuilt, data), rebuilt.cluster)
         assert choice(decision) == choice(expected)
         if self.how != "reused":
-            assert told(decision) == told(expected)
+            assert node_details(decision) == node_details(expected)
         plain = (
             not data["spec"].get("volumes")
             and not data["spec"].get("resourceClaims")
             and GPU not in str(data)
         )
-        if keep and plain and decision.outcome is Outcome.SCHEDULED and place(decision) is None:
+        if keep and plain and decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
             assert decision.selected_node is not None
             self.placed.append((data, decision.selected_node))
         else:
@@ -251,15 +253,15 @@ def choice(decision: Decision) -> dict[str, Any]:
         "victims": None
         if preemption is None
         else {
-            names[row]: [records[victim].name for victim in found.victims]
-            for row, found in sorted(preemption.candidates.items(), key=lambda item: names[item[0]])
+            names[row]: [records[victim].name for victim in entry.victims]
+            for row, entry in sorted(preemption.candidates.items(), key=lambda item: names[item[0]])
         },
         "nominated": preemption and preemption.nominated is not None and names[preemption.nominated],
         "next": cluster.next_start,
     }
 
 
-def told(decision: Decision) -> dict[str, Any]:
+def node_details(decision: Decision) -> dict[str, Any]:
     """Return the per-node details of a decision."""
     names = decision.cluster.nodes.names
     rows = sorted(decision.cluster.present.order.tolist(), key=names.__getitem__)
@@ -268,13 +270,13 @@ def told(decision: Decision) -> dict[str, Any]:
         if decision.scores is None
         else [(c.plugin, c.raw.tolist(), c.weighted.tolist()) for c in decision.scores.columns],
         "why": decision.filters
-        and [(names[row], decision.failures_of(row), decision.details_of(row)) for row in rows],
+        and [(names[row], decision.row_failures(row), decision.row_details(row)) for row in rows],
     }
 
 
-def columns(asked: Session) -> dict[str, Any]:
+def columns(loaded: Session) -> dict[str, Any]:
     """Return all stored node and pod state as comparable values."""
-    cluster, nodes = asked.cluster, asked.cluster.nodes
+    cluster, nodes = loaded.cluster, loaded.cluster.nodes
     return {
         "objects": nodes.objects,
         "cordoned": nodes.unschedulable.tolist(),
@@ -326,7 +328,7 @@ HOW: dict[str, dict[str, Any]] = {
 @pytest.mark.parametrize("how", HOW)
 @settings(max_examples=20)
 @given(seed=st.integers(0, 30), steps=STEPS)
-def test_a_patched_row_is_a_cluster_built_anew(
+def test_patched_nodes_give_the_same_decisions_as_a_rebuilt_cluster(
     how: str, seed: int, steps: list[tuple[str, int, str]]
 ) -> None:
     play(Twin(seed, how), steps)
@@ -334,7 +336,7 @@ def test_a_patched_row_is_a_cluster_built_anew(
 
 @pytest.mark.parametrize("patch", sorted(PATCHES))
 @pytest.mark.parametrize("how", ["reused", "in full"])
-def test_each_kind_of_patch(how: str, patch: str) -> None:
+def test_every_kind_of_node_patch_invalidates_cached_decisions(how: str, patch: str) -> None:
     """Results cached with a patch are not used without it, and vice versa, for every kind of pod.
 
     No pod is placed, so only the patch marks a row as changed.
@@ -349,27 +351,27 @@ def test_each_kind_of_patch(how: str, patch: str) -> None:
         twin.undo()
 
 
-def test_what_a_patch_leaves_as_it_was_is_shared() -> None:
+def test_node_patch_shares_unchanged_columns() -> None:
     """Columns that a patch does not change remain the same objects, so their caches stay valid."""
-    asked = session([node("n1", "a"), node("n2", "b")])
-    table, log = asked.cluster.nodes, asked.cluster.changes
+    loaded = session([node("n1", "a"), node("n2", "b")])
+    table, log = loaded.cluster.nodes, loaded.cluster.changes
     zone = table.column(ZONE)
 
-    asked.cluster.patch_nodes([PATCHES["cordon"](table.objects[0])])
-    cordoned = asked.cluster.nodes
+    loaded.cluster.patch_nodes([PATCHES["cordon"](table.objects[0])])
+    cordoned = loaded.cluster.nodes
     assert cordoned.unschedulable.tolist() == [True, False]
     assert table.unschedulable.tolist() == [False, False]
     assert cordoned.label_columns is table.label_columns
     assert cordoned.taint_counts is table.taint_counts
-    assert asked.cluster.changes is log
+    assert loaded.cluster.changes is log
 
-    asked.cluster.patch_nodes([PATCHES["other disk"](cordoned.objects[1])])
-    assert asked.cluster.nodes.column(ZONE) is zone
-    assert asked.cluster.nodes.rows_unlike(table).tolist() == [0, 1]
-    assert asked.cluster.nodes.rows_unlike(cordoned).tolist() == [1]
+    loaded.cluster.patch_nodes([PATCHES["other disk"](cordoned.objects[1])])
+    assert loaded.cluster.nodes.column(ZONE) is zone
+    assert loaded.cluster.nodes.rows_differing_from(table).tolist() == [0, 1]
+    assert loaded.cluster.nodes.rows_differing_from(cordoned).tolist() == [1]
 
 
-def test_sums_over_pods_are_not_made_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_label_patch_does_not_recompute_pod_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Patching a label rebuilds its column but none of the sums over the cluster's pods."""
     anti = {
         "podAntiAffinity": {
@@ -378,16 +380,16 @@ def test_sums_over_pods_are_not_made_anew(monkeypatch: pytest.MonkeyPatch) -> No
             ]
         }
     }
-    asked = session(
+    loaded = session(
         [node(f"n{i}", labels={"disk": "ssd"}) for i in range(3)], [pod("old", "n1", labels={"app": "web"})]
     )
     wanted = pod("new", labels={"app": "web"}, affinity=anti)
-    assert asked.scheduler.decide(enter(asked, wanted), asked.cluster).outcome is Outcome.UNSCHEDULABLE
+    assert loaded.scheduler.decide(enter(loaded, wanted), loaded.cluster).outcome is Outcome.UNSCHEDULABLE
 
     summed: list[object] = []
     monkeypatch.setattr(
-        type(asked.cluster.pods), "sum_by_node", lambda *_, **__: summed.append(1) or np.zeros(3, np.int64)
+        type(loaded.cluster.pods), "sum_by_node", lambda *_, **__: summed.append(1) or np.zeros(3, np.int64)
     )
-    asked.cluster.patch_nodes([PATCHES["new disk"](asked.cluster.nodes.objects[2])])
-    assert asked.scheduler.decide(enter(asked, wanted), asked.cluster).selected_node == "n2"
+    loaded.cluster.patch_nodes([PATCHES["new disk"](loaded.cluster.nodes.objects[2])])
+    assert loaded.scheduler.decide(enter(loaded, wanted), loaded.cluster).selected_node == "n2"
     assert not summed

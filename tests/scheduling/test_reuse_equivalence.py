@@ -17,20 +17,20 @@ from builders import Data, enter, made, node, profile
 from msgspec.structs import replace
 from random_clusters import random_objects, random_pod
 
-from kschedctl.cluster import counts
+from kschedctl.cluster import pod_counts
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling import class_cache, known_failures, shared_results
-from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.scheduling import evaluation_cache, failure_cache, shared_results
+from kschedctl.scheduling.apply_decision import evict_and_retry, place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import evict_and_retry, place
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.simulation.session import Session
 
-Told = dict[str, Any]
+Summary = dict[str, Any]
 
 LIST_DEFAULTS = {
     "defaultingType": "List",
@@ -54,7 +54,7 @@ class Twins:
     ) -> None:
         configuration = load_configuration(config, V1_36, feature_gates(V1_36, {}), IN_TREE)
         self.both = tuple(
-            Session([made(one) for one in objects], configuration, replace(options, reuse=reuse))
+            Session([made(item) for item in objects], configuration, replace(options, reuse=reuse))
             for reuse in (True, False)
         )
         self.scratch = Scheduler(configuration, replace(options, reuse=False)) if scratch else None
@@ -73,18 +73,18 @@ class Twins:
 
     def schedule(self, data: Data) -> None:
         """Decide in both clusters, compare the decisions, and apply them."""
-        anew = [] if self.scratch is None else [self._from_scratch(self.scratch, data)]
+        from_rebuilt = [] if self.scratch is None else [self._from_scratch(self.scratch, data)]
         decisions = [s.scheduler.decide(enter(s, data), s.cluster) for s in self.both]
-        expected = told(decisions[1])
+        expected = decision_summary(decisions[1])
         self.outcomes[expected["outcome"]] += 1
-        assert [told(decisions[0]), *anew] == [expected] * (1 + len(anew))
+        assert [decision_summary(decisions[0]), *from_rebuilt] == [expected] * (1 + len(from_rebuilt))
         self.outcomes["reused"] += decisions[0].selected is not None and decisions[0].filters is None
         reused, full = (follow(s, decision) for s, decision in zip(self.both, decisions, strict=True))
         assert reused == full
 
-    def _from_scratch(self, scheduler: Scheduler, data: Data) -> Told:
+    def _from_scratch(self, scheduler: Scheduler, data: Data) -> Summary:
         rebuilt = from_scratch(self.both[1].cluster)
-        return told(scheduler.decide(enter_alone(rebuilt, self.both[1], data), rebuilt))
+        return decision_summary(scheduler.decide(enter_alone(rebuilt, self.both[1], data), rebuilt))
 
 
 def from_scratch(cluster: ClusterState) -> ClusterState:
@@ -105,7 +105,7 @@ def enter_alone(rebuilt: ClusterState, session: Session, data: Data) -> Any:
     return rebuilt.add_pod(session.admission.admit_candidate(made(data)))  # type: ignore[arg-type]
 
 
-def told(decision: Decision) -> Told:
+def decision_summary(decision: Decision) -> Summary:
     """Return the parts of a decision that a simulation uses, except preemption, which depends on pod order."""
     names = decision.cluster.nodes.names
     return {
@@ -121,15 +121,15 @@ def told(decision: Decision) -> Told:
 def follow(session: Session, decision: Decision) -> object:
     """Place the pod, evicting victims first if needed, and return the result."""
     if decision.outcome is Outcome.SCHEDULED:
-        return place(decision)
+        return place_pod(decision)
     preemption = decision.preemption
     if preemption is None or preemption.nominated is None:
         return decision.event
     again = evict_and_retry(session.scheduler, decision)
     if again.outcome is Outcome.SCHEDULED:
-        place(again)
+        place_pod(again)
     victims = preemption.candidates[preemption.nominated].victims
-    return preemption.nominated, victims, told(again)
+    return preemption.nominated, victims, decision_summary(again)
 
 
 def other_nodes(session: Session, dropped: int, cordoned: int, new_name: str) -> None:
@@ -212,36 +212,36 @@ SAMPLED = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTR
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
-def test_all_nodes_scored(seed: int) -> None:
+def test_cached_decisions_match_full_cycles_after_random_changes(seed: int) -> None:
     play(seed, ALL_NODES)
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_nodes_sampled_as_upstream(seed: int) -> None:
+def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> None:
     config = profile(percentageOfNodesToScore=20)
     play(seed, SAMPLED, config=config, nodes=130, steps=25)
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_listed_default_constraints(seed: int) -> None:
+def test_cached_decisions_match_with_default_spread_constraints(seed: int) -> None:
     play(seed, ALL_NODES, config=profile("PodTopologySpread", LIST_DEFAULTS))
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_room_for_little(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Entries evicted from the caches are recomputed."""
-    for module in (class_cache, known_failures, counts):
-        monkeypatch.setattr(module, "_MOST", 5000)
-    monkeypatch.setattr(shared_results, "_MAX_BYTES", 5000)
+    for module in (evaluation_cache, failure_cache, pod_counts):
+        monkeypatch.setattr(module, "_MAX_CACHE_BYTES", 5000)
+    monkeypatch.setattr(shared_results, "_MAX_CACHE_BYTES", 5000)
     play(seed, ALL_NODES)
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_full_nodes_and_preemption(seed: int) -> None:
+def test_cached_decisions_match_with_full_nodes_and_preemption(seed: int) -> None:
     play(seed, ALL_NODES, nodes=4)
 
 
-def test_histories_hold_what_they_are_for() -> None:
+def test_random_histories_exercise_the_cache_and_unschedulable_pods() -> None:
     """Most scheduled pods are decided from the class cache, and some pods are unschedulable."""
     seen = play(1, ALL_NODES, nodes=4)
     assert seen["reused"] > 0.8 * seen[Outcome.SCHEDULED]
@@ -260,7 +260,9 @@ WORLDS: tuple[Callable[[int, bool], Counter[str]], ...] = (
 """In order: 10 nodes, 25 nodes, node sampling, listed default constraints, and full nodes with preemption."""
 
 
-def test_many_worlds(request: pytest.FixtureRequest, sample_size: Callable[[int], int]) -> None:
+def test_cached_decisions_match_across_many_random_histories(
+    request: pytest.FixtureRequest, sample_size: Callable[[int], int]
+) -> None:
     """`--worlds` sets the number of histories. One in eleven is also compared with freshly built clusters."""
     seen: Counter[str] = Counter()
     for seed in range(1000, 1000 + (request.config.getoption("--worlds") or sample_size(40))):

@@ -8,24 +8,26 @@ import pytest
 from builders import enter, node, pod, session
 
 from kschedctl.errors import StaleDecisionError
-from kschedctl.scheduling.cycle import with_every_failure
 from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduling.schedule_one import with_every_failure
 
 READS: dict[str, Callable[[Decision], object]] = {
-    "status": lambda decision: decision.status_of(0),
-    "failures": lambda decision: decision.failures_of(0),
-    "details": lambda decision: decision.details_of(0),
-    "background": lambda decision: decision.background(),
+    "status": lambda decision: decision.row_status(0),
+    "failures": lambda decision: decision.row_failures(0),
+    "details": lambda decision: decision.row_details(0),
+    "background": lambda decision: decision.plugin_tables(),
     "advice": lambda decision: decision.advice(),
-    "every failure": lambda decision: with_every_failure(decision).failures_of(0),
+    "every failure": lambda decision: with_every_failure(decision).row_failures(0),
 }
 
 
 @pytest.mark.parametrize("read", READS.values(), ids=READS.keys())
-def test_it_is_an_error_until_the_change_is_undone(read: Callable[[Decision], object]) -> None:
-    asked = session([node("n1", cpu="1"), node("n2", cpu="1")], [pod("runs", "n1", cpu="1")])
-    cluster = asked.cluster
-    decision = asked.scheduler.decide(enter(asked, pod("large", cpu="8")), cluster)
+def test_reading_a_decision_after_a_cluster_change_raises_until_undone(
+    read: Callable[[Decision], object],
+) -> None:
+    loaded = session([node("n1", cpu="1"), node("n2", cpu="1")], [pod("runs", "n1", cpu="1")])
+    cluster = loaded.cluster
+    decision = loaded.scheduler.decide(enter(loaded, pod("large", cpu="8")), cluster)
     before = repr(read(decision))
 
     mark = cluster.mark()
@@ -39,8 +41,8 @@ def test_it_is_an_error_until_the_change_is_undone(read: Callable[[Decision], ob
     assert repr(read(decision)) == before
 
 
-def test_other_questions_do_not_age_a_decision() -> None:
-    asked = session([node("n1", cpu="1")], [])
-    first = asked.scheduler.decide(enter(asked, pod("large", cpu="8")), asked.cluster)
-    asked.scheduler.decide(enter(asked, pod("other", cpu="9")), asked.cluster)
-    assert str(first.status_of(0)) != "None"
+def test_evaluating_another_pod_does_not_make_a_decision_stale() -> None:
+    loaded = session([node("n1", cpu="1")], [])
+    first = loaded.scheduler.decide(enter(loaded, pod("large", cpu="8")), loaded.cluster)
+    loaded.scheduler.decide(enter(loaded, pod("other", cpu="9")), loaded.cluster)
+    assert str(first.row_status(0)) != "None"

@@ -12,7 +12,7 @@ from hypothesis import given
 from kschedctl.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduling.options import TieBreak
-from kschedctl.scheduling.tie_break import heap_choice
+from kschedctl.scheduling.tie_break import heap_winner
 
 
 @pytest.mark.parametrize(
@@ -26,8 +26,8 @@ from kschedctl.scheduling.tie_break import heap_choice
         pytest.param([-5, -5], 0, id="negative"),
     ],
 )
-def test_first_maximum_in_pre_order(totals, winner):
-    assert heap_choice(np.flatnonzero(np.array(totals) == max(totals)), len(totals)) == winner
+def test_tie_is_won_by_the_first_top_score_in_heap_pre_order(totals, winner):
+    assert heap_winner(np.flatnonzero(np.array(totals) == max(totals)), len(totals)) == winner
 
 
 def popped(totals):
@@ -50,8 +50,8 @@ def popped(totals):
 
 
 @given(st.lists(st.integers(0, 3), min_size=1, max_size=40))
-def test_the_rule_is_that_of_a_heap(totals):
-    assert heap_choice(np.flatnonzero(np.array(totals) == max(totals)), len(totals)) == popped(totals)
+def test_tie_break_matches_a_real_heap(totals):
+    assert heap_winner(np.flatnonzero(np.array(totals) == max(totals)), len(totals)) == popped(totals)
     assert totals[popped(totals)] == heapq.nlargest(1, totals)[0]
 
 
@@ -61,7 +61,7 @@ def selected(rule, version=V1_36, seed=0):
     return decide(session(nodes, tie_break=rule, version=version, seed=seed), pod("p"))
 
 
-def test_ties_are_all_told_by_name():
+def test_all_tied_nodes_are_listed_by_name():
     decision = selected(TieBreak.UPSTREAM)
     assert [decision.cluster.nodes.names[row] for row in decision.ties] == list("abcde")
 
@@ -73,33 +73,33 @@ def test_ties_are_all_told_by_name():
         pytest.param(TieBreak.UPSTREAM, V1_34, id="1.34 has no order: first by name"),
     ],
 )
-def test_first(rule, version):
+def test_first_node_by_name_wins_with_the_first_rule_or_in_1_34(rule, version):
     assert selected(rule, version).selected_node == "a"
 
 
-def test_random_is_repeatable_and_reaches_all():
+def test_random_tie_break_is_repeatable_and_can_pick_any_node():
     draws = [selected(TieBreak.RANDOM, seed=seed).selected_node for seed in range(40)]
     assert draws == [selected(TieBreak.RANDOM, seed=seed).selected_node for seed in range(40)]
     assert set(draws) == set("abcde")
 
 
-def test_what_is_random_hangs_on_the_pod_and_on_nothing_that_was_decided_before():
-    asked = session([node(name) for name in "abcde"], tie_break=TieBreak.RANDOM)
+def test_random_tie_break_does_not_depend_on_pod_order():
+    loaded = session([node(name) for name in "abcde"], tie_break=TieBreak.RANDOM)
     pods = [pod(f"p{i}") for i in range(20)]
-    forwards = {data["metadata"]["name"]: decide(asked, data).selected_node for data in pods}
-    backwards = {data["metadata"]["name"]: decide(asked, data).selected_node for data in reversed(pods)}
+    forwards = {data["metadata"]["name"]: decide(loaded, data).selected_node for data in pods}
+    backwards = {data["metadata"]["name"]: decide(loaded, data).selected_node for data in reversed(pods)}
     assert forwards == backwards
     assert len(set(forwards.values())) > 1
 
 
-def test_what_else_is_asked_for_changes_no_draw():
+def test_random_tie_break_does_not_depend_on_caching_or_scoring_options():
     """If only one node is feasible, no random number is drawn, whether or not the node is scored."""
     nodes = [node(name) for name in "abcde"] + [node("x", labels={"disk": "ssd"})]
     pods = [pod(f"p{i}", nodeSelector={"disk": "ssd"} if i % 3 else {}) for i in range(12)]
-    found = [
+    result = [
         [decide(asked, data).selected_node for data in pods]
         for score_single, reuse in itertools.product((True, False), repeat=2)
         for asked in [session(nodes, tie_break=TieBreak.RANDOM, score_single=score_single, reuse=reuse)]
     ]
-    assert found[1:] == found[:1] * 3
-    assert len(set(found[0][::3])) > 1
+    assert result[1:] == result[:1] * 3
+    assert len(set(result[0][::3])) > 1

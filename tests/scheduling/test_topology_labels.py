@@ -5,15 +5,15 @@ from typing import Any
 import pytest
 from builders import decide, enter, feasible, made, node, pod, session
 
-from kschedctl.framework.versions import Version, version_of
-from kschedctl.scheduling.effects import place
+from kschedctl.framework.versions import Version, get_version
+from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.simulation.session import Session
 
 ZONE = "topology.kubernetes.io/zone"
 REGION = "topology.kubernetes.io/region"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
-V1_34, V1_35, V1_36, V1_37 = map(version_of, ("1.34", "1.35", "1.36", "1.37"))
+V1_34, V1_35, V1_36, V1_37 = map(get_version, ("1.34", "1.35", "1.36", "1.37"))
 
 
 def near(selected: dict[str, str], side: str = "podAffinity") -> dict[str, Any]:
@@ -28,11 +28,11 @@ def cluster(version: Version = V1_36, **gates: bool) -> Session:
     return session(nodes, version=version, gates=gates)
 
 
-def bind(asked: Session, name: str, node_name: str, **labels: str) -> dict[str, str]:
+def bind(loaded: Session, name: str, node_name: str, **labels: str) -> dict[str, str]:
     """Bind a pod to a node and return its labels afterward."""
-    decision = decide(asked, pod(name, labels=labels, nodeSelector={"kubernetes.io/hostname": node_name}))
-    assert place(decision) is None
-    return dict(asked.cluster.pods.records[decision.pod.id].pod.labels)
+    decision = decide(loaded, pod(name, labels=labels, nodeSelector={"kubernetes.io/hostname": node_name}))
+    assert place_pod(decision) is None
+    return dict(loaded.cluster.pods.records[decision.pod.id].pod.labels)
 
 
 def test_updating_a_running_pod_does_not_copy_labels() -> None:
@@ -41,15 +41,15 @@ def test_updating_a_running_pod_does_not_copy_labels() -> None:
     assert state.pods.records[updated.id].pod.labels == {"app": "web"}
 
 
-def test_a_bound_pod_has_zone_and_region_of_its_node() -> None:
+def test_bound_pod_gets_the_zone_and_region_labels_of_its_node() -> None:
     assert bind(cluster(), "p", "n1", app="web") == {"app": "web", ZONE: "a", REGION: "r"}
 
 
-def test_what_the_node_does_not_say_stays_as_it_is() -> None:
+def test_pod_keeps_its_zone_label_if_the_node_has_none() -> None:
     assert bind(cluster(), "p", "n3", **{ZONE: "own"}) == {ZONE: "own"}
 
 
-def test_the_node_has_the_last_word() -> None:
+def test_node_zone_label_overwrites_the_pod_label() -> None:
     assert bind(cluster(), "p", "n2", **{ZONE: "own"}) == {ZONE: "b"}
 
 
@@ -63,7 +63,9 @@ def test_the_node_has_the_last_word() -> None:
         pytest.param(V1_37, {}, True, id="on in 1.37"),
     ],
 )
-def test_terms_of_later_pods_see_them(version: Version, gates: dict[str, bool], seen: bool) -> None:
+def test_affinity_of_later_pods_sees_copied_labels_if_the_gate_is_on(
+    version: Version, gates: dict[str, bool], seen: bool
+) -> None:
     asked = cluster(version, **gates)
     bind(asked, "p", "n1")
     assert feasible(decide(asked, pod("q", affinity=near({ZONE: "a"})))) == (["n1"] if seen else [])
@@ -71,7 +73,7 @@ def test_terms_of_later_pods_see_them(version: Version, gates: dict[str, bool], 
     assert feasible(away) == (["n2", "n3"] if seen else ["n1", "n2", "n3"])
 
 
-def test_spread_constraints_of_later_pods_see_them() -> None:
+def test_spread_constraints_of_later_pods_see_copied_labels() -> None:
     asked = cluster()
     bind(asked, "p", "n1")
     constraint = {
@@ -84,13 +86,13 @@ def test_spread_constraints_of_later_pods_see_them() -> None:
     assert feasible(decide(asked, spread)) == ["n2", "n3"]
 
 
-def test_undo_takes_them_back_also_from_what_was_counted() -> None:
+def test_undo_removes_copied_labels_and_their_affinity_matches() -> None:
     asked = cluster()
     wants = pod("q", affinity=near({ZONE: "a"}))
     decision = decide(asked, pod("p", nodeSelector={"kubernetes.io/hostname": "n1"}))
     start = asked.cluster.mark()
     before = asked.cluster.pods.records[decision.pod.id]
-    assert place(decision) is None
+    assert place_pod(decision) is None
     assert feasible(decide(asked, wants)) == ["n1"]
     asked.cluster.undo_to(start)
     assert asked.cluster.pods.records[decision.pod.id] is before
@@ -98,13 +100,13 @@ def test_undo_takes_them_back_also_from_what_was_counted() -> None:
     assert feasible(decide(asked, wants)) == []
 
 
-def test_they_do_not_follow_the_pod_into_another_session() -> None:
+def test_copied_labels_do_not_leak_into_a_derived_session() -> None:
     nodes = [node("n1", "a"), node("n2", "b")]
-    asked = session(nodes, [pod("p", nodeSelector={"kubernetes.io/hostname": "n1"})])
-    (waiting,) = asked.pending()
-    decision = asked.scheduler.decide(waiting, asked.cluster)
-    assert place(decision) is None
-    again = asked.with_objects(asked.objects, asked.scheduler.options)
+    loaded = session(nodes, [pod("p", nodeSelector={"kubernetes.io/hostname": "n1"})])
+    (waiting,) = loaded.pending()
+    decision = loaded.scheduler.decide(waiting, loaded.cluster)
+    assert place_pod(decision) is None
+    again = loaded.with_objects(loaded.objects, loaded.scheduler.options)
     (waiting,) = again.pending()
     assert waiting.pod.labels == {}
 

@@ -57,7 +57,7 @@ def pv(storage_class, **spec):
         pytest.param([pvc(""), CLASS], [pvc("fast"), USER], 0, id="recreated PVC"),
     ],
 )
-def test_every_command_applies_manifests_alike(ask, command, cluster, applied, code):
+def test_every_command_applies_nodes_quotas_and_storage_the_same_way(ask, command, cluster, applied, code):
     recreate = "--allow-caveat apply-rejected"  # a PVC's class is immutable
     assert ask(f"{command} m.json -c c.json {recreate}", c=[*SMALL, *cluster], m=applied)[0] == code
 
@@ -110,7 +110,7 @@ def member(**metadata):
         pytest.param({"rollingUpdate": {"partition": 1}}, "db-new", 0, id="below the partition"),
     ],
 )
-def test_outdated_stateful_set_pod_is_recreated_from_the_current_template(ask, strategy, revision, code):
+def test_outdated_stateful_set_pod_is_recreated_from_the_new_template(ask, strategy, revision, code):
     owner = workload("StatefulSet", "db", 1, cpu="9", updateStrategy=strategy)
     old = member(labels={"app": "db", "controller-revision-hash": "db-old"})
     cluster = [*NODES, owner | {"status": {"updateRevision": revision}}, old]

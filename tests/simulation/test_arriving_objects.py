@@ -44,7 +44,7 @@ def replay(ask, *entries):
         ([node("a", taints=["x:NoExecute"])], 1),
     ],
 )
-def test_arrival_acts_like_a_manifest(ask, objects, code):
+def test_object_arriving_in_a_replay_acts_like_an_applied_manifest(ask, objects, code):
     assert replay(ask, *({"create": obj} for obj in objects))[0] == code
     assert (
         ask(
@@ -62,13 +62,13 @@ def test_arrival_acts_like_a_manifest(ask, objects, code):
         {"patch": {"kind": "Deployment", "name": "web", "merge": {"spec": {"replicas": 3}}}},
     ],
 )
-def test_workload_frees_capacity_when_it_shrinks(ask, shrink):
+def test_deleting_or_scaling_down_a_workload_frees_capacity_in_replay(ask, shrink):
     entries = {"create": workload("Deployment", "web", 4)}, {"create": pod("p", cpu="1")}
     assert [group["pods"] for group in replay(ask, *entries)[1]["pending"]] == [["default/p"]]
     assert replay(ask, *entries, shrink)[0] == 0
 
 
-def test_recorded_pods_are_not_created_twice(ask):
+def test_replayed_pods_of_a_replayed_deployment_are_not_duplicated(ask):
     entries = {"create": workload("Deployment", "web", 1, cpu="3")}, {"create": replica("web-abc-x", cpu="3")}
     code, report = replay(ask, *entries)
     assert (code, report["placed"]) == (0, 1)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl import Cluster, Scale, simulate
 from kschedctl.simulation.controllers import node_autoscalers
 from kschedctl.sources.snapshot import Header
-from kschedctl.whatif.capacity import growth
+from kschedctl.whatif.capacity import autoscaler_growth
 from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.consistency.autoscalers import AUTOSCALERS, karpenter
@@ -60,7 +60,7 @@ def counting_caveats(report):
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
 )
-def test_new_nodes_are_previewed_and_count_only_with_the_flag(ask, cluster, command, nodes):
+def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, command, nodes):
     code, preview = ask(command, cluster=cluster(), web=web(8))
     assert (code, summary(preview)) == (1, ("fits-with-new-nodes", nodes))
     fixes = kinds(preview.get("pending", [preview])[0]["suggestions"])
@@ -71,17 +71,17 @@ def test_new_nodes_are_previewed_and_count_only_with_the_flag(ask, cluster, comm
 
 
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
-def test_every_layout_has_the_verdict(ask, cluster, output):
+def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     ask(SIMULATE, cluster=cluster(), web=web(8))
     assert "8 pending; fits after" in cli.run(*SIMULATE.split(), "-o", output).stdout
 
 
-def test_pod_that_fits_gets_no_node(ask, cluster):
+def test_pod_that_fits_triggers_no_scale_up(ask, cluster):
     assert ask(SIMULATE, cluster=cluster(), web=web(1, 0))[1]["cluster"]["scaleUp"] is None
     assert summary(ask(f"{SIMULATE} --autoscale")[1]) == ("fits-now", 0)
 
 
-def test_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster):
+def test_pool_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=1), web=web(12))
     assert (code, summary(report)) == (1, ("does-not-fit", 1))
     [group] = report["cluster"]["scaleUp"]["noNode"]
@@ -89,7 +89,7 @@ def test_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster):
     assert report["pending"][0]["suggestions"][0]["text"].endswith(("from 8 to 16", "from 2 to 4"))
 
 
-def test_suggested_patch_raises_every_limit_in_the_way(ask):
+def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     node = m.node("n1")
     [pool] = karpenter([node], spare=0)
     pool["spec"]["limits"]["memory"] = "32Gi"
@@ -106,7 +106,7 @@ def test_higher_limit_is_not_suggested_if_no_node_would_help(ask, cluster):
     assert not {"pool-limit", "autoscale"} & set(kinds(report["pending"][0]["suggestions"]))
 
 
-def test_pod_larger_than_the_known_types_is_unknown(ask):
+def test_pod_larger_than_known_instance_types_gives_unknown_verdict(ask):
     node = m.node("n1")
     [pool] = karpenter([node], spare=None)
     pool["spec"]["template"]["spec"]["requirements"] = []
@@ -115,7 +115,7 @@ def test_pod_larger_than_the_known_types_is_unknown(ask):
     assert "scale-up-unknown" in counting_caveats(report)
 
 
-def test_flag_without_an_autoscaler_is_a_caveat(ask):
+def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=[m.node("n1")], web=web(8))
     assert code == 1
     assert "no-autoscaler" in counting_caveats(report)
@@ -133,7 +133,7 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
-def test_survives_does_not_replace_nodes_in_the_failed_zone(ask, cluster):
+def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
     assert report["passed"]
@@ -145,7 +145,7 @@ def test_survives_does_not_replace_nodes_in_the_failed_zone(ask, cluster):
     assert "No scale-up" in zones["findings"][0]["message"]
 
 
-def test_preemption_comes_before_a_new_node(ask, cluster):
+def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     objects = [*cluster(), m.priority_class("high", 1000)]
     _, report = ask(
         "preempt web.json -c cluster.json --autoscale", cluster=objects, web=web(1, priorityClassName="high")
@@ -156,7 +156,9 @@ def test_preemption_comes_before_a_new_node(ask, cluster):
 
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
-def test_max_new_nodes(ask, cluster, autoscale, spare, maximum, code):
+def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(
+    ask, cluster, autoscale, spare, maximum, code
+):
     scenario = own(
         "Scenario", manifests=["web.json"], autoscale=autoscale, expectations={"maxNewNodes": maximum}
     )
@@ -184,13 +186,15 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],
 )
-def test_capacity_grows_to_the_limit_or_the_target(ask, cluster, flags, sets, nodes, is_exact):
+def test_capacity_with_autoscale_stops_at_the_pool_limit_or_target(
+    ask, cluster, flags, sets, nodes, is_exact
+):
     _, report = ask(f"capacity web.json -c cluster.json --autoscale {flags}", cluster=cluster(), web=web(1))
     assert (report["sets"], summary(report)[1], report["limit"] is None) == (sets, nodes, is_exact)
 
 
 def test_capacity_of_an_unlimited_pool_is_a_lower_bound(ask, monkeypatch):
-    monkeypatch.setattr(growth, "_MAX_PODS", 20)
+    monkeypatch.setattr(autoscaler_growth, "_MAX_PODS", 20)
     node = m.node("n1")
     _, report = ask(
         "capacity web.json -c cluster.json --autoscale", cluster=[node, *karpenter([node], None)], web=web(1)
@@ -198,7 +202,7 @@ def test_capacity_of_an_unlimited_pool_is_a_lower_bound(ask, monkeypatch):
     assert report["sets"] == report["limit"] == 24
 
 
-def test_node_cap_ends_the_simulation_with_unknown(ask, cluster, monkeypatch):
+def test_reaching_the_simulated_node_cap_gives_an_unknown_verdict(ask, cluster, monkeypatch):
     monkeypatch.setattr(node_autoscalers, "MAX_NEW_NODES", 2)
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=9), web=web(20))
     assert (code, summary(report)) == (1, ("unknown", 2))
@@ -213,13 +217,13 @@ def test_transaction_of_a_pickled_cluster_adds_nodes_and_undoes_them(in_tmp_path
     assert loaded.session.cluster.nodes.count == 1
 
 
-def test_cluster_that_loses_every_node_grows_again(ask, cluster):
+def test_autoscaler_adds_a_node_after_the_last_one_is_removed(ask, cluster):
     code, report = ask("simulate -c cluster.json --remove-node na --autoscale", cluster=cluster())
     assert (code, summary(report)) == (0, ("fits-with-new-nodes", 1))
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate -f"])
-def test_karpenter_nodes_without_node_pools_are_pointed_out(ask, command):
+def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
     node = m.node("n1")
     karpenter([node], spare=1)
     _, report = ask(f"{command} web.json -c cluster.json", cluster=[node], web=web(1, 8000))

@@ -3,7 +3,7 @@
 from builders import node, pod
 
 
-def test_injected_pod_is_noticed_after_an_unchanged_pod_with_the_same_spec(ask):
+def test_sidecar_caveat_names_only_the_bare_pod_labeled_for_injection(ask):
     pods = [pod("plain"), pod("meshed", labels={"sidecar.istio.io/inject": "true"})]
     _, report = ask("simulate -c cluster.json -f pods.json", cluster=[node("a")], pods=pods)
     (message,) = [c["message"] for c in report["cluster"]["caveats"] if "istio-proxy" in c["message"]]

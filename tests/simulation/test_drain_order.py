@@ -23,14 +23,14 @@ def placements(ask, target, objects):
     return drain_code, {p["name"]: p["node"] for p in simulation["pods"]}
 
 
-def test_stateful_set_pod_is_recreated_after_the_others(ask):
+def test_drain_recreates_stateful_set_pods_after_other_pods(ask):
     nodes = [node("old", "z1", cpu="8"), node("a", "z2", cpu="4"), node("b", "z3", cpu="3")]
     pods = [stateful("db-0", "old", cpu="4"), replica("web-0", "old", cpu="1")]
     assert placements(ask, "old", [*nodes, *pods]) == (1, {"db-0": None, "web-0": "a"})
 
 
 @pytest.mark.parametrize(("first", "second"), [("old-1", "old-2"), ("old-2", "old-1")])
-def test_order_does_not_depend_on_the_drained_node(ask, first, second):
+def test_replacement_order_does_not_depend_on_drained_node_names(ask, first, second):
     nodes = [node(name, "z1", cpu="8") for name in (first, second)]
     nodes += [node("a", "z2", cpu="4"), node("b", "z3", cpu="3")]
     pods = [replica("api-0", first, "api-abc", cpu="4"), replica("web-0", second, cpu="1")]
@@ -56,7 +56,7 @@ def test_stateful_set_pod_on_an_unreachable_node_is_not_replaced(ask):
         ("--priority pod/db-1=7", {"db-1": 7}),
     ],
 )
-def test_later_change_applies_to_the_replacement(ask, change, priorities):
+def test_scale_delete_or_priority_after_a_drain_affects_replacements(ask, change, priorities):
     cluster = [node("old", "z1"), node("a", "z2", cpu="8"), workload("StatefulSet", "db", 2)]
     cluster += [stateful("db-0", "a", labels={"app": "db"}), stateful("db-1", "old", labels={"app": "db"})]
     code, report = ask(f"simulate --drain old {change} --detail -c c.json", c=cluster)
@@ -65,7 +65,7 @@ def test_later_change_applies_to_the_replacement(ask, change, priorities):
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
-def test_rollout_does_not_restart_the_grace_period(ask, kind):
+def test_rollout_during_a_drain_does_not_restart_the_grace_period(ask, kind):
     old = workload(kind, "web", 2)
     pods = [stateful(f"web-{i}", on, labels={"app": "web"}) for i, on in enumerate(("a", "old"))]
     cluster = [node("old", "z1"), node("a", "z2", cpu="8")]

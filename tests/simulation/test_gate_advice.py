@@ -41,7 +41,7 @@ def printed(command):
         ),
     ],
 )
-def test_blocked_drain_has_a_cause_and_a_fix(ask, expectations, workloads, cause, fix):
+def test_failed_drain_or_upgrade_gate_prints_a_cause_and_a_fix(ask, expectations, workloads, cause, fix):
     _, report = ask(GATE, s=scenario(expectations), c=[*nodes(), *workloads])
     assert cause in report["scenarios"][0]["expectations"][0]["findings"][0]["message"]
     assert fix in printed(GATE)
@@ -55,7 +55,7 @@ def test_blocked_drain_has_a_cause_and_a_fix(ask, expectations, workloads, cause
         ({"minDomains": 3, "nodeTaintsPolicy": "Honor"}, "Lower minDomains"),
     ],
 )
-def test_spread_over_a_failed_zone(ask, fields, step):
+def test_spread_blocked_by_a_failed_zone_suggests_a_constraint_change(ask, fields, step):
     spread = {"topologyKey": "topology.kubernetes.io/zone", "maxSkew": 1, "labelSelector": WEB}
     spec = {"topologySpreadConstraints": [spread | {"whenUnsatisfiable": "DoNotSchedule"} | fields]}
     gate = scenario({"survives": {"zones": 1}}, failMode="unreachable")
@@ -63,7 +63,7 @@ def test_spread_over_a_failed_zone(ask, fields, step):
     assert step in printed(GATE)
 
 
-def test_gate_without_manifests_says_so(ask):
+def test_gate_without_manifests_prints_a_notice(ask):
     ask(GATE, s=scenario({"schedulable": "all"}), c=nodes(), m=deployment(0))
     assert "No manifests or changes" in printed(GATE)
     assert "No manifests or changes" not in printed(f"{GATE} -f m.json")
@@ -80,14 +80,14 @@ def test_manifests_that_no_scenario_uses_are_a_caveat(ask, arguments, unused):
     assert ("manifests-unused" in caveats(report["scenarios"][0]["simulation"])) is unused
 
 
-def test_surge_is_not_advised_on_a_platform_without_the_setting(ask):
+def test_max_surge_is_not_suggested_on_eks(ask):
     ask(GATE, s=scenario(UPGRADABLE), c=[*nodes(EKS), *FULL])
     assert "Next step: EKS has no maxSurge setting" in printed(GATE)
 
 
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("unit", ["nodes", "zones"])
-def test_printed_options_reproduce_the_failure(ask, unit, mode):
+def test_printed_simulate_flags_reproduce_the_survival_failure(ask, unit, mode):
     _, report = ask(GATE, s=scenario({"survives": {unit: 1}}, failMode=mode), c=[*nodes(), *FULL])
     (step,) = report["scenarios"][0]["expectations"][0]["nextSteps"]
     assert step in printed(GATE)
@@ -97,26 +97,26 @@ def test_printed_options_reproduce_the_failure(ask, unit, mode):
     assert ("--fail-mode unreachable" in step) == (mode == "unreachable")
 
 
-def test_pod_pinned_to_a_failed_node(ask):
+def test_pod_pinned_to_a_failed_node_suggests_a_broader_selector(ask):
     pinned = running("a", template={"nodeSelector": {"kubernetes.io/hostname": "a"}})
     ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), *pinned])
     assert "select a label that several nodes have" in printed(GATE)
 
 
-def test_pod_without_a_controller_qualifies_survival(ask):
+def test_survival_passes_with_a_warning_if_a_bare_pod_is_lost(ask):
     code, _ = ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), pod("bare", "a")])
     assert code == 0
     assert printed(GATE).startswith("! 1 scenario passed (but some pods would not be replaced)")
 
 
-def test_pods_without_a_controller_do_not_crowd_out_a_pdb_fix(ask):
+def test_pdb_fix_is_still_shown_when_bare_pods_also_block_the_drain(ask):
     others = [node(name, "zone-a") for name in "0123"]
     bare = [pod(f"bare-{name}", name) for name in "0123"]
     ask(GATE, s=scenario(DRAINABLE), c=[*others, *nodes(), *bare, *PROTECTED])
     assert "Scale Deployment default/web to 2 replicas" in printed(GATE)
 
 
-def test_scenario_error_keeps_its_hint(ask):
+def test_scenario_error_hint_appears_in_the_markdown_report(ask):
     ask(
         GATE,
         s=scenario({"schedulable": "all"}),

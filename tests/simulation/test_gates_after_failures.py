@@ -52,7 +52,7 @@ def files(expectations, **fields):
         (WITH_VOLUME, "unreachable", {"kind-absent", "multi-attach"}),
     ],
 )
-def test_survival_has_the_caveats_of_a_node_failure(ask, command, objects, mode, expected):
+def test_survival_check_has_the_same_caveats_as_a_node_failure(ask, command, objects, mode, expected):
     cluster = [*NODES, pdb(maxUnavailable=1), *objects]
     assert codes(ask(f"simulate -c c.json --remove-node a --fail-mode {mode}", c=cluster)[1]) == expected
     flags = f"--survive nodes=1 --fail-mode {mode}" if command.startswith("plan") else ""
@@ -64,7 +64,7 @@ def test_survival_has_the_caveats_of_a_node_failure(ask, command, objects, mode,
 
 @pytest.mark.parametrize("check", ["drainable", "upgradable"])
 @pytest.mark.parametrize(("drained", "absent"), [("a", True), ("b", False)])
-def test_drain_checks_have_the_caveats_of_their_pods(ask, check, drained, absent):
+def test_drain_checks_report_caveats_only_for_evicted_pods(ask, check, drained, absent):
     report = ask(
         "gate g.json -c c.json", c=[*NODES, pdb(maxUnavailable=1), *WITH_VOLUME], **files({check: drained})
     )[1]
@@ -72,7 +72,7 @@ def test_drain_checks_have_the_caveats_of_their_pods(ask, check, drained, absent
 
 
 @pytest.mark.parametrize(("unit", "expected"), [("zones", {"nodes-without-zone"}), ("nodes", set())])
-def test_nodes_without_a_zone_never_fail_with_one(ask, unit, expected):
+def test_zone_survival_warns_about_nodes_without_a_zone(ask, unit, expected):
     report = ask(
         "gate g.json -c c.json", c=[*NODES, node("c"), replica("w", "c")], **files({"survives": {unit: 1}})
     )[1]
@@ -88,7 +88,7 @@ def test_nodes_without_a_zone_never_fail_with_one(ask, unit, expected):
         (replica("w", "a"), "unreachable", False),
     ],
 )
-def test_pods_that_nothing_replaces_are_reported(ask, running, mode, lost):
+def test_pods_not_replaced_after_a_node_failure_are_reported(ask, running, mode, lost):
     report = ask(f"simulate -c c.json --remove-node a --fail-mode {mode}", c=[*NODES, running])[1]
     assert ("default/w" in str([report["lost"], report["notes"]])) == lost
     report = ask("gate g.json -c c.json", **files({"survives": {"nodes": 1}}, failMode=mode))[1]
@@ -118,7 +118,7 @@ def test_pod_on_an_unreachable_node_is_not_healthy_for_its_pdb(ask):
 
 
 @pytest.mark.parametrize("check", [{"maxNewNodes": 0}, {"nodesNeeded": {"shape": "like=a", "atMost": 0}}])
-def test_pods_over_quota_do_not_fit(ask, check):
+def test_node_count_checks_fail_if_pods_exceed_the_quota(ask, check):
     release = workload("Deployment", "web", 3)
     assert ask("gate g.json -c c.json -f m.json", c=[*NODES, QUOTA], m=release, g=scenario(check))[0] == 1
 
@@ -138,7 +138,7 @@ def test_nodes_needed_follows_a_rollout_that_advances_one_pod_at_a_time(ask, at_
     "check",
     [{"nodesNeeded": {"shape": "n.json", "atMost": 1}}, {"cost": {"catalogue": "k.json", "atMost": 1}}],
 )
-def test_new_nodes_may_lack_daemon_set_pods(ask, check, cpu, expected):
+def test_caveat_if_new_nodes_are_needed_but_daemon_sets_are_missing(ask, check, cpu, expected):
     types = VERSION | {
         "kind": "Catalogue",
         "shapes": [{"name": "large", "file": "n.json", "pricePerHour": 1}],

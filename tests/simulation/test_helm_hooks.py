@@ -59,7 +59,7 @@ def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
 
 @pytest.mark.parametrize("options", ["", "--effects immediate", "--single-pass", "--detail", "--timeline"])
 @pytest.mark.parametrize("form", [dict, as_pod])
-def test_pre_hooks_finish_one_by_one_before_the_release(ask, options, form):
+def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, form):
     chart = [web(), form(hook("pre-install", "3")), form(hook("pre-install", "3", "seed"))]
     code, report = ask(f"{SIMULATE} {options}", cluster=CLUSTER, chart=chart)
     assert (code, scheduled(report), caveats(report)) == (0, {"migrate": 1, "seed": 1, "web": 3}, [])
@@ -68,21 +68,21 @@ def test_pre_hooks_finish_one_by_one_before_the_release(ask, options, form):
 
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
-def test_post_hook_runs_beside_the_release(ask, events, cpu, expected):
+def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
     code, report = ask(SIMULATE, cluster=CLUSTER, chart=[hook(events, cpu), web()])
     assert (code, scheduled(report)["web"]) == (expected, 3)
 
 
-def test_post_hook_waits_for_the_rollout(ask):
+def test_post_upgrade_hook_waits_for_the_rollout(ask):
     code, report = ask(SIMULATE, cluster=RUNNING, chart=[hook("post-upgrade", "3"), web(cpu="100m")])
     assert (code, scheduled(report)) == (0, {"web": 3, "migrate": 1})
 
 
-def test_parallel_pods_of_a_hook_take_turns(ask):
+def test_parallel_hook_pods_may_run_one_after_another(ask):
     assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), hook("pre-install", "3", parallelism=3)])[0] == 0
 
 
-def test_pending_hook_blocks_the_hooks_of_higher_weight_and_the_release(ask):
+def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     chart = [
         web(),
         hook("pre-install", "1", "a", weight="10"),
@@ -97,7 +97,7 @@ def test_pending_hook_blocks_the_hooks_of_higher_weight_and_the_release(ask):
 
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
-def test_pre_upgrade_hook_runs_beside_the_old_pods(ask, rollout, events, expected):
+def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
     done = hook(events) | {"status": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}}
     chart = [web(cpu="500m"), hook(events)]
     assert ask(f"{SIMULATE} --rollout {rollout}", cluster=[*RUNNING, done], chart=chart)[0] == expected
@@ -120,7 +120,7 @@ def test_pre_hook_cannot_use_a_pvc_of_the_release(ask):
 @pytest.mark.parametrize(
     ("options", "replicas"), [("--scale deployment/web=4", 4), ("--replicas min", 2), ("--replicas max", 4)]
 )
-def test_changes_apply_to_a_release_that_waits_for_a_hook(ask, options, replicas):
+def test_scale_flags_apply_to_a_release_that_waits_for_a_hook(ask, options, replicas):
     spec = {
         "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
         "minReplicas": 2,
@@ -139,14 +139,14 @@ def test_changes_apply_to_a_release_that_waits_for_a_hook(ask, options, replicas
 @pytest.mark.parametrize(
     ("events", "free", "cost"), [("pre-install", 4, 1), ("post-install", 4, 2), ("pre-install", 1, 2)]
 )
-def test_plan_buys_nodes_for_the_fullest_phase(ask, events, free, cost):
+def test_plan_adds_nodes_for_the_hook_phase_with_peak_demand(ask, events, free, cost):
     cluster = [*CLUSTER, pod("other", "n1", cpu=str(4 - free))]
     files = {"cluster": cluster, "chart": [web(7), hook(events, "2")], "types": catalogue("n1")}
     code, report = ask("plan -c cluster.json -f chart.json --catalogue types.json", **files)
     assert (code, report["cost"]) == (0, cost)
 
 
-def test_hook_on_its_own_can_be_explained(ask):
+def test_explain_evaluates_a_chart_containing_only_a_hook(ask):
     assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[hook("test", "9")])[0] == 1
 
 

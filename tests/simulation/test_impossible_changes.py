@@ -18,7 +18,7 @@ CLUSTER = [
 
 
 @pytest.mark.parametrize(("target", "code"), [("pod/w", 1), ("rs/web-abc", 1), ("deploy/web", 0)])
-def test_owner_recreates_what_is_deleted(ask, target, code):
+def test_deleting_a_pod_or_replica_set_frees_no_capacity(ask, target, code):
     assert ask(f"simulate -c c.json -f m.json --delete {target}", c=CLUSTER, m=pod("p", cpu="3"))[0] == code
 
 

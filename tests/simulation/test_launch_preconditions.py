@@ -59,7 +59,7 @@ def test_pods_at_an_attachment_limit_use_a_node_whose_limit_is_unknown(ask, repl
 
 
 @pytest.mark.parametrize(("kind", "nodes"), [("dedicated", 2), ("shared", 3)])
-def test_attachment_limit_of_an_ec2_type(ask, kind, nodes):
+def test_ec2_ebs_attachment_limit_determines_the_node_count(ask, kind, nodes):
     report = with_volumes(ask, 8, MaximumEbsAttachments=4, AttachmentLimitType=kind)
     assert (counts(report), len(new_nodes(report))) == ((8, 0), nodes)
 
@@ -72,7 +72,7 @@ def test_attachment_limit_of_an_ec2_type(ask, kind, nodes):
         ("example.com/dongle", "incompatible"),
     ],
 )
-def test_resources_that_the_ec2_file_does_not_list(ask, resource, code):
+def test_aws_resource_missing_from_ec2_file_is_unknown_not_incompatible(ask, resource, code):
     _, report = ask(WITH_TYPES, c=cluster(pool(), node_class()), r=needing(resource), t=EC2_TYPES)
     assert reason(report).startswith(code)
 
@@ -81,7 +81,7 @@ def test_resources_that_the_ec2_file_does_not_list(ask, resource, code):
     ("family", "tolerations", "has_caveat"),
     [("AL2023", [], True), ("AL2023", [{"operator": "Exists"}], False), ("Bottlerocket", [], False)],
 )
-def test_first_gpu_node_needs_a_device_plugin(ask, family, tolerations, has_caveat):
+def test_first_gpu_node_without_a_device_plugin_is_a_caveat(ask, family, tolerations, has_caveat):
     plugin = workload("DaemonSet", "nvidia-device-plugin", cpu="0", pod={"tolerations": tolerations})
     tainted = pool(template={"taints": [{"key": GPU, "effect": "NoSchedule"}]})
     objects = cluster(tainted, node_class(amiFamily=family), plugin)
@@ -97,7 +97,7 @@ def test_eks_is_detected_if_karpenter_owns_every_node(ask):
 
 @pytest.mark.parametrize(("on", "code"), [("a", 1), ("b", 0), ("ab", 0)])
 @pytest.mark.parametrize("image", [KARPENTER, "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"])
-def test_autoscaler_cannot_add_a_node_for_its_only_pod(ask, image, on, code):
+def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, on, code):
     full = running("ab", "base", template={"containers": [container(cpu="3500m")]})
     objects = (
         cluster(pool())
@@ -117,18 +117,18 @@ def test_karpenter_with_no_replicas_adds_no_node(ask):
     assert "ecr.aws" not in Path("s.json").read_text()
 
 
-def test_applying_a_broken_node_pool_again_may_not_repair_it(ask):
+def test_reapplying_a_not_ready_node_pool_is_a_caveat(ask):
     _, report = ask(SIMULATE, c=cluster(pool() | NOT_READY), r=[pool(), web()])
     assert "not Ready" in warnings(report)
 
 
 @pytest.mark.parametrize(("limit", "has_caveat"), [(2, False), (3, True), (5, False)])
-def test_node_limit_can_be_overshot(ask, limit, has_caveat):
+def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, has_caveat):
     _, report = ask(SIMULATE, c=cluster(pool(limits={"nodes": limit})), r=[web(9)])
     assert ("limits.nodes" in warnings(report)) == has_caveat
 
 
-def test_waiting_is_not_safe_if_the_node_may_not_come(ask):
+def test_waiting_for_a_node_with_startup_taints_is_not_rated_safe(ask):
     doubtful = pool(template={"startupTaints": [{"key": "example.com/init", "effect": "NoSchedule"}]})
     reports = [ask("simulate -c c.json -f r.json", c=cluster(p), r=[web()])[1] for p in (pool(), doubtful)]
     assert [report["pending"][0]["suggestions"][0]["risk"] for report in reports] == ["safe", "trade-off"]
@@ -195,7 +195,7 @@ def test_upgrade_fails_if_karpenter_never_replaces_a_node(ask, objects, step, ha
     assert ask("gate g.json -c c.json", g=scenario({"upgradable": "*"}))[0] == code
 
 
-def test_forced_upgrade_bypasses_karpenter(ask):
+def test_upgrade_with_disable_eviction_bypasses_do_not_disrupt(ask):
     code, report = ask(f"{UPGRADE} --disable-eviction", c=cluster(pool(), *protected()))
     assert (code, DO_NOT_DISRUPT in warnings(report)) == (0, True)
     for output in ("table", "html"):
@@ -205,18 +205,18 @@ def test_forced_upgrade_bypasses_karpenter(ask):
 @pytest.mark.parametrize("source", ["c.json", "s.json.gz"])
 @pytest.mark.parametrize("verb", ["explain", "simulate -f"])
 @pytest.mark.parametrize("group", ["karpenter.sh", "hypershift.openshift.io"])
-def test_node_pool_in_an_unsupported_version(ask, source, verb, group):
+def test_cluster_node_pool_in_v1beta1_is_a_caveat(ask, source, verb, group):
     ask("snapshot convert c.json -o s.json.gz", c=cluster(pool() | {"apiVersion": f"{group}/v1beta1"}))
     text = warnings(ask(f"{verb} r.json -c {source} --autoscale", r=[web()])[1])
     assert ("v1beta1" in text, "has no NodePool" not in text) == (group == "karpenter.sh",) * 2
 
 
-def test_node_pool_manifest_in_an_unsupported_version(ask):
+def test_node_pool_manifest_in_v1beta1_is_a_caveat(ask):
     _, report = ask(SIMULATE, c=cluster(pool()), r=[pool() | {"apiVersion": "karpenter.sh/v1beta1"}, web()])
     assert {"version-not-read", "kinds-not-evaluated"} & set(caveats(report)) == {"version-not-read"}
 
 
-def test_preview_does_not_repeat_the_surge_search(ask, monkeypatch):
+def test_scale_up_preview_does_not_repeat_the_surge_search(ask, monkeypatch):
     searches = []
     monkeypatch.setattr(UpgradeTrials, "smallest_surge", lambda *arguments: searches.append(arguments))
     _, report = ask(f"{UPGRADE} --max-surge 0", c=cluster(pool()))
@@ -233,18 +233,18 @@ def test_version_comparison_shows_new_nodes(ask, verb, flag):
     assert "m5.xlarge node in NodePool general" in text
 
 
-def test_capacity_mentions_an_autoscaler_that_it_ignores(ask):
+def test_capacity_suggests_autoscale_if_the_cluster_has_an_autoscaler(ask):
     reports = [ask("capacity r.json -c c.json", c=cluster(*pools), r=[web()])[1] for pools in ([], [pool()])]
     assert ["--autoscale" in str(report["cluster"]["caveats"]) for report in reports] == [False, True]
 
 
 @pytest.mark.parametrize("name", ["GPU_pool", "two words", "x" * 64])
-def test_node_pool_name_must_be_valid_as_a_name_and_a_label(ask, name):
+def test_invalid_node_pool_name_is_rejected(ask, name):
     with pytest.raises(cli.NoAnswerError, match=r"line 1.*metadata\.name"):
         ask(SIMULATE, c=cluster(), r=[pool(name=name), web()])
 
 
-def test_upgrade_fails_if_pods_wait_for_a_deletion_to_free_the_limit(ask):
+def test_upgrade_blocked_by_a_node_pool_limit_suggests_raising_it(ask):
     code, report = ask(f"{UPGRADE} --autoscale", c=cluster(pool(limits={"cpu": 8})))
     assert code == 1
     assert report["pending"][0]["suggestions"][0]["changes"][0]["kind"] == "pool-limit"

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from kschedctl import KschedError
-from kschedctl.whatif.manifests import load_release
+from kschedctl.whatif.manifests import load_manifests
 from tests.builders import ZONE, node, pod
 from tests.consistency import cli
 from tests.simulation.files import catalogue, caveats, scenario
@@ -155,7 +155,7 @@ def totals(report):
 
 
 @pytest.mark.parametrize("name", SIZES)
-def test_counts_and_sizes(ask, name):
+def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     report = ask(SIMULATE, cluster=CLUSTER, release=SIZES[name][0])[1]
     assert totals(report) == SIZES[name][1:]
     assert not {"unknown-fields", "kinds-not-evaluated", "custom-fields-ignored", "custom-rollout"} & {
@@ -170,7 +170,7 @@ def test_generated_pvcs_need_a_storage_class(ask, name, command):
     assert ask(f"{command} release.json -c cluster.json", **files)[0] == 1
 
 
-def test_workload_ref_uses_the_template_of_a_deployment(ask):
+def test_argo_rollout_workload_ref_uses_the_deployment_template(ask):
     deployment = custom(
         "apps", "Deployment", replicas=0, selector={"matchLabels": {"app": "x"}}, template=TEMPLATE
     )
@@ -191,7 +191,7 @@ def test_workload_ref_uses_the_template_of_a_deployment(ask):
         ("leader claims", "x-0-1", "StatefulSet/x-0", False),
     ],
 )
-def test_running_pods_are_replaced(ask, name, running, owner, has_caveat):
+def test_applying_a_custom_resource_replaces_its_running_pods(ask, name, running, owner, has_caveat):
     reference = dict(zip(("kind", "name"), owner.split("/"), strict=True))
     report = ask(
         SIMULATE, cluster=[*CLUSTER, pod(running, "a", cpu="5", owner=reference)], release=SIZES[name][0]
@@ -209,19 +209,19 @@ def test_running_pods_are_replaced(ask, name, running, owner, has_caveat):
         job_set(suspend=True) | {"metadata": {"name": "x", "labels": {"kueue.x-k8s.io/queue-name": "q"}}},
     ],
 )
-def test_field_that_is_not_simulated_counts(ask, resource):
+def test_unsimulated_custom_resource_field_is_a_caveat(ask, resource):
     assert "custom-fields-ignored" in caveats(ask(SIMULATE, cluster=CLUSTER, release=resource)[1])
 
 
 @pytest.mark.parametrize("command", ["simulate", "gate gate.json", "capacity", "plan --catalogue types.json"])
-def test_headline_mentions_uncounted_resources(ask, command):
+def test_headline_mentions_uncounted_custom_resources(ask, command):
     release = [pod("web", cpu="9"), custom("example.com", "Fleet")]
     ask(SIMULATE, cluster=CLUSTER, release=release, gate=scenario({"maxPending": 0}), types=catalogue("a"))
     assert "not counted" in cli.run(*command.split(), "-c", "cluster.json", "-f", "release.json", "-q").stdout
 
 
 @pytest.mark.parametrize("name", ["ray autoscaler", "spark minimum", "knative zero"])
-def test_peak_of_an_operators_own_autoscaler_is_a_caveat(ask, name):
+def test_replicas_max_with_an_operator_autoscaler_is_a_caveat(ask, name):
     report = ask(f"{SIMULATE} --replicas max", cluster=CLUSTER, release=SIZES[name][0])[1]
     assert any("own autoscaler" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
 
@@ -236,11 +236,11 @@ def damaged(value):
 
 
 @pytest.mark.parametrize("name", SIZES)
-def test_wrong_types_are_input_errors(name):
+def test_wrong_field_types_in_custom_resources_are_input_errors(name):
     rejected = 0
     for document in damaged(SIZES[name][0]):
         try:
-            load_release(["-"], stdin=io.BytesIO(json.dumps(document).encode()))
+            load_manifests(["-"], stdin=io.BytesIO(json.dumps(document).encode()))
         except KschedError:
             rejected += 1
     assert rejected
@@ -259,7 +259,9 @@ def test_wrong_types_are_input_errors(name):
     ("name", "namespace", "has_caveat"),
     [("x", "default", True), ("x-y", "default", False), ("x", "other", False)],
 )
-def test_old_pods_that_stay_are_a_caveat(ask, resource, owner, label, name, namespace, has_caveat):
+def test_old_operator_pods_that_are_not_replaced_are_a_caveat(
+    ask, resource, owner, label, name, namespace, has_caveat
+):
     reference = dict(zip(("kind", "name"), owner.format(name).split("/"), strict=True))
     old = pod("old", "a", owner=reference, labels={label: name}, namespace=namespace)
     report = ask(SIMULATE, cluster=[*CLUSTER, old], release=resource)[1]

@@ -19,7 +19,7 @@ def drain(ask, count, **rule):
     ("count", "rule", "minimum"),
     [(3, {"maxUnavailable": 1}, 2), (4, {"maxUnavailable": "50%"}, 2), (4, {"minAvailable": "60%"}, 3)],
 )
-def test_fix_keeps_the_same_protection(ask, count, rule, minimum):
+def test_pdb_over_job_pods_suggests_an_equivalent_min_available(ask, count, rule, minimum):
     code, report = drain(ask, count, **rule)
     assert code == 1
     assert "their owner, Job batch, reports none" in report["deadlocks"][0]["why"]
@@ -28,12 +28,12 @@ def test_fix_keeps_the_same_protection(ask, count, rule, minimum):
 
 
 @pytest.mark.parametrize(("count", "rule"), [(1, {"maxUnavailable": 1}), (2, {"minAvailable": "100%"})])
-def test_no_fix_removes_or_weakens_the_protection(ask, count, rule):
+def test_no_fix_is_suggested_if_it_would_weaken_the_pdb(ask, count, rule):
     code, report = drain(ask, count, **rule)
     assert (code, report["suggestions"]) == (1, [])
 
 
-def test_simulated_drain_has_no_check_mark(ask):
+def test_simulate_drain_warns_that_the_pdb_would_block_it(ask):
     drain(ask, 3, maxUnavailable=1)
     result = cli.run("simulate", "--drain", "a", "-c", "c.json")
     assert not result.passed

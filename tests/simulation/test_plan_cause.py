@@ -11,7 +11,7 @@ CATALOG = {
 }
 
 
-def test_pending_pods(ask):
+def test_plan_explains_why_pods_are_pending_without_new_nodes(ask):
     _, report = ask(f"{PLAN} r.json", c=nodes(), k=CATALOG, r=[deployment(4, cpu="3")])
     assert [len(group["pods"]) for group in report["pendingWithout"]] == [1]
     summary = cli.run(*PLAN.split(), "r.json", "-o", "html").stdout.partition(">Charts<")[0]
@@ -19,7 +19,7 @@ def test_pending_pods(ask):
     assert "Node type" in summary
 
 
-def test_node_failure(ask):
+def test_plan_names_the_node_failure_that_requires_new_nodes(ask):
     full = running("abc", template={"containers": [container(cpu="3")]})
     _, report = ask(f"{PLAN} --survive nodes=1", c=[*nodes(), *full], k=CATALOG)
     assert (report["failedWithout"], report["pendingWithout"]) == (["a"], [])

@@ -12,14 +12,14 @@ TYPO = {"containers": [container() | {"resources": {"requests": {"cpu": "1", "me
 
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("name", "fallback", "count"), [("web", 13, 1), ("web", 2, 0), ("other", 13, 0)])
-def test_keda_fallback_of_a_manifest(ask, command, name, fallback, count):
+def test_keda_fallback_above_manifest_replicas_is_a_caveat(ask, command, name, fallback, count):
     cluster = [*nodes(), scaled_object(fallback={"replicas": fallback})]
     _, report = ask(f"{command} m.json -c c.json", c=cluster, m=deployment(2, name))
     assert len(messages(report, "keda-fallback")) == count
 
 
 @pytest.mark.parametrize("command", ["explain deploy/web", "explain pod/web-abc-0", "capacity deploy/web"])
-def test_keda_fallback_of_a_running_workload(ask, command):
+def test_keda_fallback_of_a_running_workload_is_an_informational_caveat(ask, command):
     _, report = ask(
         f"{command} -c c.json", c=[*nodes(), *running(), scaled_object(fallback={"replicas": 13})]
     )
@@ -28,7 +28,7 @@ def test_keda_fallback_of_a_running_workload(ask, command):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_new_millibyte_request_fails_strict_mode(ask, command):
+def test_new_memory_request_in_millibytes_is_a_strict_mode_caveat(ask, command):
     code, report = ask(f"{command} m.json -c c.json", c=[*nodes(), *running()], m=deployment(2, pod=TYPO))
     assert code == 0
     assert caveats(report).count("memory-in-millibytes") == 1

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl import Cluster
 from kschedctl.errors import UsageError
-from kschedctl.simulation.bulk import filling
+from kschedctl.simulation.bulk import fill_cluster
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.registry import CONTROLLERS
 from kschedctl.simulation.stages import BlockReason, Stage
@@ -64,8 +64,10 @@ class Releases(Controller):
     def admit_pod(self, pod, world):
         return pod if pod_key(pod) in self.released else HELD
 
-    def on_idle(self, world):
-        held = {task.key for task in world.tasks if task.blocked and task.blocked.code == HELD.code}
+    def on_idle(self, api_state):
+        held = {
+            task.key for task in api_state.tracked_pods if task.blocked and task.blocked.code == HELD.code
+        }
         new, self.released = held - self.released, held | self.released
         return bool(new)
 
@@ -74,7 +76,7 @@ class ThreeSlots(Controller):
     """Holds a pod while three others exist."""
 
     def admit_pod(self, pod, world):
-        existing = [other for other in world.pods_in("default") if pod_key(other) not in world.requested]
+        existing = [other for other in world.pods_in("default") if pod_key(other) not in world.uncreated_pods]
         return pod if len(existing) < 3 else HELD
 
 
@@ -213,9 +215,9 @@ def test_capacity_with_a_hook_respects_quota(answer, register):
 
 @pytest.mark.parametrize(("controller", "in_bulk"), [(Allows, False), (HoldsOthers, True)])
 def test_shortcuts_fall_back_only_if_a_hook_applies(answer, register, monkeypatch, controller, in_bulk):
-    monkeypatch.setattr("kschedctl.workloads.limits.ONE_BY_ONE", 0)
-    calls, lockstep = [], filling._fill_in_lockstep
-    monkeypatch.setattr(filling, "_fill_in_lockstep", lambda *args: calls.append(lockstep(*args)))
+    monkeypatch.setattr("kschedctl.workloads.limits.MIN_GENERATED_PODS", 0)
+    calls, lockstep = [], fill_cluster._fill_all_nodes_at_once
+    monkeypatch.setattr(fill_cluster, "_fill_all_nodes_at_once", lambda *args: calls.append(lockstep(*args)))
     register(controller)
     assert (answer("capacity pod.json")[1]["sets"], bool(calls)) == (7, in_bulk)
     report = answer(

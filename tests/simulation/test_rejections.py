@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.security_standards import security_violations
+from kschedctl.admission.pod_security_standards import security_violations
 from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.consistency import rejections as r
@@ -21,14 +21,14 @@ def namespace(name=m.NAMESPACE, level=None):
 
 
 @pytest.mark.parametrize("case", r.APPLIES)
-def test_rejected_apply_is_a_caveat(ask, case):
+def test_manifest_that_the_api_server_would_reject_is_a_caveat(ask, case):
     live, applied, rejected = r.APPLIES[case]
     _, report = ask(SIMULATE, c=[*NODES, *live], m=[*applied, m.pod("extra", r.SPEC)])
     assert ("apply-rejected" in caveats(report)) == rejected
 
 
 @pytest.mark.parametrize("hook", [{"helm.sh/hook": "pre-upgrade"}, {"argocd.argoproj.io/hook": "PreSync"}])
-def test_hook_may_change_its_template(ask, hook):
+def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
     job = r.job(r.NEW_SPEC)
     job["metadata"]["annotations"] = hook
     assert "apply-rejected" not in caveats(ask(SIMULATE, c=[*NODES, r.job()], m=job)[1])
@@ -45,20 +45,20 @@ def test_hook_may_change_its_template(ask, hook):
         (m.quota({"count/deployments.apps": "0"}), "apply-rejected"),
     ],
 )
-def test_every_command_reports_a_rejection(ask, command, live, code):
+def test_every_command_reports_an_admission_rejection_once(ask, command, live, code):
     gate = scenario({"schedulable": "all"}, manifests=["m.json"])
     _, report = ask(f"{command} -c c.json", c=[*NODES, live], m=m.deployment("web", 1, r.SPEC), g=gate)
     report = report["scenarios"][0]["simulation"] if "scenarios" in report else report
     assert caveats(report).count(code) == 1
 
 
-def test_manifests_may_create_their_namespace(ask):
+def test_namespace_created_by_the_manifests_is_not_reported_missing(ask):
     _, report = ask(SIMULATE, c=[*NODES, namespace("other")], m=[namespace(), m.deployment("web", 1, r.SPEC)])
     assert "namespace-missing" not in caveats(report)
 
 
 @pytest.mark.parametrize("level", r.SECURITY_LEVELS)
-def test_pod_security_levels(level):
+def test_pod_spec_passes_exactly_its_expected_pod_security_level(level):
     for spec in r.SECURITY_LEVELS[level]:
         assert (
             next(name for name in r.SECURITY_LEVELS if not security_violations({"spec": spec}, name)) == level
@@ -107,7 +107,7 @@ def test_full_storage_quota_allows_replacements(ask, workload):
     ],
     ids=["replica-sets", "huge-pages", "overhead", "claim-size"],
 )
-def test_policy_blocks_new_pods(ask, policy, tight, loose):
+def test_quota_or_limit_range_blocks_new_pods_only_if_too_tight(ask, policy, tight, loose):
     node = m.node("a1")
     node["status"]["allocatable"]["hugepages-2Mi"] = "1Gi"
     runtime = m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", overhead={"podFixed": {"cpu": "250m"}})
@@ -117,7 +117,7 @@ def test_policy_blocks_new_pods(ask, policy, tight, loose):
     assert codes == [1, 0]
 
 
-def test_limit_to_request_ratio(ask):
+def test_pod_above_max_limit_request_ratio_is_rejected(ask):
     web = m.deployment("web", 1, r.with_resources(requests={"cpu": "1"}, limits={"cpu": "2"}))
     assert ask(SIMULATE, c=[*NODES, r.limit_range(maxLimitRequestRatio={"cpu": "2"})], m=web)[0] == 0
     with pytest.raises(NoAnswerError, match=r"is 1500m, but provided ratio is 2\.000000"):
@@ -158,7 +158,7 @@ DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
         ),
     ],
 )
-def test_replacement_is_admitted_again(ask, template, spec, objects, fails):
+def test_replacement_pod_goes_through_admission_again(ask, template, spec, objects, fails):
     owner = m.workload("ReplicaSet", "web", template)
     files = {
         "c": [*NODES, owner, running(owner, "web-a", spec), *objects],
@@ -193,7 +193,7 @@ def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
         ({"survives": {"zones": 1}}, 3),
     ],
 )
-def test_job_loses_all_its_pods_on_the_disrupted_nodes(ask, expectations, evicted):
+def test_job_fails_caveat_counts_all_evicted_pods_against_backoff_limit(ask, expectations, evicted):
     nodes = [m.node(name, name[0]) for name in ("a1", "a2", "b1")]
     for limit in (evicted - 1, evicted):
         job = r.job(parallelism=5, backoffLimit=limit)
@@ -217,7 +217,7 @@ def test_preemption_that_fails_a_job_is_a_caveat(ask, command, node, limit):
 @pytest.mark.parametrize(
     "command", ["drain a1", "simulate --remove-node a1", "gate g.json", "simulate -f m.json"]
 )
-def test_rejected_replacement_or_claim_has_a_next_step(ask, command):
+def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command):
     owner, limits = (
         m.workload("ReplicaSet", "web", HIGH),
         r.limit_range("PersistentVolumeClaim", max={"storage": "1"}),
@@ -247,7 +247,7 @@ def test_redaction_keeps_the_pod_security_level(ask):
     assert "pod-security" in caveats(report)
 
 
-def test_rejection_says_when_the_input_lacks_counted_objects(ask):
+def test_quota_rejection_notes_counted_objects_missing_from_the_input(ask):
     quota = m.quota({"services": "1"}) | {"status": {"used": {"services": "1"}}}
     _, report = ask(SIMULATE, c=[*NODES, quota], m=[r.SERVICE, m.pod("extra", r.SPEC)])
     assert "not in the input" in str(report["cluster"]["caveats"])

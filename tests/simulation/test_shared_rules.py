@@ -34,7 +34,7 @@ def pdb(status=None, **spec):
         ),
     ],
 )
-def test_pdb_status_is_believed_through_a_snapshot(ask, budget, blocks):
+def test_pdb_status_in_a_snapshot_blocks_drains_in_every_command(ask, budget, blocks):
     ask("snapshot convert c.json -o s.json", c=[*RUNNING, budget])
     assert ask("drain a -c s.json")[0] == blocks
     assert ask("gate g.json -c s.json", g=scenario({"drainable": "a"}))[0] == blocks
@@ -53,7 +53,7 @@ def test_status_in_a_pdb_manifest_is_ignored(ask):
 @pytest.mark.parametrize(
     ("flags", "evicted"), [("--disable-eviction", ["other", "w1"]), ("--pod-selector app!=web", ["other"])]
 )
-def test_drain_flags_avoid_a_pdb(ask, flags, evicted):
+def test_disable_eviction_or_pod_selector_gets_past_a_blocking_pdb(ask, flags, evicted):
     code, report = ask(f"drain a {flags} -c c.json", c=[*RUNNING, replica("other", "a"), pdb(minAvailable=2)])
     assert (code, [drained["name"] for drained in report["pods"] if drained["wave"]]) == (0, evicted)
 
@@ -66,7 +66,7 @@ def test_drain_flags_avoid_a_pdb(ask, flags, evicted):
         ("--grace-period=600", 600, False),
     ],
 )
-def test_grace_period_and_timeout(ask, flags, seconds, warned):
+def test_grace_period_longer_than_the_drain_timeout_is_a_caveat(ask, flags, seconds, warned):
     report = ask(f"drain a {flags} -c c.json", c=RUNNING)[1]
     assert (report["seconds"], "drain-timeout" in caveats(report)) == (seconds, warned)
 
@@ -89,7 +89,7 @@ def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
 @pytest.mark.parametrize(
     "command", ["simulate -f m.json", "gate g.json -f m.json", "plan m.json --catalogue k.json"]
 )
-def test_ignore_pending(ask, command):
+def test_ignore_pending_excuses_only_pods_that_were_already_pending(ask, command):
     files = {
         "c": [*NODES, pod("stuck", cpu="99")],
         "g": scenario({"schedulable": "all"}),
@@ -102,7 +102,7 @@ def test_ignore_pending(ask, command):
 
 
 @pytest.mark.parametrize(("scope", "failed"), [("manifests", 0), ("all", 3)])
-def test_purchases_follow_the_scope_of_schedulable(ask, scope, failed):
+def test_nodes_needed_and_cost_checks_use_the_schedulable_scope(ask, scope, failed):
     purchases = {
         "nodesNeeded": {"shape": "like=a", "atMost": 0},
         "cost": {"catalogue": "k.json", "atMost": 0},
@@ -130,7 +130,7 @@ def test_headroom_skips_the_control_plane_unless_selected(ask, headroom, code):
 
 
 @pytest.mark.parametrize("command", ["plan --catalogue k.json", "plan --shrink"])
-def test_failure_that_cannot_be_simulated_is_not_survived(ask, command):
+def test_zone_survival_fails_if_nodes_have_no_zone(ask, command):
     code, report = ask(f"{command} --survive zones=1 -c c.json", c=[node("a"), node("b")], k=catalogue("a"))
     assert (code, report["blocker"].startswith("cannot simulate the loss of 1 zone")) == (1, True)
 

@@ -15,7 +15,7 @@ ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
 
 @pytest.mark.parametrize(("cpu", "verdict"), [("1", 0), ("9", 1)])
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity", "gate gate.json"])
-def test_older_version_gets_its_verdict_once_allowed(ask, command, cpu, verdict):
+def test_allow_caveat_lets_an_unknown_version_pass_strict_mode(ask, command, cpu, verdict):
     line = f"{command} -f web.json -c cluster.json --strict-caveats"
     with pytest.raises(cli.NoAnswerError, match="--allow-caveat unknown-version"):
         ask(f"{line} --allow-caveat no-pods", cluster=OLD, web=pod("web", cpu=cpu), gate=scenario(ALL))
@@ -27,7 +27,7 @@ def sweep_of(*files, **fields):
 
 
 @pytest.mark.parametrize("command", ["gate a.json b.json", "sweep sweep.json", "simulate --scenario b.json"])
-def test_scenario_keeps_and_allows_the_caveats_of_its_own_cluster(ask, command):
+def test_allow_caveats_applies_only_to_its_own_scenario(ask, command):
     strict = scenario(ALL, cluster="old.json", metadata={"name": "b"})
     lenient = strict | {"allowCaveats": ["unknown-version"]}
     files = {"cluster": HEALTHY, "old": OLD, "sweep": sweep_of("a.json", "b.json"), "a": lenient | VERSION}
@@ -48,7 +48,7 @@ def test_sweep_allows_a_caveat_for_all_scenarios(ask):
     assert ask("sweep sweep.json -c cluster.json --strict-caveats", **files)[0] == 0
 
 
-def test_unknown_id_is_an_error(ask):
+def test_unknown_allow_caveat_id_suggests_a_similar_one(ask):
     with pytest.raises(cli.NoAnswerError, match="mean no-pods"):
         ask("simulate -c cluster.json --allow-caveat no-pod", cluster=HEALTHY)
 
@@ -73,14 +73,14 @@ def pending(reason, name="stuck", **spec):
         (pending("node(s) had volume node affinity conflict"), False),
     ],
 )
-def test_impossible_reason_counts_for_other_pods_of_that_scheduler(ask, command, stuck, differs):
+def test_real_event_from_an_unmodeled_plugin_adds_a_caveat(ask, command, stuck, differs):
     report = ask(
         f"{command} -f web.json -c cluster.json", cluster=[*HEALTHY, stuck], web=pod("web", cpu="1")
     )[1]
     assert ("scheduler-differs" in caveats(report)) is differs
 
 
-def test_matching_configuration_removes_the_caveat(ask):
+def test_matching_scheduler_config_removes_the_scheduler_differs_caveat(ask):
     terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "pool", "operator": "Exists"}]}]}
     args = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
     config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
@@ -89,7 +89,7 @@ def test_matching_configuration_removes_the_caveat(ask):
     assert ask(line, cluster=[*HEALTHY, pending(ENFORCED)], config=config)[0] == 1
 
 
-def test_disagreements_are_counted_and_shown(ask):
+def test_disagreements_with_real_scheduler_events_are_reported(ask):
     cluster = [*HEALTHY, pending("Insufficient cpu", cpu="9"), pending("Too many pods", "fits"), pod("new")]
     report = ask("snapshot info cluster.json", cluster=cluster)[1]
     assert report["selfCheck"] == {"compared": 2, "same": 1, "different": ["default/fits"]}

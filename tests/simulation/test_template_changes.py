@@ -65,7 +65,7 @@ def cluster(cpu):
         pytest.param(web(image="app:2"), 1, id="image"),
     ],
 )
-def test_rollout_without_capacity_for_the_surge_pod(ask, source, manifest, code):
+def test_only_a_real_template_change_starts_a_rollout(ask, source, manifest, code):
     ask("snapshot convert c.json -o snapshot.json", c=cluster("2"))
     result, report = ask(f"simulate -c {source} -f m.json", m=manifest)
     assert (result, len(report["rollouts"])) == (code, code)
@@ -79,7 +79,7 @@ def test_patch_of_an_ignored_field_starts_a_rollout(ask):
 
 
 @pytest.mark.parametrize(("cpu", "warned"), [("2", True), ("4", False)])
-def test_snapshot_without_digest_warns_only_if_the_rollout_would_be_stuck(ask, cpu, warned):
+def test_snapshot_without_digest_warns_only_if_rollout_would_be_stuck(ask, cpu, warned):
     ask("snapshot convert c.json -o snapshot.json", c=cluster(cpu))
     old = json.loads(re.sub(r',\s*"kschedctlDigest":\s*"\w+"', "", Path("snapshot.json").read_text()))
     ask("snapshot convert old.json -o again.json", old=old)

@@ -18,12 +18,12 @@ class ToyAutoscaler(Controller):
     """Adds one node when a pod is pending."""
 
     def wanted(self, world):
-        return any(task.pending for task in world.tasks)
+        return any(task.pending for task in world.tracked_pods)
 
-    def on_idle(self, world):
-        if world.find(Node, "spare") or not self.wanted(world):
+    def on_idle(self, api_state):
+        if api_state.find(Node, "spare") or not self.wanted(api_state):
             return False
-        add_nodes(world, made(node("spare", cpu="8")), 1)
+        add_nodes(api_state, made(node("spare", cpu="8")), 1)
         return True
 
 
@@ -75,7 +75,7 @@ def answer(ask):
         (SpareNode, "capacity pod.json --target 1"),
     ],
 )
-def test_controller_turns_no_into_yes(answer, register, controller, command):
+def test_custom_controller_that_adds_a_node_makes_every_command_pass(answer, register, controller, command):
     assert answer(f"{command} -c c.json")[0] == 1
     register(controller)
     assert answer(f"{command} -c c.json")[0] == 0

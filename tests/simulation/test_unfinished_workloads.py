@@ -61,19 +61,19 @@ def test_pending_surge_pod_is_not_deleted_as_surplus(ask):
 
 @pytest.mark.parametrize("build", [deployment, stateful_set])
 @pytest.mark.parametrize(("cpu", "stuck"), [(4000, True), (8000, False)])
-def test_rollout_that_gets_stuck_after_the_change_is_a_caveat(ask, build, cpu, stuck):
+def test_unfinished_rollout_that_would_get_stuck_is_a_caveat(ask, build, cpu, stuck):
     code, report = ask(SIMULATE, c=[m.node("a1", cpu=2000), *build("")[1]], m=m.node("b1", cpu=cpu))
     assert (code, "workload-unfinished" in caveats(report)) == (0, stuck)
 
 
-def test_only_affected_rollouts_get_a_caveat(ask):
+def test_unfinished_rollout_is_a_caveat_only_if_the_change_affects_it(ask):
     cluster = [m.node("a1", cpu=2000), m.node("b1"), *deployment("b1")[1]]
     assert "workload-unfinished" not in caveats(ask(SIMULATE, c=cluster, m=m.pod("other", OLD))[1])
     assert "workload-unfinished" in caveats(ask("drain a1 -c c.json")[1])
 
 
 @pytest.mark.parametrize(("limit", "stuck"), [("1", False), ("2", True)])
-def test_raised_quota_releases_missing_pods(ask, limit, stuck):
+def test_raised_quota_is_a_caveat_if_the_unblocked_pods_do_not_fit(ask, limit, stuck):
     cluster = [m.node("a1"), m.deployment("web", 2, NEW), m.quota({"pods": "0"})]
     assert (
         "workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])
@@ -84,7 +84,7 @@ def test_raised_quota_releases_missing_pods(ask, limit, stuck):
 @pytest.mark.parametrize(
     "change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"]
 )
-def test_rollout_with_an_unreachable_node(ask, case, change):
+def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, change):
     kind, fields, stuck = WITH_UNREACHABLE_NODE[case]
     web, node = m.workload(kind, "web", OLD, **fields), m.node("b1", "b")
     lost = running(

@@ -63,14 +63,14 @@ def steps(report):
         ("openshift", "", ["+a1", "+b1", "+b2"]),
     ],
 )
-def test_platform_defaults_and_order(ask, platform, flags, expected):
+def test_surge_and_drain_steps_follow_the_platform_defaults(ask, platform, flags, expected):
     code, report = ask(f"{UPGRADE} {flags}", c=[*pool(platform, "a1 b1 b2"), replica("w", "a1", cpu="1")])
     assert (code, steps(report), report["upgrade"]["totalSteps"]) == (0, expected, len(expected))
     assert sorted(n["zone"] for n in report["rooms"] if n["after"] and not n["closed"]) == ["a", "b", "b"]
     assert report["load"][0]["after"] == report["load"][0]["before"]
 
 
-def test_each_pool_has_its_own_procedure(ask):
+def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     karpenter = node("k1", "k", labels={"karpenter.sh/nodepool": "spot", "pool": "web"})
     _, report = ask(UPGRADE, c=[*pool("eks", "a1 b1"), *pool("eks", "c1", "db"), karpenter])
     pools = [(p["name"], p["strategy"], p["maxSurge"]) for p in report["upgrade"]["pools"]]
@@ -86,7 +86,7 @@ def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, 
 
 
 @pytest.mark.parametrize("key", ["kubernetes.io/hostname", "topology.topolvm.io/node", "openebs.io/nodename"])
-def test_local_volume_does_not_move_to_the_new_node(ask, key):
+def test_pod_with_a_local_volume_blocks_the_upgrade(ask, key):
     code, report = ask(
         UPGRADE, c=[node("a1", labels={"pool": "web", key: "a1"}), *with_volume("a1", key, "a1")]
     )
@@ -97,7 +97,7 @@ def test_local_volume_does_not_move_to_the_new_node(ask, key):
 @pytest.mark.parametrize(
     ("platform", "effect"), [("eks", "PodEvictionFailure"), ("gke", "an hour"), ("aks", "30 minutes")]
 )
-def test_pdb_blocks_a_step(ask, platform, effect):
+def test_pdb_blocks_an_upgrade_step_with_the_platform_consequence(ask, platform, effect):
     later = pdb(minAvailable=1, selector={"matchLabels": {"app": "api"}}) | {"metadata": {"name": "api"}}
     pods = [replica("w", "b1", labels=WEB), replica("api", "c1", "api", labels={"app": "api"})]
     code, report = ask(UPGRADE, c=[*pool(platform), *pods, pdb(minAvailable=1), later])
@@ -108,18 +108,18 @@ def test_pdb_blocks_a_step(ask, platform, effect):
     assert ask(f"{UPGRADE} --disable-eviction")[0] == 0
 
 
-def test_search_finds_a_large_surge(ask):
+def test_smallest_working_max_surge_is_found_even_if_large(ask):
     zones = "abcdefghijk"
     cluster = [*pool("aks", " ".join(f"{z}1" for z in zones) + " a2 a3"), *with_volume("k1", ZONE, "k")]
     assert ask(UPGRADE, c=cluster)[1]["upgrade"]["smallestSurge"] == len(zones)
 
 
-def test_pod_that_moves_twice_has_each_placement(ask):
+def test_pod_that_moves_twice_is_reported_for_each_move(ask):
     _, report = ask(UPGRADE, c=[*pool("aks", "a1"), replica("w", "a1")])
     assert [(p["node"], p["placedOn"]) for p in report["pods"]] == [("a1", "a1-new-1"), ("a1-new-1", "a1")]
 
 
-def test_spread_wait_ends_when_the_node_is_deleted(ask):
+def test_pod_blocked_by_spread_is_scheduled_once_the_node_is_deleted(ask):
     spread = [SPREAD | {"topologyKey": "kubernetes.io/hostname"}]
     pods = [replica(f"w{i}", "a1", labels=WEB, topologySpreadConstraints=spread) for i in range(3)]
     assert ask(UPGRADE, c=[*pool("gke", "a1"), *pods])[0] == 0
@@ -128,18 +128,18 @@ def test_spread_wait_ends_when_the_node_is_deleted(ask):
 
 
 @pytest.mark.parametrize(("platform", "code"), [("eks", 1), ("gke", 0)])
-def test_pod_that_tolerates_the_cordon(ask, platform, code):
+def test_pod_tolerating_the_cordon_fails_an_eks_but_not_a_gke_upgrade(ask, platform, code):
     returning = pod("db-0", "a1", owner=controlled("StatefulSet", "db"), tolerations=[{"operator": "Exists"}])
     result, report = ask(UPGRADE, c=[*pool(platform, "a1"), returning])
     assert (result, len(report["returning"])) == (code, code)
 
 
-def test_pod_with_node_name_loses_its_node(ask):
+def test_pod_pinned_by_node_name_fails_the_upgrade(ask):
     owner = workload("ReplicaSet", "web", 1, pod={"nodeName": "a1"})
     assert ask(UPGRADE, c=[*pool("gke", "a1"), owner, replica("w", "a1", "web", cpu="1", labels=WEB)])[0] == 1
 
 
-def test_daemon_set_pods_use_the_new_nodes(ask):
+def test_daemon_set_pods_reduce_capacity_on_surge_nodes(ask):
     cluster = [*pool("gke", "a1"), replica("w", "a1", cpu="3"), workload("DaemonSet", "agent", cpu="2")]
     assert ask(UPGRADE, c=cluster)[0] == 1
 
@@ -167,7 +167,7 @@ def test_gate_agrees_with_drain_and_the_smallest_surge_works(ask, seed):
     assert ask(f"gate g.json {flags}", g=gate)[0] == (surge is None)
 
 
-def test_every_format_and_the_python_api(ask):
+def test_blocked_upgrade_is_reported_in_every_format_and_the_api(ask):
     ask(
         f"{UPGRADE} -o json", c=[*pool("aks"), *with_volume("b1", ZONE, "b")], g=scenario({"upgradable": "*"})
     )
@@ -193,7 +193,7 @@ def test_every_format_and_the_python_api(ask):
         ("--add-node like=a1 -l kubernetes.io/hostname=a1-new-1", "matches only"),
     ],
 )
-def test_invalid_options(ask, flags, message):
+def test_invalid_upgrade_flags_are_rejected(ask, flags, message):
     with pytest.raises(cli.NoAnswerError, match=message):
         ask(f"drain a1 {flags} -c c.json", c=pool("gke"))
 
@@ -222,6 +222,6 @@ def test_added_node_can_be_drained_by_name(ask):
 
 @pytest.mark.parametrize("key", ["maxSurge", "maxUnavailable"])
 @pytest.mark.parametrize("value", ["lots", -1, 1.5, "101%", True, [1]])
-def test_invalid_expectation_names_the_field(ask, key, value):
+def test_invalid_upgradable_value_error_names_the_field(ask, key, value):
     with pytest.raises(cli.NoAnswerError, match=rf"g\.json, line 1.*upgradable\.{key}"):
         ask("gate g.json -c c.json", c=pool("gke"), g=scenario({"upgradable": {"nodes": "*", key: value}}))

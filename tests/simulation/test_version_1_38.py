@@ -20,33 +20,33 @@ def resizing():
     return list(yaml.safe_load_all(FIXTURE.read_text()))
 
 
-def test_a_release_candidate_is_not_the_default():
+def test_release_candidate_1_38_is_not_the_default_version():
     assert (str(DEFAULT), str(NEWEST)) == ("1.37", "1.38")
 
 
 @pytest.mark.parametrize(("version", "code"), [("1.37", 0), ("1.38", 1)])
-def test_the_victim_of_a_resize_competes_with_new_pods(ask, resizing, version, code):
+def test_victim_of_a_resize_competes_with_new_pods_in_1_38(ask, resizing, version, code):
     command = f"simulate p.json -c c.json --kubernetes-version {version}"
-    found, report = ask(command, c=resizing, p=pod("report", cpu="2"))
-    assert found == code
+    result, report = ask(command, c=resizing, p=pod("report", cpu="2"))
+    assert result == code
     assert "resize-preempts" not in caveats(report)
 
 
-def test_compare_shows_where_the_victim_moves(ask, resizing):
+def test_compare_shows_where_the_victim_of_a_resize_moves(ask, resizing):
     _, report = ask("compare -c c.json --to-version 1.38", c=resizing)
-    nodes = [one["metadata"]["name"] for one in resizing[:2]]
+    nodes = [item["metadata"]["name"] for item in resizing[:2]]
     assert [(moved["pod"], moved["nodes"]) for moved in report["moved"]] == [("default/batch-x7k2p", nodes)]
 
 
 @pytest.mark.parametrize("name", ["db-0", ""])
-def test_preempt_evaluates_the_resize(ask, resizing, name):
+def test_preempt_evaluates_a_deferred_resize(ask, resizing, name):
     _, report = ask(f"preempt {name} {NEW}", c=resizing)
     assert (report["outcome"], report["resize"]) == ("Preempts", True)
 
 
 @pytest.mark.parametrize("flags", [(), ("--redact", "names")])
 @pytest.mark.parametrize(("evaluated", "preempts"), [(1, True), (2, False)])
-def test_snapshots_keep_which_resize_was_evaluated(ask, resizing, flags, evaluated, preempts):
+def test_snapshot_keeps_whether_a_deferred_resize_was_evaluated(ask, resizing, flags, evaluated, preempts):
     condition = {"type": "SchedulerEvaluationCompleted", "status": "True", "observedGeneration": evaluated}
     resizing[2]["status"]["conditions"].append(condition | {"reason": "DeferredPodResize"})
     _, plain = ask(f"explain p.json {NEW}", c=resizing, p=pod("report", cpu="2"))
@@ -56,7 +56,7 @@ def test_snapshots_keep_which_resize_was_evaluated(ask, resizing, flags, evaluat
 
 
 @pytest.mark.parametrize(("strategy", "code"), [("RollingUpdate", 1), ("Recreate", 0)])
-def test_recreate_deletes_all_replicas_first(ask, strategy, code):
+def test_stateful_set_recreate_strategy_deletes_all_replicas_first(ask, strategy, code):
     apart = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"old": "yes"}}}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}
     labels, owner = {"app": "db", "old": "yes"}, controlled("StatefulSet", "db")
@@ -85,7 +85,7 @@ DEVICE_CLASS = {
     ],
     ids=["gate", "node", "class", "pod", "deployment"],
 )
-def test_alpha_features_count_as_caveats(ask, cluster, manifest, flags):
+def test_unsimulated_alpha_features_are_caveats(ask, cluster, manifest, flags):
     _, plain = ask(f"simulate p.json {NEW} {flags}", c=[node("a"), *cluster], p=manifest)
     assert cli.run("snapshot", "convert", "c.json", "-o", "s.json", "--redact", "names").passed
     _, saved = ask(f"simulate p.json -c s.json --kubernetes-version 1.38 {flags}")
@@ -116,7 +116,7 @@ def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet,
 @pytest.mark.parametrize(
     "command", ["preempt p.json", "capacity p.json", "drain a", "gate g.json", "plan --shrink"]
 )
-def test_every_command_reports_another_kubelet_version(ask, command, source):
+def test_every_command_reports_a_kubelet_version_mismatch(ask, command, source):
     cluster = [node(name, nodeInfo={"kubeletVersion": "v1.33.4-eks-3025e55"}) for name in "ab"]
     ask("snapshot convert c.json -o s.json", c=cluster)
     gate = scenario({"schedulable": "all"}, manifests=["p.json"])

@@ -206,18 +206,18 @@ def printed(paths: list[str]) -> list[str]:
 
 
 @pytest.mark.parametrize(("text", "expected"), [pytest.param(t, e, id=name) for name, t, e in CASES])
-def test_bad_file(tmp_path, monkeypatch, text, expected):
+def test_invalid_file_gives_exact_error_with_line_number(tmp_path, monkeypatch, text, expected):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "in").write_bytes(text.encode() if isinstance(text, str) else text)
     assert printed(["in"]) == [expected]
 
 
-def test_missing_file(tmp_path, monkeypatch):
+def test_missing_file_error_names_the_path(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert printed(["gone.yaml"]) == ["gone.yaml: no such file or directory"]
 
 
-def test_directory_without_manifests(tmp_path, monkeypatch):
+def test_directory_without_manifests_suggests_recursive_glob(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "below").mkdir()
     (tmp_path / "below/a.yaml").write_text(POD)
@@ -226,14 +226,14 @@ def test_directory_without_manifests(tmp_path, monkeypatch):
     ]
 
 
-def test_decompression_bomb(tmp_path, monkeypatch):
+def test_gzip_over_size_limit_is_rejected(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "in").write_bytes(gzip.compress(b" " * 2**21))
     with pytest.raises(KschedError, match="in: unpacks to more than 1 MiB"):
         content.Input("in").read(limit=2**20)
 
 
-def test_every_problem_of_every_input_in_order(tmp_path, monkeypatch):
+def test_all_errors_of_all_files_are_reported_in_order(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "a.yaml").write_text(
         POD + "spec:\n  priority: x\n  containers:\n  - image: 5\n  - name: 6\n---\na: [\n---\n" + NODE
@@ -261,7 +261,7 @@ def test_every_problem_of_every_input_in_order(tmp_path, monkeypatch):
     ]
 
 
-def test_lines_are_found_for_the_first_thousand_problems_only(tmp_path, monkeypatch):
+def test_only_first_1000_errors_get_line_numbers(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "in").write_bytes(json_bytes(list_of(*(pod(f"p{i}", priority="x") for i in range(1_002)))))
     problems = printed(["in"])
@@ -280,7 +280,7 @@ def test_lines_are_found_for_the_first_thousand_problems_only(tmp_path, monkeypa
         ("name: [", False),
     ],
 )
-def test_a_template_that_is_not_rendered_is_told(tmp_path, line, unrendered):
+def test_unrendered_helm_template_gets_helm_template_hint(tmp_path, line, unrendered):
     path = tmp_path / "in.yaml"
     path.write_text(f"apiVersion: v1\nkind: Pod\nmetadata:\n  {line}\n")
     with pytest.raises((KschedError, InputErrors)) as caught:
@@ -299,7 +299,7 @@ def test_a_template_that_is_not_rendered_is_told(tmp_path, line, unrendered):
         ("pod.yaml", "apiVersion: v1\n", ""),
     ],
 )
-def test_what_manifests_are_made_of_is_told_by_its_name(tmp_path, name, content, hint):
+def test_helm_and_kustomize_source_files_get_a_render_hint(tmp_path, name, content, hint):
     (tmp_path / name).write_text(content)
     with pytest.raises((KschedError, InputErrors)) as caught:
         load([str(tmp_path)])
@@ -309,7 +309,7 @@ def test_what_manifests_are_made_of_is_told_by_its_name(tmp_path, name, content,
     assert not any(hints[:-1])
 
 
-def test_a_url_is_no_file():
+def test_url_as_path_gets_curl_hint():
     with pytest.raises(KschedError, match="no such file") as caught:
         load(["https://shop.example/pod.yaml"])
     assert "curl -sL URL" in caught.value.hint

@@ -93,7 +93,7 @@ def test_every_layout_yields_each_object_once(files, is_partial, compression):
 
 
 @pytest.mark.parametrize("path", ["dump/", "dump/**", "dump/cluster-resources", ".", "-"])
-def test_ways_to_name_a_dump(path):
+def test_dump_loads_from_directory_glob_or_stdin(path):
     packed = Path(write(BUNDLE, "gz")).read_bytes()
 
     assert len(load([path], stdin=io.BytesIO(packed)).objects) == 3
@@ -106,7 +106,7 @@ def test_dump_without_a_built_in_namespace_is_partial(files):
     assert codes(load([write(partial)])) == ["namespace-only"]
 
 
-def test_bundle_records_version_errors_and_uncollected_namespaces():
+def test_support_bundle_records_version_errors_and_missing_namespaces():
     extra = {
         "cluster-resources/namespaces.json": [{"metadata": {"name": "billing"}}],
         "cluster-resources/pods-errors.json": {"billing": "forbidden"},
@@ -129,7 +129,7 @@ def test_added_file_supplies_a_kind_that_the_dump_lacks():
 
 
 @pytest.mark.parametrize(("version", "node_name"), [("10", "n1"), ("6", "")])
-def test_newer_copy_wins_within_a_dump(version, node_name):
+def test_newer_resource_version_wins_within_a_dump(version, node_name):
     copy = {"a-sha256-1/namespaces/shop/pods/db/db.yaml": served("db", "shop", version, nodeName="n1")}
     loaded = load([write(MUST_GATHER | copy)])
 
@@ -144,7 +144,7 @@ def test_two_dumps_are_not_merged():
         load([write(files)])
 
 
-def test_error_names_the_member_and_line():
+def test_error_names_archive_member_and_line():
     files = BUNDLE | {"cluster-resources/pods/shop.json": [{"spec": {"priority": "x"}}]}
 
     with pytest.raises(InputError, match=r"dump\.tar:cluster-resources/pods/shop\.json, line 4"):
@@ -160,7 +160,7 @@ def test_truncated_archive_is_refused_wherever_it_ends():
             load(["-"], stdin=io.BytesIO(cut))
 
 
-def test_linked_member_is_not_followed_or_skipped():
+def test_symlink_in_archive_is_an_error():
     write(CLUSTER_INFO)
     Path("dump/more.json").symlink_to("nodes.json")
 
@@ -176,7 +176,7 @@ def test_linked_member_is_not_followed_or_skipped():
         (CLUSTER_INFO, "more than 5 entries"),
     ],
 )
-def test_archive_limits(monkeypatch, files, message):
+def test_archive_over_size_or_entry_limit_is_rejected(monkeypatch, files, message):
     monkeypatch.setattr(content, "SMALL_UNPACKED_BYTES", 2**20)
     monkeypatch.setattr(archive, "MAX_MEMBERS", 5)
 
@@ -185,7 +185,7 @@ def test_archive_limits(monkeypatch, files, message):
 
 
 @pytest.mark.parametrize("compression", [None, "gz"])
-def test_chart_gets_one_error_with_the_command(compression):
+def test_helm_chart_is_rejected_with_helm_template_hint(compression):
     path = write({"Chart.yaml": {"name": "shop"}, "values.yaml": {}, "templates/a.yaml": "x"}, compression)
 
     with pytest.raises(InputError, match="Helm chart") as raised:

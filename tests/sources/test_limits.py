@@ -8,7 +8,7 @@ import tracemalloc
 import pytest
 
 from kschedctl.errors import InputError, InputErrors, KschedError
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.sources import content
 from kschedctl.sources.load import load
 
@@ -46,7 +46,7 @@ def peak_of(text):
         pytest.param(b"{" + b"\n" * MEGABYTE, id="JSON that is cut off after blank lines"),
     ],
 )
-def test_what_says_nothing_costs_few_bytes_a_byte(text):
+def test_whitespace_and_comments_use_bounded_memory(text):
     assert peak_of(text) < 12 * len(text)
 
 
@@ -59,7 +59,7 @@ def test_a_gzip_bomb_is_refused(monkeypatch, tmp_path):
     assert "gunzip" in (refused.value.hint or "")
 
 
-def test_a_pipe_without_end_is_refused(monkeypatch):
+def test_stdin_over_size_limit_is_rejected(monkeypatch):
     monkeypatch.setattr(content, "MAX_UNPACKED_BYTES", MEGABYTE)
     with pytest.raises(InputError, match="exceeds 1 MiB"):
         loaded(b" " * 2 * MEGABYTE)
@@ -75,7 +75,7 @@ def test_a_pipe_without_end_is_refused(monkeypatch):
         pytest.param("0x" + "f" * 200_000, id="hexadecimal digits"),
     ],
 )
-def test_a_quantity_of_very_many_digits_ends_soon(amount):
+def test_quantity_with_200000_digits_is_rejected_with_short_error(amount):
     text = f"{NODE}status: {{allocatable: {{cpu: {amount}}}}}\n".encode()
     with pytest.raises(InputError, match="is not a valid quantity") as refused:
         loaded(text)
@@ -86,7 +86,7 @@ def test_a_quantity_of_very_many_digits_ends_soon(amount):
     "form", ["1e20", "100000000000000000000", "18446744073709551615", '"100000000000000000000"']
 )
 @pytest.mark.parametrize("json", [False, True], ids=["yaml", "json"])
-def test_a_quantity_of_more_than_64_bits_is_its_decimal_text(form, json):
+def test_quantity_over_64_bits_keeps_its_value(form, json):
     text = f"{NODE}status: {{allocatable: {{a: {form}}}}}\n"
     if json:
         head = '"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}'
@@ -94,16 +94,16 @@ def test_a_quantity_of_more_than_64_bits_is_its_decimal_text(form, json):
     (node,) = loaded(text.encode()).objects
     amount = node.status.allocatable["a"]
     assert not isinstance(amount, int)
-    assert parse(amount) == parse(form.strip('"'))
+    assert parse_quantity(amount) == parse_quantity(form.strip('"'))
 
 
-def test_a_pipe_among_the_files_of_a_directory_is_passed_over(tmp_path):
+def test_named_pipe_in_directory_is_skipped(tmp_path):
     os.mkfifo(tmp_path / "a.yaml")
     (tmp_path / "b.yaml").write_text(NODE)
     assert len(load([str(tmp_path)]).objects) == 1
 
 
-def test_the_name_of_a_file_need_not_be_utf_8(tmp_path):
+def test_non_utf8_file_name_is_escaped_in_errors(tmp_path):
     path = os.fsdecode(os.fsencode(tmp_path) + b"/\xff.yaml")
     with open(path, "w") as file:
         file.write("a: [")
@@ -113,26 +113,26 @@ def test_the_name_of_a_file_need_not_be_utf_8(tmp_path):
     assert str(refused.value.place.file).endswith("/\\xff.yaml")
 
 
-def test_a_path_that_no_file_can_have_is_refused():
+def test_path_with_nul_byte_is_rejected():
     with pytest.raises(InputError, match="invalid character"):
         load(["a\0b"])
 
 
 @pytest.mark.parametrize("kind", ["Node", "Pod", "Service"])
-def test_an_object_of_a_cluster_has_a_name(kind):
+def test_cluster_objects_require_a_name_but_manifests_do_not(kind):
     text = f"{NODE}---\napiVersion: v1\nkind: {kind}\nmetadata: {{generateName: a-}}\n".encode()
     with pytest.raises(InputError, match=f"{kind} without metadata.name"):
         loaded(text)
     assert len(load(["-"], stdin=io.BytesIO(text), check_fields=True).objects) == 2
 
 
-def test_all_nameless_objects_are_told():
+def test_every_object_without_name_is_reported():
     with pytest.raises(InputErrors) as refused:
         loaded(b'{"apiVersion": "v1", "kind": "Pod"}\n{"apiVersion": "v1", "kind": "Pod"}')
     assert [problem.place.document for problem in refused.value.problems] == [1, 2]
 
 
 @pytest.mark.parametrize("path", ["a" * 5_000, "a/" * 3_000, "x\n" * 200], ids=["long", "deep", "lines"])
-def test_a_path_that_no_system_takes_is_refused(path):
+def test_overlong_path_is_rejected(path):
     with pytest.raises(InputError):
         load([path])

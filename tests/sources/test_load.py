@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from kschedctl.errors import InputError, Place, UsageError
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.document import load_document, load_documents
-from kschedctl.sources.load import Loaded, load
+from kschedctl.sources.load import LoadedObjects, load
 
 from .builders import NODE, POD, json_bytes, list_of, node, pod
 
@@ -39,13 +39,13 @@ class Notes:
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
-def load_bytes(in_tmp_path, content: bytes, name: str = "in") -> Loaded:
+def load_bytes(in_tmp_path, content: bytes, name: str = "in") -> LoadedObjects:
     (in_tmp_path / name).write_bytes(content)
     return load([name])
 
 
-def names(loaded: Loaded) -> list[str]:
-    return [f"{BY_TYPE[type(obj)].kind}/{obj.name}" for obj in loaded.objects]
+def names(loaded: LoadedObjects) -> list[str]:
+    return [f"{KIND_BY_TYPE[type(obj)].kind}/{obj.name}" for obj in loaded.objects]
 
 
 FORMS: dict[str, bytes] = {
@@ -70,7 +70,7 @@ FORMS: dict[str, bytes] = {
 
 @pytest.mark.parametrize("content", [pytest.param(content, id=form) for form, content in FORMS.items()])
 @pytest.mark.parametrize("packed", [False, True], ids=["plain", "gzip"])
-def test_form_is_recognised_by_content(in_tmp_path, content, packed):
+def test_input_format_is_detected_from_content(in_tmp_path, content, packed):
     loaded = load_bytes(in_tmp_path, gzip.compress(content) if packed else content)
     assert names(loaded) == ["Node/n1", "Pod/a"]
 
@@ -83,7 +83,7 @@ def test_items_of_a_typed_list_need_no_kind(in_tmp_path, kind):
     assert type(obj) is {"PodList": Pod, "NodeList": Node}[kind]
 
 
-def test_directory_gives_its_manifests_by_name(in_tmp_path):
+def test_directory_manifests_are_loaded_in_name_order(in_tmp_path):
     manifests = in_tmp_path / "dir"
     manifests.mkdir()
     for name in ("c.yml", "a.yaml", "b.json", "d.json.gz", "notes.txt"):
@@ -94,25 +94,25 @@ def test_directory_gives_its_manifests_by_name(in_tmp_path):
     assert names(load(["dir"])) == ["Node/a.yaml", "Node/b.json", "Node/c.yml", "Node/d.json.gz"]
 
 
-def test_inputs_keep_their_order_and_dash_is_the_stream(in_tmp_path):
+def test_inputs_keep_their_order_and_dash_reads_stdin(in_tmp_path):
     (in_tmp_path / "b.yaml").write_text(NODE)
     loaded = load(["b.yaml", "-"], stdin=io.BytesIO(POD.encode()))
     assert names(loaded) == ["Node/n1", "Pod/a"]
     assert loaded.place_of(1) == Place(file="stdin", line=1)
 
 
-def test_dash_without_a_stream_is_a_usage_error():
+def test_dash_without_stdin_is_a_usage_error():
     with pytest.raises(UsageError, match="standard input is not available"):
         load(["-"])
 
 
-def test_empty_path_does_not_mean_this_directory(in_tmp_path):
+def test_empty_path_is_a_usage_error(in_tmp_path):
     (in_tmp_path / "a.yaml").write_text(POD)
     with pytest.raises(UsageError, match="a path is empty"):
         load([""])
 
 
-def test_pipe_is_read_once_and_keeps_its_places(in_tmp_path):
+def test_objects_read_from_a_pipe_keep_line_numbers(in_tmp_path):
     reading, writing = os.pipe()
     os.write(writing, json_bytes(list_of(node("n1"), pod("a")), indent=1))
     os.close(writing)
@@ -124,7 +124,7 @@ def test_pipe_is_read_once_and_keeps_its_places(in_tmp_path):
         os.close(reading)
 
 
-def test_collector_is_as_it_was():
+def test_load_restores_garbage_collector_state():
     for enabled in (True, False):
         (gc.enable if enabled else gc.disable)()
         with contextlib.suppress(InputError):
@@ -133,7 +133,7 @@ def test_collector_is_as_it_was():
     gc.enable()
 
 
-def test_kinds_that_scheduling_does_not_read_are_counted(in_tmp_path):
+def test_kinds_irrelevant_to_scheduling_are_skipped_and_counted(in_tmp_path):
     others = [
         {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s1"}},
         {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s2"}},
@@ -157,7 +157,7 @@ def test_kinds_that_scheduling_does_not_read_are_counted(in_tmp_path):
 
 
 @pytest.mark.parametrize("form", ["json", "yaml"])
-def test_null_means_what_it_means_in_go(in_tmp_path, form):
+def test_null_decodes_to_zero_value_as_in_go(in_tmp_path, form):
     data = pod("a", priority=None, containers=[{"name": None, "ports": None}, None], nodeSelector={"a": None})
     data["metadata"]["creationTimestamp"] = None
     data["status"] = None
@@ -189,8 +189,8 @@ def test_same_name_in_other_namespaces_and_kinds_is_fine(in_tmp_path):
     assert len(loaded.objects) == 3
 
 
-class TestPlaces:
-    def test_yaml_documents(self, in_tmp_path):
+class TestSourceLocations:
+    def test_yaml_objects_have_document_and_line_numbers(self, in_tmp_path):
         loaded = load_bytes(in_tmp_path, ("# head\n---\n" + NODE + "---\n\n" + POD).encode())
         assert [loaded.place_of(obj) for obj in loaded.objects] == [
             Place("in", document=1, line=3),
@@ -198,7 +198,7 @@ class TestPlaces:
         ]
 
     @pytest.mark.parametrize("packed", [False, True], ids=["plain", "gzip"])
-    def test_items_of_an_indented_json_list(self, in_tmp_path, packed):
+    def test_json_list_items_have_line_numbers(self, in_tmp_path, packed):
         content = json_bytes(list_of(node("n1"), {"kind": "X", "apiVersion": "v1"}, pod("a")), indent=2)
         loaded = load_bytes(in_tmp_path, gzip.compress(content) if packed else content)
         lines = content.decode().splitlines()
@@ -208,7 +208,7 @@ class TestPlaces:
             start = "\n".join(lines[line - 1 :]).strip()
             assert json.JSONDecoder().raw_decode(start)[0]["metadata"]["name"] == obj.name
 
-    def test_json_documents_in_a_row(self, in_tmp_path):
+    def test_concatenated_json_objects_have_document_and_line_numbers(self, in_tmp_path):
         loaded = load_bytes(
             in_tmp_path, json_bytes(node("n1"), indent=1) + b"\n\n" + json_bytes(list_of(pod("a")))
         )
@@ -222,7 +222,7 @@ class TestPlaces:
         (in_tmp_path / "in").write_bytes(b"{}")
         assert loaded.place_of(0) == Place("in")
 
-    def test_foreign_object(self, in_tmp_path):
+    def test_location_of_unloaded_object_raises_key_error(self, in_tmp_path):
         loaded = load_bytes(in_tmp_path, POD.encode())
         with pytest.raises(KeyError):
             loaded.place_of(Pod())
@@ -232,7 +232,7 @@ class TestLoadDocument:
     YAML = b"kind: Anything\nprofiles:\n- name: a\n  extra: {x: [1, 2]}\n- &b\n  name: b\nlast: *b\n"
 
     @pytest.mark.parametrize("form", ["yaml", "json"])
-    def test_keeps_every_field_and_knows_its_line(self, in_tmp_path, form):
+    def test_document_keeps_every_field_with_its_line(self, in_tmp_path, form):
         data = {
             "kind": "Anything",
             "profiles": [{"name": "a", "extra": {"x": [1, 2]}}, {"name": "b"}],
@@ -253,7 +253,7 @@ class TestLoadDocument:
         lines[0] = 1
         assert [document.place(*path).line for path in paths] == lines
 
-    def test_place_of_a_missing_field_is_that_of_its_container(self, in_tmp_path):
+    def test_missing_field_uses_line_of_its_parent(self, in_tmp_path):
         (in_tmp_path / "in").write_bytes(self.YAML)
         assert load_document("in").place("profiles", 0, "weight") == Place(
             "in", line=3, field="profiles[0].weight"
@@ -270,12 +270,12 @@ class TestLoadDocument:
         ],
         ids=["empty", "comments", "two", "duplicate in JSON", "duplicate in YAML"],
     )
-    def test_bad(self, in_tmp_path, content, message):
+    def test_empty_multi_document_or_duplicate_key_input_is_rejected(self, in_tmp_path, content, message):
         (in_tmp_path / "in").write_bytes(content)
         with pytest.raises(InputError) as caught:
             load_document("in")
         assert str(caught.value) == message
 
-    def test_several_documents(self, in_tmp_path):
+    def test_load_documents_returns_each_document_with_its_number(self, in_tmp_path):
         (in_tmp_path / "in").write_bytes(b"a: 1\n---\nb: 2\n")
         assert [(d.data, d.place().document) for d in load_documents("in")] == [({"a": 1}, 1), ({"b": 2}, 2)]

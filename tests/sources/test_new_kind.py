@@ -40,7 +40,7 @@ Kind(kueue.KueueWorkload, "{GROUP}", "Workload", "workloads", True, ("v1beta1",)
 """
 ENTRIES = {
     "objects/kinds.py": [("\nKINDS:", "\n)\n", KIND)],
-    "sources/redaction/harmless.py": [
+    "sources/redaction/field_policy.py": [
         ("\nKEPT:", "\n    }\n", 'kueue.KueueWorkloadSpec: ("priority_class_source",),'),
         ("\nREFERENCES:", "\n    }\n", 'kueue.KueueWorkloadSpec: {"node_name": n.Node},'),
     ],
@@ -130,18 +130,18 @@ def test_role_lists_both_kinds(folder):
 def test_names_messages_and_versions_belong_to_their_own_kind(folder):
     script = f"""
 from kschedctl.framework.versions import parse_version
-from kschedctl.framework.versions.served import served_problem
-from kschedctl.objects.kind_names import kind_named
+from kschedctl.framework.versions.served_apis import unserved_api_error
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import BY_GROUP_KIND, kind_of
-from kschedctl.sources.access import forbidden
+from kschedctl.sources.missing_kinds import forbidden
 from kschedctl.sources.load import load
 
 built_in, added = BY_GROUP_KIND["scheduling.k8s.io", "Workload"], BY_GROUP_KIND["{GROUP}", "Workload"]
-assert kind_named("workloads") is kind_of("scheduling.k8s.io/v9", "Workload") is built_in
-assert kind_named("workloads.{GROUP}") is kind_named("kwl") is kind_of("{GROUP}/v9", "Workload") is added
+assert find_kind("workloads") is kind_of("scheduling.k8s.io/v9", "Workload") is built_in
+assert find_kind("workloads.{GROUP}") is find_kind("kwl") is kind_of("{GROUP}/v9", "Workload") is added
 assert not added.is_in_group_of("scheduling.k8s.io/v9")
 assert forbidden(added, "").weakens == "queued jobs are unknown" != forbidden(built_in, "").weakens
-assert not served_problem("Workload", "{GROUP}/v1beta1", parse_version("1.34"))
+assert not unserved_api_error("Workload", "{GROUP}/v1beta1", parse_version("1.34"))
 assert not load(["cluster.json"], check_fields=True).unknown
 assert added.type in load([{str(ROOT / "tests/compat/releases/e71f75c/snapshot.json")!r}]).unstored
 """

@@ -3,14 +3,14 @@
 import pytest
 
 from kschedctl.objects.core import LimitRange, Namespace, RuntimeClass
+from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.resource import ResourceSlice
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim
-from kschedctl.sources.lines import path_text
+from kschedctl.sources.line_map import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
-from kschedctl.sources.shape import decode
+from kschedctl.sources.typed_decoding import decode
 
 BAD = {"cpu": "500m", "memory": "lots"}
 
@@ -66,19 +66,19 @@ BAD = {"cpu": "500m", "memory": "lots"}
         pytest.param(Namespace, {"metadata": {"name": "x"}}, [], id="kind without quantities"),
     ],
 )
-def test_bad_quantities(type_: type[TopLevel], data, fields):
-    assert [path_text(path) for path, _ in QuantityCheck().bad(decode(data, type_))] == fields
+def test_invalid_quantities_are_found_in_every_resource_field(type_: type[TopLevel], data, fields):
+    assert [path_text(path) for path, _ in QuantityCheck().find_invalid(decode(data, type_))] == fields
 
 
-def test_good_quantities_are_remembered_and_bad_ones_found_again():
+def test_cached_check_still_reports_invalid_quantities():
     check = QuantityCheck()
     good = decode(
         {"status": {"allocatable": {"cpu": 4, "memory": "1Gi", "pods": "0", "x": 0, "y": 0.5}}}, Node
     )
     bad = decode({"status": {"allocatable": BAD}}, Node)
     for _ in range(2):
-        assert list(check.bad(good)) == []
-        assert list(check.bad(bad)) == [(("status", "allocatable", "memory"), "lots")]
+        assert list(check.find_invalid(good)) == []
+        assert list(check.find_invalid(bad)) == [(("status", "allocatable", "memory"), "lots")]
 
 
 @pytest.mark.parametrize(
@@ -90,5 +90,5 @@ def test_good_quantities_are_remembered_and_bad_ones_found_again():
         ("nvidia.com/gpu", '"x" is not a valid quantity; write a whole number'),
     ],
 )
-def test_message_shows_what_fits_the_resource(resource, message):
+def test_error_shows_examples_for_the_resource_type(resource, message):
     assert quantity_message(("spec", resource), "x") == message

@@ -8,22 +8,26 @@ import msgspec
 import pytest
 from msgspec import inspect
 
-from kschedctl.objects import resource
+from kschedctl.objects import dra
 from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.redaction.expressions import compared_texts, compares_alone, with_texts
-from kschedctl.sources.redaction.harmless import (
+from kschedctl.sources.redaction.cel_literals import (
+    compared_literals,
+    only_compares_strings,
+    replace_literals,
+)
+from kschedctl.sources.redaction.field_policy import (
     KEPT,
     REFERENCES,
-    REPLACED,
+    REPLACED_FIELDS,
     TOP_LEVEL,
-    kept,
-    opaque_fields,
-    texts_of,
+    kept_fields,
+    string_fields,
+    unclassified_fields,
 )
-from kschedctl.sources.reduction import reduced
+from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, Snapshot
 
 PRIVATE = "private"
@@ -31,13 +35,13 @@ PRIVATE = "private"
 
 def struct_types():
     """Return every struct type reachable from any kind."""
-    found: dict[type, None] = {}
+    result: dict[type, None] = {}
 
     def walk(type_: inspect.Type) -> None:
         match type_:
             case inspect.StructType():
-                if type_.cls not in found:
-                    found[type_.cls] = None
+                if type_.cls not in result:
+                    result[type_.cls] = None
                     for field in type_.fields:
                         walk(field.type)
             case inspect.UnionType():
@@ -50,27 +54,27 @@ def struct_types():
 
     for kind in STORED_KINDS:
         walk(inspect.type_info(kind.type))
-    return list(found)
+    return list(result)
 
 
 def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> Any:
     """Build a value, recursively, with a private marker in every string that redaction should not keep."""
     match type_:
-        case inspect.StructType() if type_.cls in (resource.CelSelector, resource.DerivedAttribute):
+        case inspect.StructType() if type_.cls in (dra.CelSelector, dra.DerivedAttribute):
             return type_.cls(expression=f'device.attributes["d"].x == "{PRIVATE}-expression"')
         case inspect.StructType() if type_.cls is EphemeralVolumeSource:
             claim = filled(inspect.type_info(PersistentVolumeClaim))
             return type_.cls(volume_claim_template=json.loads(msgspec.json.encode(claim)))
         case inspect.StructType():
             fields = {
-                one.name: filled(one.type, one.name, harmless=one.name in kept(type_.cls))
-                for one in type_.fields
+                item.name: filled(item.type, item.name, harmless=item.name in kept_fields(type_.cls))
+                for item in type_.fields
             }
             return type_.cls(**fields)
         case inspect.UnionType():
-            options = [one for one in type_.types if not isinstance(one, inspect.NoneType)]
-            quantity = any(isinstance(one, inspect.FloatType) for one in options)
-            best = next((one for one in options if isinstance(one, inspect.StructType)), options[0])
+            options = [item for item in type_.types if not isinstance(item, inspect.NoneType)]
+            quantity = any(isinstance(item, inspect.FloatType) for item in options)
+            best = next((item for item in options if isinstance(item, inspect.StructType)), options[0])
             return 1 if quantity else filled(best, field, harmless=harmless)
         case inspect.VarTupleType():
             return (filled(type_.item_type, field, harmless=harmless),)
@@ -89,10 +93,10 @@ def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> A
 
 
 @pytest.mark.parametrize("kind", STORED_KINDS, ids=lambda kind: kind.kind)
-def test_nothing_private_is_left(kind):
+def test_redaction_removes_every_private_string(kind):
     obj = filled(inspect.type_info(kind.type))
-    found = redact_names(Snapshot(Header(), [reduced(obj)])).snapshot.objects[0]
-    assert list(private_in(json.loads(msgspec.json.encode(found)))) == NAMES_THAT_STAY.get(kind.kind, [])
+    result = redact_names(Snapshot(Header(), [reduce_object(obj)])).snapshot.objects[0]
+    assert list(private_in(json.loads(msgspec.json.encode(result)))) == NAMES_THAT_STAY.get(kind.kind, [])
 
 
 def private_in(value, path=""):
@@ -126,18 +130,18 @@ NAMES_THAT_STAY = {
 
 
 @pytest.mark.parametrize("type_", struct_types(), ids=lambda type_: type_.__name__)
-def test_somebody_has_decided_about_each_field(type_):
+def test_every_field_has_an_explicit_redaction_policy(type_):
     """Opaque fields must be deliberate. Add any new field here or to one of the tables."""
-    assert opaque_fields(type_) == OPAQUE.get(type_.__name__, frozenset())
+    assert unclassified_fields(type_) == OPAQUE.get(type_.__name__, frozenset())
 
 
-def test_the_tables_name_fields_that_are_there():
-    for table in (KEPT, REFERENCES, REPLACED):
+def test_redaction_tables_list_only_existing_fields():
+    for table in (KEPT, REFERENCES, REPLACED_FIELDS):
         for type_, fields in table.items():
-            texts = texts_of(type_) | set(TOP_LEVEL)
+            texts = string_fields(type_) | set(TOP_LEVEL)
             numbers = {name for name in fields if name.startswith(("max_", "min_"))}  # or percentages
             assert set(fields) - numbers <= texts, type_
-    for first, second in combinations((KEPT, REFERENCES, REPLACED), 2):
+    for first, second in combinations((KEPT, REFERENCES, REPLACED_FIELDS), 2):
         assert not any(set(first.get(type_, ())) & set(fields) for type_, fields in second.items())
 
 
@@ -197,13 +201,13 @@ OPAQUE = {
         pytest.param("device.attributes['d'].model == 'x' // 'y'", ["x"], id="a comment"),
     ],
 )
-def test_texts_of_selectors(expression, texts):
-    assert list(compared_texts(expression)) == texts
-    assert compares_alone(expression)
-    assert list(compared_texts(with_texts(expression, lambda text: f"<{text}>"))) == [
+def test_compared_string_literals_in_cel_selectors_are_replaceable(expression, texts):
+    assert list(compared_literals(expression)) == texts
+    assert only_compares_strings(expression)
+    assert list(compared_literals(replace_literals(expression, lambda text: f"<{text}>"))) == [
         f"<{text}>" for text in texts
     ]
-    assert with_texts(expression, lambda text: text) == expression.partition("//")[0]
+    assert replace_literals(expression, lambda text: text) == expression.partition("//")[0]
 
 
 @pytest.mark.parametrize(
@@ -217,8 +221,8 @@ def test_texts_of_selectors(expression, texts):
         'device.attributes["d"].model == "a\\"b"',
     ],
 )
-def test_selectors_that_look_into_texts(expression):
-    assert not compares_alone(expression)
+def test_cel_string_operations_are_detected_as_unredactable(expression):
+    assert not only_compares_strings(expression)
 
 
 def slice_with(text):
@@ -246,22 +250,22 @@ def class_with(expression):
 
 
 def redacted_pair(expression):
-    found = redact_names(Snapshot(Header(), [slice_with("a100"), class_with(expression)])).snapshot
-    one, other = found.objects
+    result = redact_names(Snapshot(Header(), [slice_with("a100"), class_with(expression)])).snapshot
+    first, other = result.objects
     return (
-        one.spec.devices[0].attributes["model"].string_value,
+        first.spec.devices[0].attributes["model"].string_value,
         other.spec.selectors[0].cel.expression,
-        found.header,
+        result.header,
     )
 
 
-def test_attributes_and_selectors_get_the_same_names():
+def test_device_attributes_and_selectors_are_redacted_consistently():
     text, expression, header = redacted_pair('device.attributes["d"].model == "a100"')
     assert (text, expression) == ("w0001", 'device.attributes["d"].model == "w0001"')
     assert header.notes == ()
 
 
-def test_comments_are_dropped():
+def test_cel_comments_are_removed():
     kept = 'device.attributes["d"].x == "// a"'
     for expression in (
         f"{kept} // {PRIVATE}",
@@ -271,11 +275,11 @@ def test_comments_are_dropped():
         assert PRIVATE not in redacted_pair(expression)[1]
 
 
-def test_where_a_selector_looks_into_texts_they_stay_and_that_is_said():
+def test_cel_string_operations_keep_device_strings_with_a_note():
     text, expression, header = redacted_pair('device.attributes["d"].model.startsWith("a")')
     assert (text, expression) == ("a100", 'device.attributes["d"].model.startsWith("a")')
     assert [note.code for note in header.notes] == ["device-texts-kept"]
 
 
-def test_a_template_that_cannot_be_read_is_dropped():
+def test_ephemeral_volume_claim_template_defaults_to_empty():
     assert EphemeralVolumeSource().volume_claim_template == {}

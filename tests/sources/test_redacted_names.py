@@ -5,17 +5,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.redaction.derived import Derived, ordered_tokens
+from kschedctl.sources.redaction.derived_names import DerivedName, ordered_tokens
 from kschedctl.sources.snapshot import Header, MissingKind, Note, RecordedOrigin, Snapshot
 
 NAME = st.from_regex(r"[a-c0-2]([-.a-c0-2]{0,5}[a-c0-2])?", fullmatch=True)
 
 
 def redacted(*items, header=None):
-    objects = [msgspec.convert(item, BY_GVK[item["apiVersion"], item["kind"]].type) for item in items]
+    objects = [msgspec.convert(item, KIND_BY_GVK[item["apiVersion"], item["kind"]].type) for item in items]
     return redact_names(Snapshot(header or Header(), objects)).snapshot
 
 
@@ -29,19 +29,19 @@ def node(name, **labels):
 
 
 @given(st.sets(NAME, min_size=1), st.sets(NAME, max_size=3), st.data())
-def test_tokens_are_distinct_and_in_the_order_of_the_names(names, owners, data):
+def test_redacted_names_are_unique_and_keep_sort_order(names, owners, data):
     derivations = {}
     for owner in owners:
         for ordinal in data.draw(st.sets(st.integers(0, 12), max_size=4)):
-            derivations[f"{owner}-{ordinal}"] = Derived("", owner, f"-{ordinal}")
+            derivations[f"{owner}-{ordinal}"] = DerivedName("", owner, f"-{ordinal}")
     ordered = sorted(names | owners | derivations.keys())
     tokens = ordered_tokens(ordered, derivations, 1, 4)
     assert [tokens[name] for name in ordered] == sorted(set(tokens.values()))
 
 
-def test_names_of_a_stateful_set_stay_made_of_its_name():
+def test_statefulset_pods_keep_owner_prefix_and_ordinal():
     names = ["db", "db-0", "db-10", "db-2", "db-2-debug", "dc"]
-    derivations = {f"db-{i}": Derived("", "db", f"-{i}") for i in (0, 2, 10)}
+    derivations = {f"db-{i}": DerivedName("", "db", f"-{i}") for i in (0, 2, 10)}
     assert ordered_tokens(names, derivations, 1, 2) == {
         "db": "p01",
         "db-0": "p01-0",
@@ -52,21 +52,21 @@ def test_names_of_a_stateful_set_stay_made_of_its_name():
     }
 
 
-def test_claims_follow_their_pods():
+def test_statefulset_pvc_names_follow_redacted_pod_names():
     names = ["data-db-0", "db", "db-0"]
-    derivations = {"db-0": Derived("", "db", "-0"), "data-db-0": Derived("data-", "db-0", "")}
+    derivations = {"db-0": DerivedName("", "db", "-0"), "data-db-0": DerivedName("data-", "db-0", "")}
     assert ordered_tokens(names, derivations, 1, 2)["data-db-0"] == "data-p02-0"
 
 
-def test_order_wins_where_both_cannot_be_had():
+def test_sort_order_is_kept_when_derived_names_conflict():
     names = ["db", "db-0", "db-0--x", "db-0-0"]
-    derivations = {"db-0": Derived("", "db", "-0"), "db-0-0": Derived("", "db-0", "-0")}
+    derivations = {"db-0": DerivedName("", "db", "-0"), "db-0-0": DerivedName("", "db-0", "-0")}
     tokens = ordered_tokens(names, derivations, 1, 2)
     assert list(tokens.values()) == sorted(tokens.values())
 
 
 @pytest.mark.parametrize("neighbor", ["other", "job-a", "job-z"])
-def test_a_claim_of_an_ephemeral_volume_is_still_found(neighbor):
+def test_ephemeral_volume_pvc_name_still_matches_its_pod(neighbor):
     volume = {"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": {"storageClassName": "fast"}}}}
     claim = {
         "apiVersion": "v1",
@@ -79,7 +79,7 @@ def test_a_claim_of_an_ephemeral_volume_is_still_found(neighbor):
     assert pod_after.spec.volumes[0].ephemeral.volume_claim_template["spec"] == {"storageClassName": "fast"}
 
 
-def test_namespaces_keep_their_order_around_those_that_every_cluster_has():
+def test_built_in_namespaces_are_kept_and_order_is_preserved():
     names = [
         "apps",
         "default",
@@ -97,22 +97,22 @@ def test_namespaces_keep_their_order_around_those_that_every_cluster_has():
     assert set(after) & set(names) == {"default", "kube-node-lease", "kube-public", "kube-system"}
 
 
-def test_numbers_that_are_compared_stay():
+def test_label_values_compared_with_gt_are_not_redacted():
     term = {"matchExpressions": [{"key": "gen", "operator": "Gt", "values": ["3"]}]}
     affinity = {
         "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
     }
-    one, two, after = redacted(
+    first, two, after = redacted(
         node("n1", gen="4", rack="4"), node("n2", gen="old"), pod("p", affinity=affinity)
     ).objects
-    assert one.metadata.labels["gen"] == "4"
-    assert one.metadata.labels["rack"] != "4"
+    assert first.metadata.labels["gen"] == "4"
+    assert first.metadata.labels["rack"] != "4"
     assert two.metadata.labels["gen"] != "old"
     required = after.spec.affinity.node_affinity.required.node_selector_terms[0].match_expressions[0]
     assert required.values == ("3",)
 
 
-def test_a_node_name_is_the_same_wherever_it_stands():
+def test_node_name_is_redacted_consistently_across_objects():
     attachment = {
         "apiVersion": "storage.k8s.io/v1",
         "kind": "VolumeAttachment",
@@ -127,7 +127,7 @@ def test_a_node_name_is_the_same_wherever_it_stands():
     assert second.metadata.labels["kubernetes.io/hostname"] == second.name
 
 
-def test_zones_keep_their_parts():
+def test_redacted_zone_keeps_its_region_prefix():
     zone, region = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
     first, second = redacted(
         node("a", **{zone: "eu-west1-b", region: "eu-west1"}), node("b", **{zone: "eu-west1-c"})
@@ -153,13 +153,13 @@ def test_zones_keep_their_parts():
         ("  ", "  "),
     ],
 )
-def test_images_keep_their_shape(image, shape):
+def test_redacted_images_keep_tag_and_digest_structure(image, shape):
     (after,) = redacted(pod("p", containers=[{"name": "c", "image": image}])).objects
     assert isinstance(after, Pod)
     assert after.spec.containers[0].image.replace("000", "") == shape
 
 
-def test_texts_of_others_do_not_get_through():
+def test_free_text_in_header_and_pod_status_is_removed():
     header = Header(
         taken_at="2026-03-01T10:00:00Z",
         origin=RecordedOrigin(server="https://secret.example", context="secret"),
@@ -188,19 +188,19 @@ def test_names_of_gangs_are_replaced_and_membership_is_kept(membership):
     assert after.spec.pod_group
 
 
-def test_it_can_be_done_again():
+def test_redacted_snapshot_can_be_redacted_again():
     once = redacted(node("n1"), pod("web-0", nodeName="n1"))
     again = redact_names(once).snapshot
     assert len(again.objects) == 2
 
 
-def test_values_of_a_label_keep_their_order_where_some_are_zones():
+def test_label_values_keep_order_when_some_equal_zone_names():
     """Groups try domains in name order. Here, some racks have the same names as regions."""
     racks = ["a-1", "b", "r1", "r1-b", "r2", "z9"]
-    found = redacted(
+    result = redacted(
         *(node(f"n{rack}", rack=rack) for rack in racks),
         node("x", **{"topology.kubernetes.io/region": "r1", "topology.kubernetes.io/zone": "r1-b"}),
     )
-    tokens = [obj.metadata.labels["rack"] for obj in found.objects if "rack" in obj.metadata.labels]
+    tokens = [obj.metadata.labels["rack"] for obj in result.objects if "rack" in obj.metadata.labels]
     assert tokens == sorted(set(tokens))
     assert tokens[3] == f"{tokens[2]}-{tokens[3].rpartition('-')[2]}"

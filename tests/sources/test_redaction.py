@@ -9,11 +9,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.conformance.run import replay
+from kschedctl.conformance.replay import replay
 from kschedctl.conformance.scenario import GoldenCase, GoldenScenario
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.reduction import reduced
+from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, Snapshot
 
 from .golden import CATEGORIES, some_cases
@@ -24,7 +24,7 @@ NO_NAMES = re.compile(r'"(?:apiVersion|uid)":"[^"]*"')
 
 def redacted_scenario(scenario: GoldenScenario) -> tuple[GoldenScenario, Mapping[str, str]]:
     """Reduce a scenario's cluster and pods to what a snapshot holds, and redact their names."""
-    kept = map(reduced, (*scenario.objects, *scenario.pods))
+    kept = map(reduce_object, (*scenario.objects, *scenario.pods))
     redacted = redact_names(Snapshot(Header(), list(kept)))
     objects = redacted.snapshot.objects
     count = len(objects) - len(scenario.pods)
@@ -54,7 +54,7 @@ def with_originals(results: Any, originals: Mapping[str, str]) -> Any:
 
 def is_about_names(case: GoldenCase) -> bool:
     """Check whether a case depends on something outside the cluster."""
-    return bool(case.scenario.extender_replies or case.scenario.time) or any(
+    return bool(case.scenario.extender_replies or case.scenario.timeline) or any(
         word in str(case.scenario.config) for word in ("addedAffinity", "labelSelector")
     )
 
@@ -62,14 +62,14 @@ def is_about_names(case: GoldenCase) -> bool:
 def names_come_from_outside(category: str) -> bool:
     """Check whether a timeline or extender responses refer to cluster objects by name."""
     scenario = next(some_cases(category, 1)).scenario
-    return scenario is None or scenario.time is not None or bool(scenario.extender_replies)
+    return scenario is None or scenario.timeline is not None or bool(scenario.extender_replies)
 
 
 WITHIN = [category for category in CATEGORIES if not names_come_from_outside(category)]
 
 
 @pytest.mark.parametrize("category", WITHIN)
-def test_decisions_are_the_same(category):
+def test_redaction_does_not_change_scheduling_decisions(category):
     compared = 0
     for case in some_cases(category, 40):
         if is_about_names(case):
@@ -83,7 +83,7 @@ def test_decisions_are_the_same(category):
 
 
 @pytest.mark.parametrize("category", CATEGORIES)
-def test_no_name_is_left(category):
+def test_no_node_pod_or_pv_name_survives_redaction(category):
     for case in some_cases(category, 10):
         other, originals = redacted_scenario(case.scenario)
         text = " ".join(msgspec.json.encode(obj).decode() for obj in (*other.objects, *other.pods))

@@ -8,18 +8,18 @@ import msgspec
 import pytest
 
 import kschedctl
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS
-from kschedctl.sources.reduction import reduced
+from kschedctl.sources.reduction import reduce_object
 
 SECRET = "do-not-store-me"
 KEPT = "volume.kubernetes.io/selected-node"
 
 
 def cut(item: dict[str, Any]) -> dict[str, Any]:
-    obj: TopLevel = msgspec.convert(item, BY_GVK[item["apiVersion"], item["kind"]].type)
-    result: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(reduced(obj)))
+    obj: TopLevel = msgspec.convert(item, KIND_BY_GVK[item["apiVersion"], item["kind"]].type)
+    result: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(reduce_object(obj)))
     return result
 
 
@@ -87,7 +87,7 @@ WORKLOADS = {
 
 
 @pytest.mark.parametrize("kind", [*WORKLOADS, "Pod"])
-def test_nothing_that_scheduling_does_not_read_is_kept(kind):
+def test_snapshot_drops_env_commands_and_secret_references(kind):
     version, spec = WORKLOADS.get(kind, ("v1", LEAKY_SPEC))
     text = str(cut({"apiVersion": version, "kind": kind, "metadata": leaky_metadata(), "spec": spec}))
     assert SECRET not in text
@@ -96,7 +96,7 @@ def test_nothing_that_scheduling_does_not_read_is_kept(kind):
 
 
 @pytest.mark.parametrize("kind", [*WORKLOADS, "Pod"])
-def test_what_scheduling_reads_is_kept(kind):
+def test_snapshot_keeps_fields_needed_for_scheduling(kind):
     version, spec = WORKLOADS.get(kind, ("v1", LEAKY_SPEC))
     text = str(cut({"apiVersion": version, "kind": kind, "metadata": leaky_metadata(), "spec": spec}))
     assert all(part in text for part in (KEPT, "web:1", "'data'", "fast", "noexec"))
@@ -129,13 +129,13 @@ def test_what_scheduling_reads_is_kept(kind):
         ),
     ],
 )
-def test_nothing_is_kept_of_what_is_inside_of_other_objects(version, kind, spec):
+def test_snapshot_drops_secrets_from_nested_objects(version, kind, spec):
     assert SECRET not in str(
         cut({"apiVersion": version, "kind": kind, "metadata": leaky_metadata(), "spec": spec})
     )
 
 
-def test_a_pod_that_has_no_name_yet_keeps_its_prefix():
+def test_unnamed_pod_keeps_generate_name():
     item = {"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "web-"}}
     assert cut(item)["metadata"] == {"generateName": "web-"}
 
@@ -171,7 +171,7 @@ def test_conditions_of_a_job_are_kept_without_their_messages():
     assert cut(item)["status"]["conditions"] == [{"type": "Failed", "status": "True"}]
 
 
-def test_a_pod_that_is_ready_needs_no_condition():
+def test_ready_true_condition_is_dropped():
     item = {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -181,7 +181,7 @@ def test_a_pod_that_is_ready_needs_no_condition():
     assert "conditions" not in cut(item).get("status", {})
 
 
-def test_container_statuses_stay_where_they_tell_resources():
+def test_container_statuses_are_kept_only_with_resources():
     resized = {"name": "a", "resources": {"requests": {"cpu": "2"}}}
     item = {
         "apiVersion": "v1",

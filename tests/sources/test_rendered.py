@@ -18,13 +18,13 @@ from kschedctl.sources.yaml import read_yaml
         pytest.param(b"a: 1\n", None, id="no comment"),
     ],
 )
-def test_helm_says_it_above_the_document(text, template):
+def test_helm_source_comment_gives_template_name(text, template):
     (document,) = read_yaml(text)
 
     assert document.template == template
 
 
-def test_each_document_has_its_own():
+def test_each_document_has_its_own_helm_template_name():
     text = b"---\n# Source: a/one.yaml\na: 1\n---\nb: 1\n---\n# Source: a/two.yaml\nc: 1\n"
 
     assert [d.template for d in read_yaml(text)] == ["a/one.yaml", None, "a/two.yaml"]

@@ -37,7 +37,7 @@ def damaged(draw: st.DrawFn) -> bytes:
 
 @settings(max_examples=300)
 @given(damaged() | st.binary(max_size=50))
-def test_damaged_input(content):
+def test_corrupt_input_loads_or_fails_with_source_location(content):
     try:
         loaded = load(["-"], stdin=io.BytesIO(content))
     except KschedError as error:
@@ -47,7 +47,7 @@ def test_damaged_input(content):
         assert all(loaded.place_of(i).line for i in range(len(loaded.objects)))
 
 
-def test_aliases_may_nest_deeper_than_the_text():
+def test_long_yaml_alias_chain_loads_without_recursion_error():
     links = "".join(f"l{i + 1}: &l{i + 1} [*l{i}]\n" for i in range(1_200))
     spec = "spec: {volumes: [{ephemeral: {volumeClaimTemplate: {deep: *l1200}}}]}\n"
     content = f"l0: &l0 []\n{links}{POD}{spec}".encode()

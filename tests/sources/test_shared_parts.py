@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from kschedctl.objects.pod import Pod
-from kschedctl.sources import intake, shared_parts
-from kschedctl.sources.content import forget
+from kschedctl.sources import object_collector, shared_parts
+from kschedctl.sources.content import release_pages
 from kschedctl.sources.load import load
 from kschedctl.sources.shared_parts import SharedParts
 
@@ -38,11 +38,11 @@ def alone(data):
     return msgspec.json.decode(json.dumps(data), type=Pod)
 
 
-def test_replicas_share_what_does_not_tell_them_apart(tmp_path):
-    one, two = loaded(tmp_path, replica("a"), replica("b", node="n2"))
-    assert one.spec.containers is two.spec.containers
-    assert one.metadata.labels is two.metadata.labels
-    assert one.status.conditions is two.status.conditions
+def test_replicas_share_identical_fields_in_memory(tmp_path):
+    first, two = loaded(tmp_path, replica("a"), replica("b", node="n2"))
+    assert first.spec.containers is two.spec.containers
+    assert first.metadata.labels is two.metadata.labels
+    assert first.status.conditions is two.status.conditions
     assert (two.name, two.spec.node_name) == ("b", "n2")
 
 
@@ -55,42 +55,44 @@ def test_replicas_share_what_does_not_tell_them_apart(tmp_path):
         pytest.param({"app": "db"}, id="other labels"),
     ],
 )
-def test_what_differs_stays_as_it_is(tmp_path, other):
+def test_sharing_preserves_fields_that_differ(tmp_path, other):
     data = [replica("a"), replica("b", **other), replica("c")]
-    assert loaded(tmp_path, *data) == [alone(one) for one in data]
+    assert loaded(tmp_path, *data) == [alone(item) for item in data]
 
 
-def test_where_each_has_its_own_nothing_piles_up(monkeypatch):
-    monkeypatch.setattr(shared_parts, "_MOST", 3)
+def test_pods_are_unchanged_when_sharing_cache_overflows(monkeypatch):
+    monkeypatch.setattr(shared_parts, "_MAX_CACHE_SIZE", 3)
     parts = SharedParts()
     data = [replica(f"p{i}", cpu=str(i % 5)) for i in range(20)]
-    pods = [alone(one) for one in data]
+    pods = [alone(item) for item in data]
     for pod in pods:
         parts.share(pod)
-    assert pods == [alone(one) for one in data]
+    assert pods == [alone(item) for item in data]
 
 
-def test_text_that_was_given_back_is_still_there(tmp_path):
+def test_released_mmap_pages_are_still_readable(tmp_path):
     path = tmp_path / "text"
     text = b"".join(b"%07d\n" % i for i in range(8192))
     path.write_bytes(text)
     with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped:
-        forget(mapped, 100, 50_000)
-        forget(mapped, 10, 20)
+        release_pages(mapped, 100, 50_000)
+        release_pages(mapped, 10, 20)
         assert mapped[:] == text
-    forget(text, 0, len(text))
+    release_pages(text, 0, len(text))
 
 
-def test_a_large_list_is_read_whole(tmp_path, monkeypatch):
-    monkeypatch.setattr(intake, "_ITEMS_AT_A_TIME", 16)
+def test_list_larger_than_one_batch_is_read_completely(tmp_path, monkeypatch):
+    monkeypatch.setattr(object_collector, "_ITEMS_PER_RELEASE", 16)
     data = [replica(f"p{i}", node=f"n{i % 7}") for i in range(300)]
-    assert loaded(tmp_path, *data) == [alone(one) for one in data]
+    assert loaded(tmp_path, *data) == [alone(item) for item in data]
 
 
-def test_the_whole_text_is_given_back_before_the_items_are_read(tmp_path, monkeypatch):
+def test_input_buffer_is_released_before_items_are_decoded(tmp_path, monkeypatch):
     given_back = []
     monkeypatch.setattr(
-        intake, "forget", lambda buffer, start, end: given_back.append((start, len(buffer) - end))
+        object_collector,
+        "release_pages",
+        lambda buffer, start, end: given_back.append((start, len(buffer) - end)),
     )
     loaded(tmp_path, replica("a"), replica("b"))
     assert given_back[0] == (0, 0)

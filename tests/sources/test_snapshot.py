@@ -11,12 +11,12 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl import sources
-from kschedctl.conformance.run import replay
+from kschedctl.conformance.replay import replay
 from kschedctl.errors import InputError, InputErrors
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.load import load
-from kschedctl.sources.reduction import reduced
+from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, MissingKind, Note, PolicyRule, RecordedOrigin, Snapshot
 from kschedctl.sources.snapshot_schema import snapshot_schema
 from kschedctl.sources.snapshot_writer import save_snapshot
@@ -46,7 +46,7 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 def typed(*items: dict[str, Any]) -> list[TopLevel]:
-    return [msgspec.convert(item, BY_GVK[item["apiVersion"], item["kind"]].type) for item in items]
+    return [msgspec.convert(item, KIND_BY_GVK[item["apiVersion"], item["kind"]].type) for item in items]
 
 
 def saved(*items: dict[str, Any], name: str = "s.json") -> str:
@@ -78,52 +78,52 @@ REPLICAS = [
 
 
 @pytest.mark.parametrize("name", ["s.json", "s.json.gz"])
-def test_what_is_written_comes_back(name):
+def test_snapshot_round_trips_objects_and_header(name):
     items = [*REPLICAS, pod("other", nodeName="n1"), pod("waiting"), node("n1"), node("n2")]
     loaded = load([saved(*items, name=name)])
     assert in_order(loaded.objects) == in_order(typed(*items))
     assert loaded.snapshots == (HEADER,)
 
 
-def test_the_name_decides_whether_it_is_compressed():
+def test_gz_extension_enables_compression():
     saved(node("n1"), name="s.json.gz")
     with gzip.open("s.json.gz") as file:
         assert json.load(file)["items"] == [node("n1")]
 
 
-def test_the_same_objects_give_the_same_bytes():
+def test_snapshot_output_is_deterministic():
     for name in ("a.json.gz", "b.json.gz"):
         saved(*REPLICAS, node("n1"), name=name)
     with open("a.json.gz", "rb") as first, open("b.json.gz", "rb") as second:
         assert first.read() == second.read()
 
 
-def test_equal_pods_are_written_once():
+def test_identical_pod_specs_are_stored_once():
     with open(saved(*REPLICAS, pod("other"))) as file:
         data = json.load(file)
     assert len(data["podTemplates"]) == 2
     assert [row["template"] for row in data["pods"]] == [0, 0, 0, 1]
 
 
-def test_replicas_share_their_parts_when_loaded():
+def test_loaded_replicas_share_containers_in_memory():
     first, second, third = load([saved(*REPLICAS)]).objects
     assert first.spec.containers is second.spec.containers is third.spec.containers
 
 
-def test_each_object_has_a_line_of_its_own():
+def test_each_object_is_written_on_its_own_line():
     with open(saved(*REPLICAS, node("n1"), node("n2"))) as file:
         lines = file.read().splitlines()
     assert sum('"name":"web-' in line for line in lines) == 3
     assert sum('"kind":"Node"' in line for line in lines) == 2
 
 
-def test_an_empty_cluster_is_a_snapshot_too():
+def test_empty_cluster_round_trips():
     loaded = load([saved()])
     assert (loaded.objects, loaded.snapshots) == ([], (HEADER,))
 
 
 @pytest.mark.parametrize("category", CATEGORIES)
-def test_golden_clusters_come_back_whole(category):
+def test_conformance_clusters_round_trip(category):
     for case in some_cases(category, 10):
         objects = case.scenario.objects
         save_snapshot(Snapshot(HEADER, objects), "s.json.gz")
@@ -131,9 +131,9 @@ def test_golden_clusters_come_back_whole(category):
 
 
 @pytest.mark.parametrize("category", [c for c in CATEGORIES if c != "native"])
-def test_the_reduced_cluster_gives_the_same_decisions(category):
+def test_dropping_unused_fields_keeps_scheduling_decisions(category):
     for case in some_cases(category, 12):
-        cut = replace(case.scenario, objects=tuple(reduced(obj) for obj in case.scenario.objects))
+        cut = replace(case.scenario, objects=tuple(reduce_object(obj) for obj in case.scenario.objects))
         assert replay(cut) == replay(case.scenario), case.scenario.name
 
 
@@ -146,7 +146,7 @@ def test_a_snapshot_matches_its_schema():
             validator.validate(json.load(file))
 
 
-def test_the_schema_refuses_another_shape():
+def test_schema_rejects_wrong_field_type():
     with open(saved(node("n1"))) as file:
         data = json.load(file)
     data["items"][0]["status"] = {"allocatable": ["4"]}
@@ -185,14 +185,14 @@ BROKEN = {
 
 
 @pytest.mark.parametrize(("change", "message"), BROKEN.values(), ids=BROKEN)
-def test_a_mistake_is_told_by_its_field(change, message):
+def test_invalid_snapshot_error_names_field_and_line(change, message):
     with pytest.raises(InputError) as caught:
         load([edited(change, *REPLICAS, node("n1"))])
     assert message in str(caught.value)
     assert str(caught.value).startswith("s.json, line ")
 
 
-def test_all_mistakes_are_told_at_once():
+def test_all_invalid_fields_are_reported_together():
     def change(data):
         data["takenBy"] = 1
         data["pods"][0]["uid"] = 2
@@ -203,7 +203,7 @@ def test_all_mistakes_are_told_at_once():
     assert [p.place.field for p in caught.value.problems] == ["takenBy", "pods[0].uid", "pods[2].nodeName"]
 
 
-def test_null_means_absent():
+def test_null_fields_are_treated_as_absent():
     def change(data):
         data["takenBy"] = data["pods"][0]["uid"] = data["podTemplates"][0]["metadata"] = None
 
@@ -212,7 +212,7 @@ def test_null_means_absent():
 
 
 @pytest.mark.parametrize("share", [0.3, 0.9])
-def test_a_truncated_file_says_so(share):
+def test_truncated_snapshot_is_reported_as_truncated(share):
     for name, message in (("s.json", "the JSON is truncated"), ("s.json.gz", "the gzip data is truncated")):
         saved(*REPLICAS, node("n1"), name=name)
         with open(name, "r+b") as file:
@@ -221,7 +221,7 @@ def test_a_truncated_file_says_so(share):
             load([name])
 
 
-def test_a_snapshot_may_be_yaml():
+def test_snapshot_can_be_loaded_from_yaml():
     from kschedctl.sources.document import load_document
 
     data = load_document(saved(*REPLICAS, node("n1"))).data
@@ -232,14 +232,14 @@ def test_a_snapshot_may_be_yaml():
     assert in_order(loaded.objects) == in_order(typed(*REPLICAS, node("n1")))
 
 
-def test_a_snapshot_and_plain_files_go_together():
+def test_snapshot_and_manifests_load_together():
     with open("more.json", "w") as file:
         json.dump(node("n2"), file)
     loaded = load([saved(node("n1")), "more.json"])
     assert [obj.name for obj in loaded.objects] == ["n1", "n2"]
 
 
-def test_an_object_of_a_snapshot_and_of_a_file_is_given_twice():
+def test_conflicting_object_in_snapshot_and_file_is_rejected():
     with open("more.json", "w") as file:
         json.dump(pod("web-1"), file)
     with pytest.raises(
@@ -249,7 +249,7 @@ def test_an_object_of_a_snapshot_and_of_a_file_is_given_twice():
 
 
 class TestAtomicWrite:
-    def test_a_file_is_replaced(self):
+    def test_saving_overwrites_existing_snapshot(self):
         saved(node("n1"))
         saved(node("n2"))
         assert [obj.name for obj in load(["s.json"]).objects] == ["n2"]
@@ -267,6 +267,6 @@ class TestAtomicWrite:
         assert [obj.name for obj in load(["s.json"]).objects] == ["n1"]
         assert [path.name for path in in_tmp_path.iterdir()] == ["s.json"]
 
-    def test_a_directory_that_is_not_there_is_an_error(self):
+    def test_saving_to_missing_directory_is_an_error(self):
         with pytest.raises(InputError, match=r"nowhere/s.json: cannot be written: No such file"):
             saved(node("n1"), name="nowhere/s.json")

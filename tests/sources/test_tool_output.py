@@ -43,7 +43,7 @@ NOTICES = [
 
 
 @pytest.mark.parametrize("notice", NOTICES)
-def test_appended_outputs_with_notices(notice):
+def test_concatenated_kubectl_outputs_with_warnings_are_read(notice):
     for first, second, newline in itertools.product(FORMATS, FORMATS, ["\n", "\r\n"]):
         text = notice + first(list_of(node("n1"))) + notice + second(list_of(node("n1"), pod("a")))
         loaded = read(text.replace("\n", newline))
@@ -74,7 +74,7 @@ def test_error_line_is_a_caveat_in_a_cluster_and_an_error_in_manifests(dump, err
         read(text, check_fields=True)
 
 
-def test_notice_with_carriage_returns_only():
+def test_helm_notice_with_cr_line_endings_is_skipped():
     assert names(read(f"Pulled: example.org/shop:1\n---\n{POD}".replace("\n", "\r"))) == ["a"]
 
 
@@ -83,7 +83,7 @@ def test_saved_api_error_is_a_caveat():
 
 
 @pytest.mark.parametrize("kind", [" Pod ", "\uff30\uff4f\uff44"])
-def test_impossible_kind_is_not_skipped_as_foreign(kind):
+def test_kind_with_spaces_or_non_ascii_letters_is_rejected(kind):
     with pytest.raises(InputError, match="no matches for kind"):
         read(as_json(list_of(pod() | {"kind": kind})))
 
@@ -109,7 +109,7 @@ def cluster_info(dump, *namespaces):
 
 
 @pytest.mark.parametrize("dump", FORMATS)
-def test_cluster_info_on_standard_output(dump):
+def test_cluster_info_dump_stdout_is_read_and_checked_for_gaps(dump):
     whole = cluster_info(dump, ["a"], [], [], ["b"])
 
     assert (names(read(whole)), codes(read(whole))) == (["n1", "a", "b"], [])
@@ -139,7 +139,7 @@ def test_paginated_list_needs_all_later_pages(dump, pages, is_complete):
         ("NAME: shop\nLAST DEPLOYED: today\nSTATUS: deployed\n", "Helm release", "helm get manifest"),
     ],
 )
-def test_output_for_people_gets_one_error_with_the_command(text, message, command):
+def test_describe_or_table_output_is_rejected_with_correct_command(text, message, command):
     with pytest.raises(InputError, match=message) as raised:
         read(text, check_fields=True)
     assert command in raised.value.hint

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl.errors import InputError
-from kschedctl.objects.kinds import BY_GVK
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.sources.load import load
 from kschedctl.sources.unknown_fields import unknown_fields
 from kschedctl.sources.yaml import read_yaml
@@ -22,10 +22,10 @@ POD_B = POD.replace("name: a", "name: b")
 DEPLOYMENT = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\nspec:\n"
 
 
-def found_in(manifest: str) -> list[str]:
+def unknown_fields_in(manifest: str) -> list[str]:
     """Return each unknown field of one object as `path -> suggestion`."""
     (document,) = read_yaml(manifest.encode())
-    kind = BY_GVK[document.data["apiVersion"], document.data["kind"]]
+    kind = KIND_BY_GVK[document.data["apiVersion"], document.data["kind"]]
     return [
         ".".join(map(str, path)) + (f" -> {hint}" if hint else "")
         for path, hint in unknown_fields(document.data, kind.type)
@@ -87,8 +87,8 @@ def found_in(manifest: str) -> list[str]:
         ),
     ],
 )
-def test_a_field_is_told_with_what_was_meant(spec, expected):
-    assert found_in(f"{POD}spec: {spec}\n") == [expected]
+def test_misspelled_or_misplaced_field_gets_a_suggestion(spec, expected):
+    assert unknown_fields_in(f"{POD}spec: {spec}\n") == [expected]
 
 
 @pytest.mark.parametrize(
@@ -107,8 +107,8 @@ def test_a_field_is_told_with_what_was_meant(spec, expected):
         pytest.param("  replica: 2", 'spec.replica -> did you mean "replicas"?', id="of the workload"),
     ],
 )
-def test_a_workload_is_checked_with_its_template(spec, expected):
-    assert found_in(DEPLOYMENT + spec + "\n") == [expected]
+def test_workload_and_its_pod_template_are_both_checked(spec, expected):
+    assert unknown_fields_in(DEPLOYMENT + spec + "\n") == [expected]
 
 
 @pytest.mark.parametrize(
@@ -124,8 +124,8 @@ def test_a_workload_is_checked_with_its_template(spec, expected):
         pytest.param("{tolerations: text}", id="of a wrong shape, which is an error of its own"),
     ],
 )
-def test_real_fields_are_not_told(spec):
-    assert found_in(f"{POD}spec: {spec}\nstatus: {{newField: 1}}\n") == []
+def test_valid_fields_are_not_reported(spec):
+    assert unknown_fields_in(f"{POD}spec: {spec}\nstatus: {{newField: 1}}\n") == []
 
 
 def scenarios():
@@ -134,15 +134,15 @@ def scenarios():
             yield from (json.loads(line)["scenario"] for line in lines)
 
 
-def test_no_object_of_the_golden_decisions_has_one():
+def test_conformance_objects_have_no_unknown_fields():
     objects = [obj for s in scenarios() for obj in (*s.get("objects", ()), *s["pods"])]
     assert len(objects) > 10_000
-    found = [
+    result = [
         (obj["kind"], path)
         for obj in objects
-        for path, _ in unknown_fields(obj, BY_GVK[obj["apiVersion"], obj["kind"]].type)
+        for path, _ in unknown_fields(obj, KIND_BY_GVK[obj["apiVersion"], obj["kind"]].type)
     ]
-    assert found == []
+    assert result == []
 
 
 MANIFESTS = sorted(
@@ -153,10 +153,10 @@ MANIFESTS = sorted(
 )
 
 
-def test_no_manifest_of_the_fixtures_has_one():
+def test_fixture_manifests_have_no_unknown_fields():
     loaded = [load([str(path)], check_fields=True) for path in MANIFESTS]
-    assert sum(len(found.objects) for found in loaded) > 100
-    assert [str(field) for found in loaded for field in found.unknown] == []
+    assert sum(len(result.objects) for result in loaded) > 100
+    assert [str(field) for result in loaded for field in result.unknown] == []
 
 
 class TestLoading:
@@ -198,20 +198,20 @@ class TestLoading:
             ),
         ],
     )
-    def test_the_place_is_told(self, content, place):
+    def test_warning_includes_file_and_line(self, content, place):
         assert self.warnings_of(content) == [place + self.MEANT]
 
-    def test_fields_stand_in_the_order_of_the_input(self):
+    def test_warnings_follow_input_order(self):
         content = f"{POD}spec: {{zzz: 1, aaa: 1}}\nxxx: 1\n".encode()
         assert [text.split(": ")[1] for text in self.warnings_of(content)] == ["spec.zzz", "spec.aaa", "xxx"]
 
-    def test_nothing_is_looked_for_where_nobody_asks(self):
+    def test_unknown_fields_are_not_checked_by_default(self):
         Path("in").write_bytes(f"{POD}spec: {{tolerationz: []}}\n".encode())
         notes = Notes()
         assert load(["in"], observer=notes).unknown == ()
         assert notes.warnings == []
 
-    def test_they_are_told_beside_errors(self):
+    def test_unknown_fields_are_reported_even_if_loading_fails(self):
         Path("in").write_bytes(f"{POD}spec: {{tolerationz: [], nodeName: 7}}\n---\n{POD}".encode())
         Path("other").write_bytes(f"{POD_B}spec: {{tolerationz: []}}\n".encode())
         notes = Notes()

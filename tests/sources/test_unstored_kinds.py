@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from kschedctl._version import __version__
-from kschedctl.objects.autoscaling import HorizontalPodAutoscaler
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.kinds import BY_TYPE, STORED_KINDS
-from kschedctl.sources.conversion import snapshot_of
+from kschedctl.objects.kinds import KIND_BY_TYPE, STORED_KINDS
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.sources.list_writer import save_directory, save_list
-from kschedctl.sources.load import load, together
+from kschedctl.sources.load import concat_loaded, load
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.snapshot import API_VERSION, KIND
+from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
 
 from .builders import node
@@ -53,7 +53,7 @@ def snapshot(*items, name="old.json", **header):
 
 def unstored(*paths):
     """Return the unstored kinds among those that 0.2.0 knows."""
-    kinds = [BY_TYPE[type_] for type_ in load(paths).unstored]
+    kinds = [KIND_BY_TYPE[type_] for type_ in load(paths).unstored]
     return {kind.kind for kind in kinds if kind.stored_since <= (0, 2, 0)}
 
 
@@ -85,7 +85,7 @@ def test_object_of_a_later_kind_shows_the_second_release():
 def test_objects_of_another_input_supply_only_their_own_kind():
     supplied = written("quota.json", QUOTA), snapshot(), written("hpa.json", HPA)
     assert unstored(*supplied) == unstored(snapshot()) - {"ResourceQuota", "HorizontalPodAutoscaler"}
-    assert ResourceQuota not in together(load([snapshot()]), load(["quota.json"])).unstored
+    assert ResourceQuota not in concat_loaded(load([snapshot()]), load(["quota.json"])).unstored
 
 
 def test_object_that_was_added_to_a_snapshot_does_not_raise_its_version():
@@ -101,7 +101,7 @@ def test_other_writers_store_every_kind(writer):
 
 def test_new_snapshot_and_plain_files_lack_nothing():
     loaded = load([written("node.json", node("a"))])
-    save_snapshot(snapshot_of(loaded, ["node.json"]), "new.json")
+    save_snapshot(to_snapshot(loaded, ["node.json"]), "new.json")
     assert loaded.unstored == load(["new.json"]).unstored == frozenset()
     assert "storedKinds" not in Path("new.json").read_text()
 
@@ -126,6 +126,6 @@ def test_released_snapshots(path):
 def test_converting_keeps_the_unstored_kinds(save, header, merged):
     paths = [snapshot(**header), *[snapshot(name="new.json", takenBy=f"kschedctl {__version__}")] * merged]
     expected = load(paths).unstored
-    save(snapshot_of(load(paths), paths), "once")
-    save_snapshot(snapshot_of(load(["once"]), ["once"]), "twice.json")
+    save(to_snapshot(load(paths), paths), "once")
+    save_snapshot(to_snapshot(load(["once"]), ["once"]), "twice.json")
     assert load(["once"]).unstored == load(["twice.json"]).unstored == expected != frozenset()

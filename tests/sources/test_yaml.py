@@ -52,11 +52,11 @@ def problems(text: str) -> list[tuple[int, str]]:
         pytest.param("%YAML 1.1\n---\na: 1", {"a": 1}, id="directive"),
     ],
 )
-def test_data(text, data):
+def test_scalars_tags_aliases_and_merge_keys_parse_as_in_go_yaml(text, data):
     assert read_one(text) == data
 
 
-def test_every_document_of_a_text_with_its_line():
+def test_each_document_has_its_starting_line():
     text = "# only a comment\n---\na: 1\n--- # second\n\nb: 2\n---\n---\nc: 3\n...\n---\nd: 4\n"
     documents = list(read_yaml(text.encode()))
     assert [(d.data, d.line) for d in documents] == [
@@ -67,7 +67,7 @@ def test_every_document_of_a_text_with_its_line():
     ]
 
 
-def test_dashes_inside_a_document_do_not_end_it():
+def test_dashes_in_block_scalar_do_not_end_the_document():
     assert read_one("a: |\n  ---\n  x\n") == {"a": "---\nx\n"}
 
 
@@ -129,7 +129,7 @@ def test_broken_document_does_not_hide_the_others():
         pytest.param("- " * 10_000, [(1, "nested more than 256 levels deep")], id="10,000 dashes"),
     ],
 )
-def test_problem(text, expected):
+def test_invalid_yaml_is_reported_with_line_and_message(text, expected):
     assert problems(text) == expected
 
 
@@ -138,7 +138,7 @@ def test_alias_bomb_is_refused_without_building_it():
     assert problems("l0: &l0 x\n" + levels) == [(8, "aliases expand to more than 1000000 values")]
 
 
-def test_not_utf8():
+def test_invalid_utf8_is_reported_with_line():
     (document,) = read_yaml(b"a: b\nc: \xff\n")
     assert [(p.line, p.message) for p in document.problems] == [
         (2, "not UTF-8 text: the byte 0xff is invalid")
@@ -174,16 +174,16 @@ QuotingDumper.add_representer(
 
 
 @given(st.dictionaries(KEYS, JSON_DATA, min_size=1, max_size=5))
-def test_round_trip_through_pyyaml(data):
+def test_yaml_dumped_by_pyyaml_round_trips(data):
     assert read_one(yaml.dump(data, Dumper=QuotingDumper, allow_unicode=True)) == data
 
 
 @given(st.dictionaries(KEYS, JSON_DATA, min_size=1, max_size=5))
-def test_json_is_yaml(data):
+def test_json_parses_as_yaml(data):
     assert read_one(json.dumps(data, ensure_ascii=False)) == data
 
 
-def test_pure_parser_reads_the_same(monkeypatch):
+def test_pure_python_parser_matches_libyaml(monkeypatch):
     text = "a: &x {b: on, 08: '1'}\nc: {<<: *x}\nd: !t [1e3]\n"
     with_libyaml = read_one(text)
     monkeypatch.setattr(reader.yaml, "__with_libyaml__", False)

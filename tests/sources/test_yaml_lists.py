@@ -149,7 +149,7 @@ def assert_same_documents(text):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_readers_agree_on_random_and_damaged_lists(seed):
+def test_streaming_and_general_readers_agree_on_corrupt_lists(seed):
     rng, itemwise = random.Random(seed), 0
     for _ in range(600):
         item = yaml.dump([random_data(rng, 4)], Dumper=yaml.CSafeDumper, allow_unicode=rng.random() < 0.5)
@@ -178,7 +178,7 @@ LAYOUTS = {
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_layout_is_read_item_by_item(layout):
+def test_common_kubectl_list_layouts_are_read_item_by_item(layout):
     assert assert_same_documents(LAYOUTS[layout])
 
 
@@ -190,7 +190,7 @@ def test_layout_is_read_item_by_item(layout):
     ],
     ids=["depth", "aliases"],
 )
-def test_input_limits_apply(items):
+def test_depth_and_alias_limits_apply_to_lists(items):
     assert not assert_same_documents(HEAD + items + TAIL)
     assert next(read_lists((HEAD + items + TAIL).encode(), str)).problems
 
@@ -206,7 +206,7 @@ def outcome(path):
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_objects_errors_and_lines_are_the_same(layout, tmp_path, monkeypatch):
+def test_streaming_reader_gives_same_objects_errors_and_lines(layout, tmp_path, monkeypatch):
     rng, path, text = random.Random(layout), tmp_path / "cluster.yaml", LAYOUTS[layout]
     mistakes = [
         ("102m", "lots"),

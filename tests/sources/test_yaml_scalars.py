@@ -57,10 +57,10 @@ from kschedctl.sources.yaml_scalars import key_text, resolve, resolve_tagged
         ]
     ],
 )
-def test_plain_scalar(text, value):
-    found = resolve(text)
-    assert found == value
-    assert type(found) is type(value)
+def test_plain_scalars_resolve_as_in_go_yaml(text, value):
+    result = resolve(text)
+    assert result == value
+    assert type(result) is type(value)
 
 
 @pytest.mark.parametrize(
@@ -78,11 +78,11 @@ def test_plain_scalar(text, value):
         ("2026-03-01", "2026-03-01"),
     ],
 )
-def test_key_becomes_text(text, key):
+def test_non_string_keys_are_converted_to_strings(text, key):
     assert key_text(text) == key
 
 
-def test_null_is_no_key():
+def test_null_key_is_rejected():
     with pytest.raises(ValueError, match="a key cannot be null"):
         key_text("~")
 
@@ -98,11 +98,11 @@ def test_null_is_no_key():
         ("yes", "tag:yaml.org,2002:bool", True),
     ],
 )
-def test_tagged_scalar(text, tag, value):
+def test_explicit_tag_sets_scalar_type(text, tag, value):
     assert resolve_tagged(text, tag) == value
 
 
 @pytest.mark.parametrize(("text", "tag"), [("x", "int"), ("yes", "int"), ("1", "bool"), ("1", "null")])
-def test_tag_must_fit(text, tag):
+def test_scalar_that_does_not_match_its_tag_is_rejected(text, tag):
     with pytest.raises(ValueError, match=f'"{text}" is not a valid {tag}'):
         resolve_tagged(text, f"tag:yaml.org,2002:{tag}")

@@ -1,8 +1,8 @@
 import pytest
 from storage_builders import catalog, claim, inline, pod, storage_class, volume
 
-from kschedctl.volumes.attachments import AttachmentError, MissingClaimError, attachments_of, may_attach
-from kschedctl.volumes.in_tree import IN_TREE_PLUGINS
+from kschedctl.volumes.attachments import AttachmentError, MissingClaimError, attachable_volumes, may_attach
+from kschedctl.volumes.csi_migration import IN_TREE_PLUGINS
 
 EBS = "ebs.csi.aws.com"
 
@@ -11,7 +11,7 @@ MIGRATED = frozenset(plugin.name for plugin in IN_TREE_PLUGINS if plugin.migrate
 
 
 def attached(*objects, volumes=("c",), strict=True, counted=MIGRATED):
-    return attachments_of(pod("p", *volumes, uid="u"), catalog(*objects), counted, strict=strict)
+    return attachable_volumes(pod("p", *volumes, uid="u"), catalog(*objects), counted, strict=strict)
 
 
 def ebs_volume(volume_id="vol-1"):
@@ -30,7 +30,7 @@ def ebs_volume(volume_id="vol-1"):
         pytest.param([], {}, id="no volume, no class"),
     ],
 )
-def test_bound_claim(objects, expected):
+def test_bound_pvc_counts_only_for_csi_or_migrated_volumes(objects, expected):
     assert attached(claim("c", "none", volume="pv"), *objects) == expected
 
 
@@ -43,16 +43,16 @@ def test_bound_claim(objects, expected):
         pytest.param("kubernetes.io/no-provisioner", "kubernetes.io/no-provisioner", id="none"),
     ],
 )
-def test_a_claim_without_volume_counts_for_its_class(provisioner, driver):
-    found = attached(claim("c", "s"), storage_class("s", provisioner))
-    assert list(found.values()) == ([driver] if driver else [])
+def test_unbound_pvc_counts_for_its_storage_class_provisioner(provisioner, driver):
+    result = attached(claim("c", "s"), storage_class("s", provisioner))
+    assert list(result.values()) == ([driver] if driver else [])
 
 
-def test_two_volumes_of_one_unbound_claim_are_one_attachment():
+def test_unbound_pvc_mounted_twice_is_one_attachment():
     assert len(attached(claim("c", "s"), storage_class("s", "d"), volumes=["c", "c"])) == 1
 
 
-def test_a_claim_whose_volume_is_missing_counts_for_its_class():
+def test_pvc_with_a_missing_pv_counts_for_its_storage_class():
     assert list(attached(claim("c", "s", volume="pv"), storage_class("s", "d")).values()) == ["d"]
 
 
@@ -80,7 +80,7 @@ def test_without_csi_node_in_tree_volumes_do_not_count():
         pytest.param(inline(vsphereVolume={"volumePath": "v"}), None, id="vsphere never counts"),
     ],
 )
-def test_inline_volumes(source, name):
+def test_only_migrated_in_tree_inline_volumes_count(source, name):
     assert list(attached(volumes=[source])) == ([name] if name else [])
 
 
@@ -92,7 +92,7 @@ def test_an_untranslatable_inline_volume_fails():
     )
 
 
-def test_a_missing_claim_fails_only_the_pod_to_be_placed():
+def test_missing_pvc_is_an_error_only_for_the_pod_being_scheduled():
     with pytest.raises(MissingClaimError) as error:
         attached()
     assert str(error.value) == 'looking up PVC default/c: persistentvolumeclaim "c" not found'
@@ -100,13 +100,13 @@ def test_a_missing_claim_fails_only_the_pod_to_be_placed():
 
 
 @pytest.mark.parametrize("strict", [True, False])
-def test_a_foreign_ephemeral_claim_fails(strict):
+def test_ephemeral_pvc_not_owned_by_the_pod_is_an_error(strict):
     with pytest.raises(AttachmentError) as error:
         attached(claim("p-s"), volumes=[{"name": "s", "ephemeral": {}}], strict=strict)
     assert str(error.value) == "PVC default/p-s was not created for pod default/p (pod is not owner)"
 
 
-def test_a_claim_without_name_fails():
+def test_empty_claim_name_is_an_error():
     with pytest.raises(AttachmentError, match="PersistentVolumeClaim had no name"):
         attached(volumes=[""])
 
@@ -120,5 +120,5 @@ def test_a_claim_without_name_fails():
         pytest.param([inline(csi={"driver": "d"}), inline(emptyDir={})], False, id="csi inline and others"),
     ],
 )
-def test_may_attach(volumes, expected):
+def test_only_pvc_ephemeral_and_in_tree_volumes_may_need_attachments(volumes, expected):
     assert may_attach(pod("p", *volumes)) is expected

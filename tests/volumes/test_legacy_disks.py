@@ -5,8 +5,8 @@ from kschedctl.volumes.legacy_disks import legacy_disks
 
 
 def disk(**source):
-    (found,) = legacy_disks(pod("p", inline(**source)).spec)
-    return found
+    (result,) = legacy_disks(pod("p", inline(**source)).spec)
+    return result
 
 
 def rbd(monitors, **more):
@@ -56,10 +56,10 @@ READ_ONLY = {"readOnly": True}
         pytest.param(rbd(["a"], readOnly=True), rbd(["a"], readOnly=True), False, id="rbd, read"),
     ],
 )
-def test_conflict(one, other, conflict):
+def test_same_inline_disk_conflicts_unless_shareable_read_only(one, other, conflict):
     assert disk(**one).conflicts_with(disk(**other)) is conflict
     assert disk(**other).conflicts_with(disk(**one)) is conflict
 
 
-def test_claims_and_other_volumes_are_no_legacy_disks():
+def test_pvcs_and_csi_volumes_are_not_legacy_disks():
     assert legacy_disks(pod("p", "c", inline(csi={"driver": "x"})).spec) == ()

@@ -1,7 +1,7 @@
 import pytest
 from storage_builders import catalog, claim, inline, pod, storage_class
 
-from kschedctl.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, sort_claims
+from kschedctl.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, classify_claims
 
 OBJECTS = (storage_class("wait"), storage_class("now", wait=False))
 EPHEMERAL = {"name": "scratch", "ephemeral": {}}
@@ -12,7 +12,7 @@ def owned(uid):
 
 
 def sorted_claims(*claims, volumes=("c",)):
-    return sort_claims(pod("p", *volumes, uid="uid-p"), catalog(*OBJECTS, *claims))
+    return classify_claims(pod("p", *volumes, uid="uid-p"), catalog(*OBJECTS, *claims))
 
 
 @pytest.mark.parametrize(
@@ -41,10 +41,10 @@ def sorted_claims(*claims, volumes=("c",)):
         ),
     ],
 )
-def test_unusable(made, problem):
-    found = sorted_claims(*made)
-    assert isinstance(found, UnusableClaim)
-    assert found.problem is problem
+def test_missing_lost_deleted_or_unbound_pvc_is_unusable(made, problem):
+    result = sorted_claims(*made)
+    assert isinstance(result, UnusableClaim)
+    assert result.problem is problem
 
 
 @pytest.mark.parametrize(
@@ -60,34 +60,34 @@ def test_unusable(made, problem):
         pytest.param([claim("p-scratch", volume="pv", meta=owned("uid-p"))], None, id="its own"),
     ],
 )
-def test_generic_ephemeral_volumes(made, problem):
-    found = sorted_claims(*made, volumes=[EPHEMERAL])
-    assert (found.problem if isinstance(found, UnusableClaim) else None) is problem
+def test_ephemeral_pvc_must_exist_and_be_owned_by_the_pod(made, problem):
+    result = sorted_claims(*made, volumes=[EPHEMERAL])
+    assert (result.problem if isinstance(result, UnusableClaim) else None) is problem
 
 
-def test_bound_and_delayed_claims_keep_their_order():
+def test_bound_and_wait_for_first_consumer_pvcs_keep_volume_order():
     a, b, c = claim("a", volume="pv"), claim("b", "wait"), claim("c", volume="pv2")
     assert sorted_claims(a, b, c, volumes=["c", "b", "a", "b"]) == PodVolumes(bound=(c, a), delayed=(b, b))
 
 
-def test_a_missing_claim_is_told_before_an_unbound_one():
-    found = sorted_claims(claim("a", "now"), volumes=["a", "b"])
-    assert isinstance(found, UnusableClaim)
-    assert (found.problem, found.use.key.name) == (VolumeClaimProblem.MISSING, "b")
+def test_missing_pvc_is_reported_before_an_unbound_one():
+    result = sorted_claims(claim("a", "now"), volumes=["a", "b"])
+    assert isinstance(result, UnusableClaim)
+    assert (result.problem, result.use.key.name) == (VolumeClaimProblem.MISSING, "b")
 
 
-def test_the_class_annotation_wins_even_when_empty():
+def test_empty_storage_class_annotation_overrides_the_field():
     annotated = {"annotations": {"volume.beta.kubernetes.io/storage-class": ""}}
-    found = sorted_claims(claim("c", "wait", meta=annotated))
-    assert isinstance(found, UnusableClaim)
-    assert found.problem is VolumeClaimProblem.UNBOUND
+    result = sorted_claims(claim("c", "wait", meta=annotated))
+    assert isinstance(result, UnusableClaim)
+    assert result.problem is VolumeClaimProblem.UNBOUND
 
 
-def test_the_claim_wins_where_a_volume_is_both():
+def test_pvc_source_wins_if_a_volume_is_also_ephemeral():
     both = inline(persistentVolumeClaim={"claimName": "c"}, ephemeral={})
     bound = claim("c", volume="pv")
     assert sorted_claims(bound, volumes=[both]) == PodVolumes(bound=(bound,))
 
 
-def test_other_volumes_are_no_claims():
+def test_inline_csi_and_config_map_volumes_need_no_pvc():
     assert sorted_claims(volumes=[inline(csi={"driver": "x"}), inline(configMap={})]) == PodVolumes()

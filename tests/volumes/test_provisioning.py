@@ -8,7 +8,7 @@ from kschedctl.volumes.topology import NodeTopology
 def offer(wanted, *objects, cls=None):
     nodes = cluster(node("n1", "a"), node("n2", "b")).nodes
     made = Provisioning(cls or storage_class("fast"), catalog(*objects), NodeTopology(nodes))
-    return made.offer(wanted)
+    return made.options_for(wanted)
 
 
 @pytest.mark.parametrize(
@@ -22,9 +22,11 @@ def offer(wanted, *objects, cls=None):
         pytest.param({"capacity": "0"}, False, id="zero"),
     ],
 )
-def test_capacity(published, fits):
-    room = offer(claim("c", size="5Gi"), csi_driver(storageCapacity=True), capacity("fast", {}, **published))
-    assert room.has_room.tolist() == [fits, fits]
+def test_pvc_must_fit_maximum_volume_size_or_else_capacity(published, fits):
+    offered = offer(
+        claim("c", size="5Gi"), csi_driver(storageCapacity=True), capacity("fast", {}, **published)
+    )
+    assert offered.has_enough_capacity.tolist() == [fits, fits]
 
 
 @pytest.mark.parametrize(
@@ -59,24 +61,24 @@ def test_capacity(published, fits):
         ),
     ],
 )
-def test_where_capacity_is_published(wanted, objects, expected):
-    assert offer(claim("c", **wanted), *objects).has_room.tolist() == expected
+def test_capacity_must_match_node_and_class_if_the_driver_publishes_it(wanted, objects, expected):
+    assert offer(claim("c", **wanted), *objects).has_enough_capacity.tolist() == expected
 
 
-def test_the_first_capacity_by_name_that_covers_a_node_is_remembered():
+def test_first_sufficient_csi_storage_capacity_by_name_is_used():
     zone_a = {"matchLabels": {ZONE: "a"}}
-    found = offer(
+    result = offer(
         claim("c"),
         csi_driver(storageCapacity=True),
         capacity("fast", {}, "z-all", capacity="1Ti"),
         capacity("fast", zone_a, "a-zone", capacity="1Ti"),
         capacity("fast", zone_a, "0-small", capacity="1Gi"),
     )
-    assert found.capacities is not None
-    assert [found.capacities[i].name for i in found.source] == ["a-zone", "z-all"]
+    assert result.capacities is not None
+    assert [result.capacities[i].name for i in result.source] == ["a-zone", "z-all"]
 
 
-def test_one_class_answers_for_claims_of_all_sizes():
+def test_capacity_check_is_correct_for_successive_pvc_sizes():
     nodes = cluster(node("n1", "a"), node("n2", "b")).nodes
     objects = [
         csi_driver(storageCapacity=True),
@@ -85,7 +87,7 @@ def test_one_class_answers_for_claims_of_all_sizes():
     ]
     made = Provisioning(storage_class("fast"), catalog(*objects), NodeTopology(nodes))
     sizes = ["1Gi", "5Gi", "5368709120.5", "10Gi", "11Gi", None, "5Gi", "1"]
-    assert [made.offer(claim("c", size=size)).has_room.tolist() for size in sizes] == [
+    assert [made.options_for(claim("c", size=size)).has_enough_capacity.tolist() for size in sizes] == [
         [True, True],
         [True, True],
         [False, True],
@@ -98,11 +100,11 @@ def test_one_class_answers_for_claims_of_all_sizes():
 
 
 @pytest.mark.parametrize("provisioner", ["", "kubernetes.io/no-provisioner"])
-def test_a_class_without_provisioner(provisioner):
-    assert not offer(claim("c"), cls=storage_class("local", provisioner)).provisions
+def test_storage_class_without_a_provisioner_cannot_provision(provisioner):
+    assert not offer(claim("c"), cls=storage_class("local", provisioner)).has_provisioner
 
 
-def test_the_largest_volume_of_a_node():
+def test_largest_provisionable_size_is_computed_per_node():
     nodes = cluster(node("n1", "a"), node("n2", "b")).nodes
     zone_a = {"matchLabels": {ZONE: "a"}}
     objects = [
@@ -111,4 +113,4 @@ def test_the_largest_volume_of_a_node():
         capacity("fast", zone_a, "two", capacity="20Gi"),
     ]
     made = Provisioning(storage_class("fast"), catalog(*objects), NodeTopology(nodes))
-    assert made.largest.tolist() == [20 * 2**30, NO_CAPACITY]
+    assert made.max_volume_sizes.tolist() == [20 * 2**30, NO_CAPACITY]

@@ -4,8 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from storage_builders import claim, volume
 
-from kschedctl.volumes.assumed import AssumedBindings, BindingPlan, ClaimReference
-from kschedctl.volumes.claims import key_of, uid_of
+from kschedctl.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
+from kschedctl.volumes.claims import claim_key, claim_uid
 from kschedctl.volumes.reservations import Reservations
 
 CLAIMS = [claim(name) for name in "abc"]
@@ -22,30 +22,30 @@ def seen(reservations):
     names = [made.name for made in VOLUMES]
     return (
         dict(zip(names, reservations.claimed.tolist(), strict=True)),
-        {made.name: [names[i] for i in reservations.of(made)] for made in CLAIMS},
+        {made.name: [names[i] for i in reservations.reserved_for(made)] for made in CLAIMS},
     )
 
 
-def test_what_is_written_in_the_volumes():
+def test_claim_ref_reserves_a_pv_only_for_the_pvc_with_that_uid():
     claimed, of = seen(Reservations(VOLUMES, AssumedBindings()))
     assert claimed == {"free": False, "other": False, "written": True, "of an earlier a": True}
     assert of == {"a": ["written"], "b": [], "c": []}
 
 
-def test_a_promise_holds_until_it_is_taken_back():
+def test_assumed_binding_reserves_a_pv_until_undone():
     assumed = AssumedBindings()
     reservations = Reservations(VOLUMES, assumed)
     before = seen(reservations)
     undo = assumed.commit(plan(("free", "b"), ("written", "c")))
-    claimed, of = seen(reservations.catch_up())
+    claimed, of = seen(reservations.sync())
     assert claimed["free"]
     assert of == {"a": [], "b": ["free"], "c": ["written"]}
     undo()
-    assert seen(reservations.catch_up()) == before
+    assert seen(reservations.sync()) == before
 
 
 def plan(*promised):
-    by_name = {made.name: ClaimReference(key_of(made), uid_of(made)) for made in CLAIMS}
+    by_name = {made.name: ClaimReference(claim_key(made), claim_uid(made)) for made in CLAIMS}
     return BindingPlan("n1", tuple((name, by_name[wanted]) for name, wanted in promised))
 
 
@@ -53,7 +53,7 @@ PROMISES = st.lists(st.tuples(st.sampled_from(NAMES), st.sampled_from("abc")), m
 
 
 @given(st.lists(st.one_of(st.none(), PROMISES), max_size=8), st.sets(st.integers(0, 8)))
-def test_promises_that_come_and_go(steps, looks):
+def test_incremental_reservations_match_a_rebuild_after_any_changes(steps, looks):
     """A step of None undoes the latest bindings. Reads between steps must not affect later results."""
     assumed = AssumedBindings()
     reservations = Reservations(VOLUMES, assumed)
@@ -64,5 +64,5 @@ def test_promises_that_come_and_go(steps, looks):
         elif undo:
             undo.pop()()
         if number in looks:
-            reservations.catch_up()
-    assert seen(reservations.catch_up()) == seen(Reservations(VOLUMES, assumed))
+            reservations.sync()
+    assert seen(reservations.sync()) == seen(Reservations(VOLUMES, assumed))

@@ -7,9 +7,9 @@ from hypothesis import strategies as st
 from storage_builders import claim, cluster, node, volume
 
 from kschedctl.objects.meta import LabelSelector
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import parse_label_selector
-from kschedctl.volumes.assumed import AssumedBindings, BindingPlan, ClaimReference
+from kschedctl.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
 from kschedctl.volumes.claims import ClaimKey
 from kschedctl.volumes.static_matching import NO_VOLUME, VolumePool
 from kschedctl.volumes.topology import NodeTopology
@@ -28,8 +28,8 @@ def find(claims, volumes, assumed=None):
     taken = []
     for wanted in claims:
         selector = wanted.spec.selector and parse_label_selector(wanted.spec.selector)
-        taken.append(pool.find(wanted, selector, taken))
-    return [[pool.volumes[p].name if p != NO_VOLUME else None for p in found] for found in taken]
+        taken.append(pool.find_matching_volume(wanted, selector, taken))
+    return [[pool.volumes[p].name if p != NO_VOLUME else None for p in item] for item in taken]
 
 
 def found_for(wanted, *volumes, assumed=None):
@@ -103,7 +103,7 @@ def found_for(wanted, *volumes, assumed=None):
         ),
     ],
 )
-def test_choice(wanted, volumes, expected):
+def test_smallest_matching_pv_is_chosen_unless_one_is_prebound(wanted, volumes, expected):
     made = [volume(name, size=size, **more) for name, size, more in volumes]
     assert found_for(claim("c", **wanted), *made) == expected
 
@@ -116,7 +116,7 @@ def test_choice(wanted, volumes, expected):
         pytest.param({"matchLabels": {"tier": "y"}}, None, id="none"),
     ],
 )
-def test_selector(selector, expected):
+def test_pvc_selector_filters_pvs_by_label(selector, expected):
     wanted = claim("c", selector=selector)
     assert wanted.spec.selector == msgspec.convert(selector, LabelSelector)
     assert found_for(wanted, volume("a"), volume("b", labels={"tier": "x"})) == expected
@@ -127,13 +127,13 @@ def test_each_node_gets_its_own_local_volume():
     assert find([claim("c")], local) == [["pv-n1", "pv-n2", "pv-n3"]]
 
 
-def test_a_claim_used_twice_takes_two_volumes():
+def test_pvc_mounted_twice_is_matched_to_two_pvs():
     shared = [volume("a"), volume("b", size="20Gi"), volume("c", on="n2")]
     wanted = claim("c")
     assert find([wanted, wanted], shared) == [["a", "a", "a"], ["b", "c", "b"]]
 
 
-def test_a_claim_used_twice_has_only_one_reserved_volume():
+def test_pvc_mounted_twice_uses_its_prebound_pv_only_once():
     shared = [volume("a", claimRef=REFERENCE), volume("b")]
     wanted = claim("c")
     assert find([wanted, wanted], shared) == [["a"] * 3, ["b"] * 3]
@@ -147,7 +147,7 @@ def test_an_assumed_binding_reserves_the_volume():
     assert found_for(claim("d"), *volumes, assumed=assumed) == "b"
 
 
-def test_unfit_volumes_are_told_once_each():
+def test_each_non_matching_pv_is_listed_under_one_reason():
     pool = VolumePool(
         [
             volume("far", on="n2"),
@@ -159,7 +159,7 @@ def test_unfit_volumes_are_told_once_each():
         NodeTopology(nodes()),
         AssumedBindings(),
     )
-    assert pool.unfit(claim("c"), 0) == {
+    assert pool.mismatches_by_reason(claim("c"), 0) == {
         "not reachable": ["far"],
         "Released, with its old claimRef": [],
         "bound to another PVC": ["taken"],
@@ -169,7 +169,10 @@ def test_unfit_volumes_are_told_once_each():
         "with another access mode, volume mode or attributes class": ["block"],
     }
     selecting = claim("c", selector={"matchLabels": {"role": "slave"}})
-    assert pool.unfit(selecting, 0)["not matching the PVC's selector role=slave"] == ["block", "far"]
+    assert pool.mismatches_by_reason(selecting, 0)["not matching the PVC's selector role=slave"] == [
+        "block",
+        "far",
+    ]
 
 
 def rules(claims, volumes, host):
@@ -182,8 +185,8 @@ def rules(claims, volumes, host):
             mine = ref is not None and ref.name == wanted.name
             if pv.name in chosen or (ref is not None and not mine):
                 continue
-            size = parse(spec.capacity["storage"])
-            if size < parse(wanted.spec.resources.requests["storage"]):
+            size = parse_quantity(spec.capacity["storage"])
+            if size < parse_quantity(wanted.spec.resources.requests["storage"]):
                 continue
             if (spec.volume_mode or "Filesystem") != (wanted.spec.volume_mode or "Filesystem"):
                 continue
@@ -196,7 +199,7 @@ def rules(claims, volumes, host):
                 continue
             if not set(wanted.spec.access_modes) <= set(spec.access_modes):
                 continue
-            if best is None or size < parse(best.spec.capacity["storage"]):
+            if best is None or size < parse_quantity(best.spec.capacity["storage"]):
                 best = pv
         chosen.append(best.name if best else None)
     return chosen
@@ -232,8 +235,8 @@ def claims_(draw):
 
 
 @given(claims_(), volumes_())
-def test_the_search_follows_the_rules_on_every_node(claims, volumes):
-    found = find(claims, volumes)
-    assert [list(column) for column in zip(*found, strict=True)] == [
+def test_vectorized_pv_matching_equals_upstream_on_every_node(claims, volumes):
+    result = find(claims, volumes)
+    assert [list(column) for column in zip(*result, strict=True)] == [
         rules(claims, volumes, host) for host in HOSTS
     ]

@@ -11,7 +11,7 @@ from kschedctl.volumes.topology import (
     EVERYWHERE,
     NodeTopology,
     affinity_terms,
-    class_terms,
+    allowed_topology_terms,
     selector_terms,
 )
 
@@ -24,7 +24,7 @@ def topology(labels=LABELS):
 
 def names(terms, labels=LABELS):
     nodes = cluster(*(bare_node(name, own) for name, own in labels.items())).nodes
-    return {nodes.names[row] for row in NodeTopology(nodes).rows(terms)}
+    return {nodes.names[row] for row in NodeTopology(nodes).matching_rows(terms)}
 
 
 def expression(key, operator, *values):
@@ -71,7 +71,7 @@ def expression(key, operator, *values):
         ),
     ],
 )
-def test_affinity_of_a_volume(terms, expected):
+def test_pv_node_affinity_selects_nodes_by_labels_only(terms, expected):
     selector = None if terms is None else msgspec.convert({"nodeSelectorTerms": terms}, NodeSelector)
     assert names(affinity_terms(selector)) == expected
 
@@ -87,9 +87,9 @@ def test_affinity_of_a_volume(terms, expected):
         pytest.param([[("a", [])], [("b", ["x"])]], {"a2b"}, id="an expression without values is malformed"),
     ],
 )
-def test_topologies_of_a_class(topologies, expected):
+def test_allowed_topologies_select_nodes_by_label(topologies, expected):
     allowed = [{"matchLabelExpressions": [{"key": k, "values": v} for k, v in term]} for term in topologies]
-    assert names(class_terms(storage_class("fast", allowedTopologies=allowed))) == expected
+    assert names(allowed_topology_terms(storage_class("fast", allowedTopologies=allowed))) == expected
 
 
 @pytest.mark.parametrize(
@@ -101,12 +101,12 @@ def test_topologies_of_a_class(topologies, expected):
         pytest.param({"matchExpressions": [expression("a", "Near")]}, set(), id="malformed"),
     ],
 )
-def test_topology_of_a_capacity(selector, expected):
+def test_csi_storage_capacity_topology_selects_nodes_by_label(selector, expected):
     parsed = None if selector is None else msgspec.convert(selector, LabelSelector)
     assert names(selector_terms(parsed)) == expected
 
 
-def test_the_mask_of_everywhere_is_full():
+def test_unrestricted_topology_matches_all_nodes():
     assert topology().mask(EVERYWHERE).tolist() == [True, True, True]
 
 
@@ -126,8 +126,8 @@ NODE_LABELS = st.lists(st.dictionaries(KEYS, VALUES, max_size=2), min_size=1, ma
 
 
 @given(NODE_LABELS, TERMS)
-def test_terms_match_as_if_each_node_were_asked(labels, terms):
+def test_indexed_topology_match_equals_per_node_match(labels, terms):
     index = topology({f"n{i}": own for i, own in enumerate(labels)})
     asked = [any(all(r.accepts(own.get(r.key)) for r in term) for term in terms) for own in labels]
     assert index.mask(terms).tolist() == asked
-    assert index.rows(terms).tolist() == np.flatnonzero(asked).tolist()
+    assert index.matching_rows(terms).tolist() == np.flatnonzero(asked).tolist()

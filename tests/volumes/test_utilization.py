@@ -2,16 +2,16 @@ import pytest
 from storage_builders import capacity, claim, cluster, csi_driver, node, pod, storage_class, volume
 
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.pod_volumes import PodVolumes, sort_claims
+from kschedctl.volumes.pod_volumes import PodVolumes, classify_claims
 from kschedctl.volumes.utilization import utilizations
 
 
 def used(pod_claims, *objects):
     state = cluster(node("n1"), storage_class("fast"), storage_class("slow"), *objects)
     storage = ClusterStorage.of(state)
-    volumes = sort_claims(pod("p", *pod_claims), storage.catalog)
+    volumes = classify_claims(pod("p", *pod_claims), storage.catalog)
     assert isinstance(volumes, PodVolumes)
-    return utilizations(storage.binder.find(volumes), 0)
+    return utilizations(storage.binder.find_pod_volumes(volumes), 0)
 
 
 def published(size, **more):
@@ -57,5 +57,5 @@ def published(size, **more):
         pytest.param([], [], (), id="no claims"),
     ],
 )
-def test_utilization(claims, objects, expected):
+def test_storage_utilization_is_computed_per_storage_class(claims, objects, expected):
     assert used(claims, *objects) == expected

@@ -1,8 +1,8 @@
 import pytest
 from storage_builders import REGION, ZONE, bare_node, catalog, claim, cluster, pod, storage_class, volume
 
-from kschedctl.volumes.in_tree import BETA_REGION, BETA_ZONE
-from kschedctl.volumes.zones import UnknownZones, ZoneProblem, violations, zone_constraints
+from kschedctl.volumes.csi_migration import BETA_REGION, BETA_ZONE
+from kschedctl.volumes.zones import UnknownZones, ZoneProblem, violating_nodes, zone_constraints
 
 
 def constraints(labels):
@@ -11,9 +11,9 @@ def constraints(labels):
 
 def passes(volume_labels, node_labels):
     nodes = cluster(bare_node("n", node_labels)).nodes
-    found = constraints(volume_labels)
-    assert not isinstance(found, UnknownZones)
-    return not any(violations(constraint, nodes)[0] for constraint in found)
+    result = constraints(volume_labels)
+    assert not isinstance(result, UnknownZones)
+    return not any(violating_nodes(constraint, nodes)[0] for constraint in result)
 
 
 @pytest.mark.parametrize(
@@ -32,12 +32,12 @@ def passes(volume_labels, node_labels):
         pytest.param({BETA_REGION: "r"}, {REGION: "r"}, True, id="beta region"),
     ],
 )
-def test_volume_labels_against_node_labels(labels, node_labels, expected):
+def test_pv_zone_and_region_labels_must_match_the_node(labels, node_labels, expected):
     assert passes(labels, node_labels) is expected
 
 
 @pytest.mark.parametrize("value", ["", "a____b", "a__"])
-def test_an_empty_part_voids_the_label(value):
+def test_zone_label_with_an_empty_part_is_ignored(value):
     assert constraints({ZONE: value}) == ()
 
 
@@ -64,7 +64,7 @@ def test_an_empty_part_voids_the_label(value):
         ),
     ],
 )
-def test_what_is_missing(claim_name, objects, expected):
+def test_missing_pvc_pv_or_storage_class_gives_a_specific_problem(claim_name, objects, expected):
     assert zone_constraints(pod("p", claim_name), catalog(*objects)) == expected
 
 

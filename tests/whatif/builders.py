@@ -7,21 +7,21 @@ from typing import Any
 
 from builders import Data, made, node, pod
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import DEFAULT, feature_gates
 from kschedctl.objects.meta import TopLevel
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.controllers.rollout import RollingUpdate
+from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
-from kschedctl.simulation.scheduler.loop import Inspect
-from kschedctl.simulation.scheduler.replay import Replay
+from kschedctl.simulation.scheduler.loop import DecisionInspector
+from kschedctl.simulation.scheduler.replay import ReplaySettings
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.disruption.survival import Survival
-from kschedctl.whatif.simulate import Plan, SimulationResult, simulate
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 CONFIGURATION = load_configuration(None, DEFAULT, feature_gates(DEFAULT), IN_TREE)
 
@@ -75,7 +75,7 @@ def owned_replica_set(name: str, deployment: Data) -> Data:
 
 def objects(*data: Data | Iterable[Data]) -> list[TopLevel]:
     """Convert manifests to typed objects."""
-    return [made(one) for item in data for one in ([item] if isinstance(item, dict) else item)]
+    return [made(entry) for item in data for entry in ([item] if isinstance(item, dict) else item)]
 
 
 def run(
@@ -85,8 +85,8 @@ def run(
     rollout: RolloutMode = RolloutMode.RECREATE,
     single_pass: bool = False,
     effects: EffectsModel = EffectsModel.IN_FLIGHT,
-    replay: Replay | None = None,
-    inspect: Inspect | None = None,
+    replay: ReplaySettings | None = None,
+    inspect: DecisionInspector | None = None,
     config: Data | None = None,
     gates: Mapping[str, bool] | None = None,
     **options: Any,
@@ -95,7 +95,9 @@ def run(
     configuration = CONFIGURATION
     if config is not None:
         configuration = load_configuration(config, DEFAULT, feature_gates(DEFAULT, gates or {}), IN_TREE)
-    plan = Plan(objects(manifests), rollout, changes, single_pass, effects, replay, tells=True)
+    plan = SimulationSpec(
+        objects(manifests), rollout, changes, single_pass, effects, replay, record_events=True
+    )
     inspector = None if inspect is None else lambda session: inspect
     return simulate(
         Session(objects(cluster), configuration), SchedulingOptions(**options), plan, inspector=inspector
@@ -104,14 +106,18 @@ def run(
 
 def fatal_losses(unit, session, at_once, *more, **options):
     """The failures of so many nodes or zones that a cluster does not survive."""
-    return Survival(**{unit.value: at_once}).failures(Simulator.attach(session), *more, **options)
+    return FailureTolerance(**{unit.value: at_once}).fatal_failures(
+        Simulator.attach(session), *more, **options
+    )
 
 
 def without_controllers(session, loop):
     """A simulator on a session in which no preempted pod is replaced."""
     simulator = Simulator.attach(session)
     simulator.make_loop = loop
-    simulator.world.retiring = {(record.namespace, record.name) for record in session.cluster.pods.records}
+    simulator.api_state.outdated_pods = {
+        (record.namespace, record.name) for record in session.cluster.pods.records
+    }
     return simulator
 
 
@@ -122,26 +128,26 @@ def placements(simulation: SimulationResult) -> Mapping[str, str | None]:
 
 def nodes_of(simulation: SimulationResult, workload: str) -> list[str | None]:
     """Return the sorted nodes of a workload's pods."""
-    found = [task.node for task in simulation.tasks if str(task.workload) == workload]
-    return sorted(found, key=lambda name: name or "")
+    result = [task.node for task in simulation.tasks if str(task.workload) == workload]
+    return sorted(result, key=lambda name: name or "")
 
 
 OTHER: Data = {"pod": {"terminationGracePeriodSeconds": 5}}
 """A change that makes a pod template differ."""
 
 
-def roll(cluster: Sequence[Data], release: Data) -> tuple[RollingUpdate, SimulationResult]:
+def roll(cluster: Sequence[Data], release: Data) -> tuple[RolloutResult, SimulationResult]:
     """Simulate a rolling update to `release`."""
-    found = run(cluster, manifests=[release], rollout=RolloutMode.ROLLING)
-    (update,) = found.rollouts
-    return update, found
+    result = run(cluster, manifests=[release], rollout=RolloutMode.ROLLING)
+    (update,) = result.rollouts
+    return update, result
 
 
 def _was_on_a_node(record: PodRecord) -> bool:
     return record.pod.source is not None and bool(record.pod.source.spec.node_name)
 
 
-def left(simulation: SimulationResult) -> list[str]:
+def remaining_old_pods(simulation: SimulationResult) -> list[str]:
     """Return the names of old pods that are still running."""
     cluster = simulation.session.cluster
     return [r.name for r in cluster.pods.records if _was_on_a_node(r) and cluster.pods.node[r.id] >= 0]
@@ -151,7 +157,6 @@ __all__ = [
     "CONFIGURATION",
     "OTHER",
     "controlled",
-    "left",
     "made",
     "node",
     "nodes_of",
@@ -159,6 +164,7 @@ __all__ = [
     "owned_replica_set",
     "placements",
     "pod",
+    "remaining_old_pods",
     "replica",
     "roll",
     "run",

@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.errors import InputError, KschedError
-from kschedctl.simulation.scheduler.arrivals import Moment, load_arrivals
+from kschedctl.simulation.scheduler.arrivals import ReplayTime, load_arrivals
 
 POD = "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: c, image: i}]}}"
 
@@ -15,36 +15,36 @@ def loaded(tmp_path, text, name="arrivals.yaml"):
 
 
 def entry(tmp_path, text):
-    (found,) = loaded(tmp_path, f"kind: Arrivals\narrivals:\n- {text}\n")
-    return found
+    (result,) = loaded(tmp_path, f"kind: Arrivals\narrivals:\n- {text}\n")
+    return result
 
 
-def test_a_pod_that_comes_and_ends(tmp_path):
-    found = entry(tmp_path, f"{{at: 1.5, end: 9, create: {POD}}}")
+def test_pod_entry_has_arrival_and_end_times(tmp_path):
+    result = entry(tmp_path, f"{{at: 1.5, end: 9, create: {POD}}}")
 
-    assert (found.at, found.end, found.duration) == (Moment(1.5), Moment(9), None)
-    assert found.pod is not None
-    assert found.pod.name == "a"
-
-
-def test_dates(tmp_path):
-    found = entry(tmp_path, f'{{at: "2026-01-01T00:00:30Z", create: {POD}}}')
-
-    assert found.at.dated
-    assert found.at.since(found.at.seconds - 30) == 30
+    assert (result.at, result.end, result.duration) == (ReplayTime(1.5), ReplayTime(9), None)
+    assert result.pod is not None
+    assert result.pod.name == "a"
 
 
-def test_changes_of_other_objects(tmp_path):
-    found = entry(tmp_path, "{at: 3, delete: {kind: Node, name: n1}}")
+def test_arrival_time_can_be_a_timestamp(tmp_path):
+    result = entry(tmp_path, f'{{at: "2026-01-01T00:00:30Z", create: {POD}}}')
 
-    assert (found.pod, found.action["delete"]["name"]) == (None, "n1")
+    assert result.at.is_timestamp
+    assert result.at.offset_from(result.at.seconds - 30) == 30
 
 
-def test_a_trace_has_a_pod_a_line(tmp_path):
+def test_entry_can_delete_a_node(tmp_path):
+    result = entry(tmp_path, "{at: 3, delete: {kind: Node, name: n1}}")
+
+    assert (result.pod, result.action["delete"]["name"]) == (None, "n1")
+
+
+def test_csv_trace_creates_one_pod_per_row(tmp_path):
     text = "at,name,duration,cpu,nvidia.com/gpu,priority\n0,x,60,500m,,7\n5,y,,,1,\n"
     x, y = loaded(tmp_path, text, "trace.csv")
 
-    assert (x.at, x.duration, x.pod.spec.priority) == (Moment(0), 60, 7)
+    assert (x.at, x.duration, x.pod.spec.priority) == (ReplayTime(0), 60, 7)
     assert x.pod.spec.containers[0].resources.requests == {"cpu": "500m"}
     assert y.pod.spec.containers[0].resources.requests == {"nvidia.com/gpu": "1"}
 
@@ -118,7 +118,7 @@ def test_a_trace_has_a_pod_a_line(tmp_path):
         ),
     ],
 )
-def test_problems_say_where(tmp_path, text, message, line):
+def test_invalid_arrivals_file_error_gives_the_line_number(tmp_path, text, message, line):
     with pytest.raises(InputError, match=message) as raised:
         loaded(tmp_path, text)
     assert raised.value.place is not None
@@ -145,7 +145,7 @@ def test_problems_say_where(tmp_path, text, message, line):
         pytest.param("at,name\n0," + "x" * 200_000, "invalid CSV", id="huge cell"),
     ],
 )
-def test_problems_of_traces(tmp_path, text, message):
+def test_invalid_csv_trace_gives_a_specific_error(tmp_path, text, message):
     with pytest.raises(KschedError, match=message):
         loaded(tmp_path, text, "trace.csv")
 
@@ -179,9 +179,9 @@ def test_spreadsheet_exports_equal_the_plain_trace(tmp_path, form):
 def test_timestamps_default_to_utc(tmp_path, at):
     (arrival,) = loaded(tmp_path, f"at,name\n{at},a\n", "trace.csv")
 
-    assert arrival.at == Moment(86400, dated=True)
+    assert arrival.at == ReplayTime(86400, is_timestamp=True)
 
 
-def test_a_trace_that_is_not_there():
+def test_missing_trace_file_is_an_input_error():
     with pytest.raises(InputError, match="no such file"):
         load_arrivals("/nowhere/trace.csv")

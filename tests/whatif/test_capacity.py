@@ -8,8 +8,8 @@ import pytest
 from builders import profile
 from call_limit import max_calls
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.errors import UsageError
 from kschedctl.framework.configuration import load_configuration
@@ -17,16 +17,16 @@ from kschedctl.framework.versions import DEFAULT, feature_gates
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.cycle import Scheduler
+from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.effects import place
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.simulation.bulk import copies, filling
+from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.simulation.bulk import fill_cluster, node_copies
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.capacity.capacity import CapacityResult, FillingQuestion, RepeatedFilling
+from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, CapacityResult, FillRequest
 from kschedctl.whatif.capacity.headroom import parse_headroom
 from kschedctl.whatif.changes.changes import AddNode
-from kschedctl.whatif.changes.replicas import WantedPods
+from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.workloads import Workload
 
 from .builders import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
@@ -35,22 +35,22 @@ ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 OPTIONS = SchedulingOptions()
 
 
-def ask(data: Data, share: int = 1) -> WantedPods:
+def ask(data: Data, share: int = 1) -> ReplicaSource:
     (source,) = objects(data)
     assert isinstance(source, Pod | Workload)
-    return WantedPods(source, share)
+    return ReplicaSource(source, share)
 
 
 def capacity(
-    cluster: Sequence[Data], *asks: WantedPods, options=OPTIONS, configuration=CONFIGURATION, **more
+    cluster: Sequence[Data], *asks: ReplicaSource, options=OPTIONS, configuration=CONFIGURATION, **more
 ) -> CapacityResult:
-    return RepeatedFilling(Session(objects(cluster), configuration), options).capacity(
-        FillingQuestion(asks, **more)
+    return CapacityCounter(Session(objects(cluster), configuration), options).count_capacity(
+        FillRequest(asks, **more)
     )
 
 
 def counts(found: CapacityResult) -> dict[str, list[int]]:
-    return dict(sorted(found.filling.by_node.items()))
+    return dict(sorted(found.fill_result.by_node.items()))
 
 
 def random_cluster(choose: random.Random) -> list[Data]:
@@ -125,10 +125,10 @@ def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
     while True:
         (candidate,) = objects({**asked, "metadata": {**asked["metadata"], "name": f"m{placed.total()}"}})
         assert isinstance(candidate, Pod)
-        record = session.enter(candidate)
-        assert not isinstance(record, Invalid)
+        record = session.add_candidate(candidate)
+        assert not isinstance(record, AdmissionRejection)
         decision = session.scheduler.decide(record, session.cluster)
-        if decision.outcome is not Outcome.SCHEDULED or place(decision) is not None:
+        if decision.outcome is not Outcome.SCHEDULED or place_pod(decision) is not None:
             return placed
         assert decision.selected_node is not None
         placed[decision.selected_node] += 1
@@ -136,24 +136,24 @@ def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(100))
-def test_capacity_is_what_placing_one_by_one_gives(seed):
+def test_capacity_matches_scheduling_pods_one_by_one(seed):
     choose = random.Random(seed)
     cluster, asked = random_cluster(choose), random_pod(choose)
 
-    found = capacity(cluster, ask(asked))
+    result = capacity(cluster, ask(asked))
     expected = brute_force(cluster, asked)
-    assert {name: count for name, (count,) in found.filling.by_node.items()} == dict(expected)
-    assert found.filling.sets == expected.total()
-    assert found.filling.blocking == 0
+    assert {name: count for name, (count,) in result.fill_result.by_node.items()} == dict(expected)
+    assert result.fill_result.sets == expected.total()
+    assert result.fill_result.blocking_supply == 0
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
-def test_sets_at_a_time_are_what_sets_one_by_one_are(seed, monkeypatch):
+def test_bulk_filling_matches_filling_one_set_at_a_time(seed, monkeypatch):
     """Some nodes fit hundreds of pods. Once the others are full, few pods are scheduled individually."""
     choose = random.Random(f"sets {seed}")
-    monkeypatch.setattr(filling, "_SHORT", choose.choice([1, 2, 5]))
-    monkeypatch.setattr(copies, "MOST_WORLDS", choose.choice([3, 16, 4096]))
+    monkeypatch.setattr(fill_cluster, "_BULK_STREAK", choose.choice([1, 2, 5]))
+    monkeypatch.setattr(node_copies, "MAX_HYPOTHETICAL_ROWS", choose.choice([3, 16, 4096]))
     huge = [huge_node(choose, name) for name in choose.choice([["big"], ["big"], ["big", "bigger"]])]
     cluster = [*random_cluster(choose), *huge]
     cluster += [pod(f"q{i}", "big", labels={"app": "web"}, **repelling(choose)) for i in range(2)]
@@ -167,20 +167,20 @@ def test_sets_at_a_time_are_what_sets_one_by_one_are(seed, monkeypatch):
         sampling=choose.choice([Sampling.OFF, *Sampling]),
     )
 
-    at_once = capacity(cluster, *kinds, options=options, limit=limit)
+    at_once = capacity(cluster, *kinds, options=options, max_sets=limit)
     with monkeypatch.context() as patch:
-        patch.setattr(filling, "sets_that_fit", lambda *_: 0)
-        patch.setattr(filling, "room_per_node", lambda *_: None)
-        one_by_one = capacity(cluster, *kinds, options=options, limit=limit)
+        patch.setattr(fill_cluster, "count_sets_that_fit", lambda *_: 0)
+        patch.setattr(fill_cluster, "max_copies_per_node", lambda *_: None)
+        one_by_one = capacity(cluster, *kinds, options=options, max_sets=limit)
 
-    assert at_once.filling == one_by_one.filling
-    found, expected = at_once.session.cluster, one_by_one.session.cluster
-    assert found.usage.requested.tolist() == expected.usage.requested.tolist()
-    assert found.usage.non_zero.tolist() == expected.usage.non_zero.tolist()
-    assert [len(pods) for pods in found.usage.pods] == found.usage.pod_count.tolist()
-    assert found.next_start == expected.next_start
+    assert at_once.fill_result == one_by_one.fill_result
+    result, expected = at_once.session.cluster, one_by_one.session.cluster
+    assert result.usage.requested.tolist() == expected.usage.requested.tolist()
+    assert result.usage.non_zero.tolist() == expected.usage.non_zero.tolist()
+    assert [len(pods) for pods in result.usage.pods] == result.usage.pod_count.tolist()
+    assert result.next_start == expected.next_start
     if len(kinds) > 1:  # with a single pod class, pods are added node by node
-        assert named_places(found) == named_places(expected)
+        assert named_places(result) == named_places(expected)
 
 
 def named_places(cluster: ClusterState) -> list[tuple[str, int, int, int]]:
@@ -231,7 +231,7 @@ REPELLING = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution
         ),
     ],
 )  # fmt: skip
-def test_nodes_without_bound_are_not_filled_pod_by_pod(kinds, cluster, most, monkeypatch):
+def test_huge_nodes_are_filled_without_a_decision_per_pod(kinds, cluster, most, monkeypatch):
     decisions, decide = Counter[str](), Scheduler.decide
 
     def counted(scheduler: Scheduler, pod: PodRecord, state: ClusterState, **options) -> Decision:
@@ -239,14 +239,14 @@ def test_nodes_without_bound_are_not_filled_pod_by_pod(kinds, cluster, most, mon
         return decide(scheduler, pod, state, **options)
 
     monkeypatch.setattr(Scheduler, "decide", counted)
-    found = capacity(cluster, *(ask(pod(f"kind{i}")) for i in range(kinds)), limit=100_000)
-    assert found.filling.sets == 100_000
+    result = capacity(cluster, *(ask(pod(f"kind{i}")) for i in range(kinds)), max_sets=100_000)
+    assert result.fill_result.sets == 100_000
     if kinds == 1:
-        assert counts(found) == {name: [count] for name, count in most.items()}
+        assert counts(result) == {name: [count] for name, count in most.items()}
     assert decisions.total() < 2_000
 
 
-def test_by_hand():
+def test_capacity_per_node_is_limited_by_cpu_memory_or_pod_count():
     cluster = [
         node("n1", cpu="4"),
         node("n2", cpu="10", memory="3Gi"),
@@ -254,18 +254,21 @@ def test_by_hand():
         pod("x", "n3"),
         pod("p", "n1", cpu="1500m"),
     ]
-    found = capacity(cluster, ask(pod("more", cpu="1", memory="1Gi")))
+    result = capacity(cluster, ask(pod("more", cpu="1", memory="1Gi")))
 
-    assert counts(found) == {"n1": [2], "n2": [3], "n3": [1]}
-    assert found.filling.outcome is Outcome.UNSCHEDULABLE
-    assert found.after.total()["cpu"].requested - found.before.total()["cpu"].requested == 6000
+    assert counts(result) == {"n1": [2], "n2": [3], "n3": [1]}
+    assert result.fill_result.outcome is Outcome.UNSCHEDULABLE
+    assert (
+        result.utilization_after.total()["cpu"].requested - result.utilization_before.total()["cpu"].requested
+        == 6000
+    )
 
 
-def test_a_limit_ends_the_counting():
-    found = capacity([node("n1", cpu="100")], ask(pod("more", cpu="1")), limit=7)
+def test_counting_stops_at_the_limit():
+    result = capacity([node("n1", cpu="100")], ask(pod("more", cpu="1")), max_sets=7)
 
-    assert found.filling.sets == 7
-    assert found.filling.blocking is None
+    assert result.fill_result.sets == 7
+    assert result.fill_result.blocking_supply is None
 
 
 @pytest.mark.parametrize(
@@ -276,45 +279,45 @@ def test_a_limit_ends_the_counting():
         pytest.param(True, 1, 50, id="up to a target"),
     ],
 )
-def test_without_a_plugin_that_counts_pods_nodes_tell_where_counting_ends(past_room, share, sets):
+def test_counting_stops_at_node_pod_limits_if_the_fit_filter_is_off(past_room, share, sets):
     config = profile(plugins={"filter": {"disabled": [{"name": "NodeResourcesFit"}]}})
-    found = capacity(
+    result = capacity(
         [node("n1", pods="4"), node("n2", pods="2"), node("n3", pods="-1")],
         ask(pod("more"), share),
         configuration=load_configuration(config, DEFAULT, feature_gates(DEFAULT), IN_TREE),
         past_room=past_room,
-        limit=50,
+        max_sets=50,
     )
-    assert (found.filling.sets, found.limit) == (sets, sets)
-    assert found.filling.blocking is None
+    assert (result.fill_result.sets, result.max_sets) == (sets, sets)
+    assert result.fill_result.blocking_supply is None
 
 
 @pytest.mark.parametrize("pods", ["1", "110", "8Ei"])
-def test_where_pods_are_counted_room_of_nodes_ends_nothing_early(pods):
+def test_pod_limit_cutoff_does_not_change_the_count_with_the_fit_filter(pods):
     cluster = [node("n1", cpu="3", pods=pods), node("n2", cpu="2", pods=pods)]
     (first, second) = (
         capacity(cluster, ask(pod("more", cpu="1")), past_room=past_room) for past_room in (False, True)
     )
-    assert first.filling.sets == second.filling.sets
-    assert first.filling.blocking == second.filling.blocking == 0
+    assert first.fill_result.sets == second.fill_result.sets
+    assert first.fill_result.blocking_supply == second.fill_result.blocking_supply == 0
 
 
-def test_sets_are_placed_whole():
+def test_only_complete_sets_of_pods_are_counted():
     cluster = [node("n1", cpu="10")]
-    found = capacity(cluster, ask(pod("a", cpu="1"), 3), ask(pod("b", cpu="2")))
+    result = capacity(cluster, ask(pod("a", cpu="1"), 3), ask(pod("b", cpu="2")))
 
-    assert found.filling.sets == 2
-    assert counts(found) == {"n1": [6, 2]}
-    assert found.filling.blocking == 0
-    assert found.after.total()["cpu"].requested == 10_000
+    assert result.fill_result.sets == 2
+    assert counts(result) == {"n1": [6, 2]}
+    assert result.fill_result.blocking_supply == 0
+    assert result.utilization_after.total()["cpu"].requested == 10_000
 
 
-def test_the_kind_that_blocks_is_named():
+def test_pod_that_blocks_the_next_set_is_identified():
     cluster = [node("n1", cpu="4"), node("n2", cpu="4", labels={"disk": "ssd"})]
-    found = capacity(cluster, ask(pod("a", cpu="1")), ask(pod("b", cpu="3", nodeSelector={"disk": "ssd"})))
+    result = capacity(cluster, ask(pod("a", cpu="1")), ask(pod("b", cpu="3", nodeSelector={"disk": "ssd"})))
 
-    assert found.filling.sets == 1
-    assert found.filling.blocking == 1
+    assert result.fill_result.sets == 1
+    assert result.fill_result.blocking_supply == 1
 
 
 @pytest.mark.parametrize(
@@ -328,31 +331,31 @@ def test_the_kind_that_blocks_is_named():
         ("example.com/x=5", 10),
     ],
 )
-def test_headroom_is_kept_free(headroom, fits):
-    found = capacity([node("n1", cpu="10")], ask(pod("m", cpu="1")), headroom=[parse_headroom(headroom)])
+def test_headroom_reduces_the_pod_count(headroom, fits):
+    result = capacity([node("n1", cpu="10")], ask(pod("m", cpu="1")), headroom=[parse_headroom(headroom)])
 
-    assert found.filling.sets == fits
+    assert result.fill_result.sets == fits
 
 
 @pytest.mark.parametrize("text", ["cpu", "cpu=", "cpu=100.5%", "cpu=110%", "cpu=ten", "=10%"])
-def test_what_is_no_headroom_is_told(text):
+def test_invalid_headroom_is_a_usage_error(text):
     with pytest.raises(UsageError, match="invalid headroom"):
         parse_headroom(text)
 
 
-def test_pending_pods_are_left_out_unless_they_are_to_come_first():
+def test_pending_pods_use_capacity_only_with_place_pending():
     cluster = [node("n1", cpu="4"), pod("waits", cpu="3")]
 
-    assert capacity(cluster, ask(pod("m", cpu="1"))).filling.sets == 4
+    assert capacity(cluster, ask(pod("m", cpu="1"))).fill_result.sets == 4
     assert capacity(cluster, ask(pod("m", cpu="1"))).pending == 1
-    assert capacity(cluster, ask(pod("m", cpu="1")), place_pending=True).filling.sets == 1
+    assert capacity(cluster, ask(pod("m", cpu="1")), place_pending=True).fill_result.sets == 1
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet", "Job"])
-def test_workloads_are_multiplied(kind):
+def test_capacity_counts_additional_replicas_of_each_workload_kind(kind):
     cluster = [node("n1", cpu="5"), workload(kind, "w", 1), pod("w-0", "n1", cpu="1")]
 
-    assert capacity(cluster, ask(workload(kind, "w", 1))).filling.sets == 4
+    assert capacity(cluster, ask(workload(kind, "w", 1))).fill_result.sets == 4
 
 
 @pytest.mark.parametrize(
@@ -362,29 +365,32 @@ def test_workloads_are_multiplied(kind):
         pytest.param([AddNode(2, like="n1")], 12, (4, 4), id="and on those that are added"),
     ],
 )
-def test_a_daemon_set_among_the_companions_comes_first(changes, sets, daemons):
+def test_new_daemon_set_is_placed_before_counting(changes, sets, daemons):
     agent = objects(workload("DaemonSet", "agent", cpu="1"))
     cluster = [node("n1", cpu="4"), node("n2", cpu="4")]
-    found = capacity(cluster, ask(workload("Deployment", "w", 1)), companions=agent, changes=changes)
+    result = capacity(cluster, ask(workload("Deployment", "w", 1)), other_objects=agent, changes=changes)
 
-    assert found.filling.sets == sets
-    assert list(found.daemons.values()) == [daemons]
+    assert result.fill_result.sets == sets
+    assert list(result.daemon_set_pod_counts.values()) == [daemons]
 
 
-def test_a_daemon_set_that_is_there_has_its_pods_already():
+def test_existing_daemon_set_pods_are_not_counted_twice():
     agent = workload("DaemonSet", "agent", cpu="1")
     running = pod("agent-x", "n1", cpu="1", owner=controlled("DaemonSet", "agent"))
     cluster = [node("n1", cpu="4"), agent, running]
 
-    assert capacity(cluster, ask(workload("Deployment", "w", 1)), companions=objects(agent)).filling.sets == 3
+    assert (
+        capacity(cluster, ask(workload("Deployment", "w", 1)), other_objects=objects(agent)).fill_result.sets
+        == 3
+    )
 
 
-def test_a_daemon_set_is_not():
+def test_capacity_of_a_daemon_set_is_a_usage_error():
     with pytest.raises(UsageError, match="runs one pod per node"):
         capacity([node("n1")], ask(workload("DaemonSet", "agent")))
 
 
-def test_each_pod_of_a_stateful_set_has_its_own_volume():
+def test_stateful_set_capacity_is_limited_by_available_pvs():
     zone = {"key": ZONE, "operator": "In", "values": ["a"]}
     volumes = [
         {
@@ -417,12 +423,12 @@ def test_each_pod_of_a_stateful_set_has_its_own_volume():
         },
     }
     asked = ask(workload("StatefulSet", "db", 1, cpu="100m", volumeClaimTemplates=[claim]))
-    found = capacity([node("n1", "a"), node("n2", "b"), storage_class, *volumes], asked)
+    result = capacity([node("n1", "a"), node("n2", "b"), storage_class, *volumes], asked)
 
-    assert counts(found) == {"n1": [3]}
+    assert counts(result) == {"n1": [3]}
 
 
-def test_more_than_one_batch_of_claims():
+def test_capacity_counts_150_replicas_that_each_need_a_pvc():
     storage_class = {
         "apiVersion": "storage.k8s.io/v1",
         "kind": "StorageClass",
@@ -435,27 +441,29 @@ def test_more_than_one_batch_of_claims():
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "fast"},
     }
     asked = ask(workload("StatefulSet", "db", 1, cpu="1m", volumeClaimTemplates=[claim]))
-    found = capacity([node("n1", pods="150"), storage_class], asked)
+    result = capacity([node("n1", pods="150"), storage_class], asked)
 
-    assert found.filling.sets == 150
+    assert result.fill_result.sets == 150
 
 
-def test_missing_nodes():
+def test_nodes_needed_for_a_target_account_for_daemon_set_pods():
     cluster = [
         node("n1", cpu="4"),
         replica("p", "n1", cpu="2"),
         pod("agent", "n1", cpu="1", owner=controlled("DaemonSet", "agent")),
     ]
-    estate = RepeatedFilling(Session(objects(cluster), CONFIGURATION), OPTIONS)
-    question = FillingQuestion([ask(pod("m", cpu="1"))])
+    estate = CapacityCounter(Session(objects(cluster), CONFIGURATION), OPTIONS)
+    question = FillRequest([ask(pod("m", cpu="1"))])
 
-    assert estate.capacity(question).filling.sets == 1
+    assert estate.count_capacity(question).fill_result.sets == 1
     # A copy of n1 fits 3 pods: it gets the DaemonSet pod, but not the other pods of n1.
-    found = [estate.missing_nodes(question, wanted, [AddNode(like="n1")]).nodes for wanted in (2, 4, 5, 40)]
-    assert found == [1, 1, 2, 13]
+    result = [
+        estate.find_missing_nodes(question, wanted, [AddNode(like="n1")]).nodes for wanted in (2, 4, 5, 40)
+    ]
+    assert result == [1, 1, 2, 13]
 
 
-def test_missing_nodes_of_several_shapes_take_turns():
+def test_nodes_needed_alternate_between_node_types_for_zone_spread():
     shapes = []
     for name, zone in (("a", "a"), ("b", "b")):
         (shape,) = objects(node(name, zone, cpu="1"))
@@ -470,24 +478,26 @@ def test_missing_nodes_of_several_shapes_take_turns():
         }
     ]
     asked = ask(pod("m", cpu="1", labels={"app": "w"}, topologySpreadConstraints=spread))
-    estate = RepeatedFilling(Session([], CONFIGURATION), OPTIONS)
+    estate = CapacityCounter(Session([], CONFIGURATION), OPTIONS)
 
-    assert estate.missing_nodes(FillingQuestion([asked]), 6, shapes).nodes == 6
+    assert estate.find_missing_nodes(FillRequest([asked]), 6, shapes).nodes == 6
 
 
-def test_no_number_of_nodes_may_help():
-    estate = RepeatedFilling(Session(objects([node("n1", cpu="1")]), CONFIGURATION), OPTIONS)
-    found = estate.missing_nodes(FillingQuestion([ask(pod("m", cpu="2"))]), 1, [AddNode(like="n1")])
+def test_nodes_needed_is_none_if_the_pod_exceeds_the_node_type():
+    estate = CapacityCounter(Session(objects([node("n1", cpu="1")]), CONFIGURATION), OPTIONS)
+    result = estate.find_missing_nodes(FillRequest([ask(pod("m", cpu="2"))]), 1, [AddNode(like="n1")])
 
-    assert found.nodes is None
-    assert found.full is not None
+    assert result.nodes is None
+    assert result.result_at_max is not None
 
 
 @pytest.mark.parametrize("names", [("n1",), ("n1", "n2")], ids=["one node", "several"])
-def test_nodes_without_bound_end_at_the_limit(names):
+def test_huge_nodes_reach_the_limit_quickly(names):
     """If one node fits everything, there is no choice to make, so pods need not be scheduled one by one."""
     with max_calls(150_000):
-        found = capacity([node(name, cpu="8Ei", pods="8Ei") for name in names], ask(pod("more")), limit=3_000)
-    assert found.filling.sets == 3_000
-    assert sum(taken for (taken,) in found.filling.by_node.values()) == 3_000
-    assert set(found.filling.by_node) == set(names)
+        result = capacity(
+            [node(name, cpu="8Ei", pods="8Ei") for name in names], ask(pod("more")), max_sets=3_000
+        )
+    assert result.fill_result.sets == 3_000
+    assert sum(taken for (taken,) in result.fill_result.by_node.values()) == 3_000
+    assert set(result.fill_result.by_node) == set(names)

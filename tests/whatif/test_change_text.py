@@ -7,8 +7,8 @@ from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, Taint
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.change_forms import CHANGES
-from kschedctl.whatif.changes.change_text import parse_change, text_of
+from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
+from kschedctl.whatif.changes.change_text import describe_change, parse_change
 from kschedctl.whatif.changes.changes import (
     AddNode,
     Cordon,
@@ -54,17 +54,17 @@ FORMS = pytest.mark.parametrize(
 
 
 @FORMS
-def test_forms(kind, text, change, tmp_path):
+def test_each_change_syntax_is_parsed(kind, text, change, tmp_path):
     assert parse(kind, text, tmp_path) == [change]
 
 
-def test_spaces_between_nodes_and_label_do_not_matter(tmp_path):
+def test_extra_spaces_between_node_and_label_are_ignored(tmp_path):
     assert parse("label", "n4  disk=ssd", tmp_path) == [LabelNodes("n4", "disk", "ssd")]
 
 
 @FORMS
-def test_a_change_is_told_as_it_would_be_written(kind, text, change):
-    assert text_of(change) == f"{kind} {text}"
+def test_change_is_formatted_in_its_input_syntax(kind, text, change):
+    assert describe_change(change) == f"{kind} {text}"
 
 
 @pytest.mark.parametrize(
@@ -75,12 +75,12 @@ def test_a_change_is_told_as_it_would_be_written(kind, text, change):
         (FailDomain("zone", "b", FailMode.UNREACHABLE), "fail-domain zone=b (unreachable)"),
     ],
 )
-def test_a_change_without_a_text_of_its_own_is_told_by_what_is_in_it(change, text):
-    assert text_of(change) == text
+def test_file_based_and_fail_mode_changes_get_a_descriptive_text(change, text):
+    assert describe_change(change) == text
 
 
 @pytest.mark.parametrize(("text", "count"), [("n.yaml", 1), ("n.yaml=4", 4), ("a=2/n.yaml", 1)])
-def test_nodes_of_a_file(text, count, tmp_path):
+def test_add_node_reads_a_file_with_an_optional_count(text, count, tmp_path):
     (tmp_path / "a=2").mkdir()
     for file in ("n.yaml", "a=2/n.yaml"):
         (tmp_path / file).write_text(NODE)
@@ -96,17 +96,17 @@ def test_nodes_of_a_file(text, count, tmp_path):
         pytest.param("spec: {}\n", "Node without metadata.name", id="nameless"),
     ],
 )
-def test_nodes_with_mistakes(text, message, tmp_path):
+def test_invalid_node_file_is_an_input_error(text, message, tmp_path):
     (tmp_path / "n.yaml").write_text(f"apiVersion: v1\nkind: Node\n{text}")
     with pytest.raises(InputError) as caught:
         parse("add-node", "n.yaml", tmp_path)
     assert message in str(caught.value)
 
 
-@pytest.mark.parametrize("kind", CHANGES)
-def test_every_kind_has_an_example_that_is_right(kind, tmp_path):
-    (tmp_path / CHANGES["patch"].example).write_text("kind: Node\nmetadata: {name: n4}\n")
-    assert parse(kind, CHANGES[kind].example, tmp_path)
+@pytest.mark.parametrize("kind", CHANGE_SYNTAXES)
+def test_documented_example_of_every_change_parses(kind, tmp_path):
+    (tmp_path / CHANGE_SYNTAXES["patch"].example).write_text("kind: Node\nmetadata: {name: n4}\n")
+    assert parse(kind, CHANGE_SYNTAXES[kind].example, tmp_path)
 
 
 WRONG = {
@@ -179,20 +179,20 @@ WRONG = {
     ("kind", "text", "reason"),
     [(kind, text, reason) for kind, texts in WRONG.items() for text, reason in texts.items()],
 )
-def test_malformed_texts_are_told_with_form_and_example(kind, text, reason, tmp_path, monkeypatch):
+def test_malformed_change_error_shows_the_syntax_and_an_example(kind, text, reason, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "patch.yaml").write_text("kind: Pod\napiVersion: v1\nmetadata: {name: x}\n")
     with pytest.raises(UsageError) as raised:
         parse_change(kind, text, ChangeContext())
     assert raised.value.message.startswith(f"{kind} {text!r}: {reason}")
-    known = CHANGES[kind]
-    assert raised.value.hint == f"Write {known.form}, for example {known.quoted_example}."
+    known = CHANGE_SYNTAXES[kind]
+    assert raised.value.hint == f"Write {known.metavar}, for example {known.quoted_example}."
 
 
 @pytest.mark.parametrize(
     "patch", ["spec: {}", "- a", "kind: Node", "kind: Node\nmetadata: []", "kind: Node\nmetadata: {}"]
 )
-def test_patches_say_what_they_are_of(patch, tmp_path):
+def test_patch_without_kind_and_name_is_rejected(patch, tmp_path):
     (tmp_path / "p.yaml").write_text(patch)
     with pytest.raises(UsageError, match="a patch must be an object with kind and metadata"):
         parse("patch", "p.yaml", tmp_path)

@@ -6,10 +6,10 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.modes import FailMode, RolloutMode
-from kschedctl.simulation.task import PodOrigin
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import (
     AddNode,
     Cordon,
@@ -77,33 +77,33 @@ PODS = [
         ),
     ],
 )
-def test_what_becomes_of_pods(change, moved, lost, left):
-    world = World(objects(NODES, PODS))
+def test_each_node_change_moves_loses_or_keeps_the_expected_pods(change, moved, lost, left):
+    world = ApiState(objects(NODES, PODS))
     change.apply(world)
     DaemonSetController().reconcile(world)
 
-    assert [task.pod.name for task in world.tasks] == moved
-    assert sorted(p.name for p in world.lost) == lost
+    assert [task.pod.name for task in world.tracked_pods] == moved
+    assert sorted(p.name for p in world.lost_pods) == lost
     assert [p.name for p in world.pods if p.spec.node_name == "n1" and not p.is_terminating] == left
 
 
-def test_a_drained_node_takes_no_pods():
-    found = run([*NODES, *PODS], DrainNodes("n1"))
+def test_drain_moves_replicas_to_another_node_and_loses_bare_pods():
+    result = run([*NODES, *PODS], DrainNodes("n1"))
 
-    assert placements(found) == {"web-1": "n2"}
-    assert found.tasks[0].origin is PodOrigin.DISPLACED
-    assert found.tasks[0].running_on == "n1"
-    assert [p.name for p in found.lost] == ["bare"]
+    assert placements(result) == {"web-1": "n2"}
+    assert result.tasks[0].origin is PodOrigin.DISPLACED
+    assert result.tasks[0].running_on == "n1"
+    assert [p.name for p in result.lost_pods] == ["bare"]
 
 
-def test_uncordon_makes_room():
+def test_uncordon_makes_a_pending_pod_schedulable():
     cluster = [node("n1", cordoned=True), pod("a")]
 
     assert placements(run(cluster)) == {"a": None}
     assert placements(run(cluster, Cordon("n1", cordoned=False))) == {"a": "n1"}
 
 
-def test_unreachable_nodes_keep_their_dying_pods():
+def test_pods_on_unreachable_nodes_stay_terminating():
     cluster = [
         *NODES,
         replica("web-1", "n1", cpu="1"),
@@ -111,32 +111,32 @@ def test_unreachable_nodes_keep_their_dying_pods():
         pod("agent", "n1", owner=controlled("DaemonSet", "agent"), tolerations=[{"operator": "Exists"}]),
     ]
     change = FailDomain("topology.kubernetes.io/zone", "a", FailMode.UNREACHABLE)
-    found = run(cluster, change)
+    result = run(cluster, change)
 
-    assert placements(found) == {"db-0": None, "web-1": "n3"}
-    states = {p.name: p.is_terminating for p in found.world.pods_on(["n1"])}
+    assert placements(result) == {"db-0": None, "web-1": "n3"}
+    states = {p.name: p.is_terminating for p in result.api_state.pods_on(["n1"])}
     assert states == {"web-1": True, "db-0": True, "agent": False}
-    assert [task.waits_for for task in found.not_created] == ["the old pod db-0 to finish terminating"]
+    assert [task.waits_for for task in result.not_created] == ["the old pod db-0 to finish terminating"]
 
 
-def test_added_nodes_are_copies():
+def test_node_copy_keeps_labels_but_not_the_not_ready_taint():
     cluster = [
         node("n1", "a", cpu="2", labels={"pool": "x"}, taints=["node.kubernetes.io/not-ready:NoSchedule"]),
         replica("full", "n1", cpu="2"),
         pod("p1", cpu="2"),
         pod("p2", cpu="2"),
     ]
-    found = run(cluster, AddNode(count=2, like="n1"))
+    result = run(cluster, AddNode(count=2, like="n1"))
 
-    assert placements(found) == {"p1": "n1-new-1", "p2": "n1-new-2"}
-    copy = found.world.find(Node, "n1-new-1")
+    assert placements(result) == {"p1": "n1-new-1", "p2": "n1-new-2"}
+    copy = result.api_state.find(Node, "n1-new-1")
     assert copy is not None
     assert copy.metadata.labels["kubernetes.io/hostname"] == "n1-new-1"
     assert copy.metadata.labels["pool"] == "x"
     assert copy.spec.taints == ()
 
 
-def test_daemons_come_with_a_new_node_and_take_their_room():
+def test_daemon_set_and_static_pods_use_capacity_on_a_new_node():
     cluster = [
         node("n1", cpu="2"),
         workload("DaemonSet", "agent", cpu="500m"),
@@ -145,20 +145,20 @@ def test_daemons_come_with_a_new_node_and_take_their_room():
         _static("proxy-n1", "n1"),
         pod("p1", cpu="1500m"),
     ]
-    found = run(cluster, AddNode(like="n1"))
+    result = run(cluster, AddNode(like="n1"))
 
-    assert nodes_of(found, "DaemonSet/agent") == ["n1-new-1"]
-    assert nodes_of(found, "DaemonSet/helper") == ["n1-new-1"]
-    assert placements(found)["p1"] is None
-    assert found.world.find(Pod, "proxy-n1-new-1", "default") is not None
+    assert nodes_of(result, "DaemonSet/agent") == ["n1-new-1"]
+    assert nodes_of(result, "DaemonSet/helper") == ["n1-new-1"]
+    assert placements(result)["p1"] is None
+    assert result.api_state.find(Pod, "proxy-n1-new-1", "default") is not None
 
 
-def test_a_given_node_keeps_its_name():
+def test_node_added_from_a_template_keeps_its_name():
     (shape,) = objects(node("big", cpu="32"))
     assert isinstance(shape, Node)
-    found = run([node("n1"), pod("a", cpu="16")], AddNode(template=shape))
+    result = run([node("n1"), pod("a", cpu="16")], AddNode(template=shape))
 
-    assert placements(found) == {"a": "big"}
+    assert placements(result) == {"a": "big"}
 
 
 def _shape(name: str, labels: dict[str, str]) -> Node:
@@ -190,13 +190,13 @@ def _shape(name: str, labels: dict[str, str]) -> Node:
         ),
     ],
 )
-def test_added_nodes_have_the_hostname_that_their_kubelets_set(change, names):
+def test_added_nodes_get_distinct_hostname_labels(change, names):
     bare = node("bare")
     bare["metadata"]["labels"] = {}
     cluster = [node("n1"), bare]
-    found = run(cluster, change)
+    result = run(cluster, change)
 
-    added = [n for n in found.world.nodes if n.name not in ("n1", "bare")]
+    added = [n for n in result.api_state.nodes if n.name not in ("n1", "bare")]
     assert [n.metadata.labels.get(HOSTNAME) for n in added] == names
 
 
@@ -208,9 +208,9 @@ def test_pods_spread_over_added_nodes():
         "labelSelector": {"matchLabels": {"app": "web"}},
     }
     pods = [pod(f"p{i}", labels={"app": "web"}, topologySpreadConstraints=[spread]) for i in range(3)]
-    found = run(pods, AddNode(3, template=_shape("big", {})))
+    result = run(pods, AddNode(3, template=_shape("big", {})))
 
-    assert sorted(placements(found).values()) == ["big-new-1", "big-new-2", "big-new-3"]
+    assert sorted(placements(result).values()) == ["big-new-1", "big-new-2", "big-new-3"]
 
 
 WEB = workload("Deployment", "web", 2)
@@ -225,7 +225,7 @@ WEB = workload("Deployment", "web", 2)
         pytest.param(0, 0, [], id="to none"),
     ],
 )
-def test_scaling_keeps_the_pods_it_can(replicas, created, left):
+def test_scaling_keeps_existing_pods_and_removes_pending_ones_first(replicas, created, left):
     cluster = [
         *NODES,
         WEB,
@@ -233,30 +233,30 @@ def test_scaling_keeps_the_pods_it_can(replicas, created, left):
         replica("web-abc-1", "n1"),
         replica("web-abc-2"),
     ]
-    found = run(cluster, Scale("deployment/web", replicas))
+    result = run(cluster, Scale("deployment/web", replicas))
 
-    assert sum(task.origin is PodOrigin.NEW for task in found.tasks) == created
-    new = {task.pod.name for task in found.tasks if task.origin is PodOrigin.NEW}
-    assert [p.name for p in found.world.pods if p.name not in new] == left
+    assert sum(task.origin is PodOrigin.NEW for task in result.tasks) == created
+    new = {task.pod.name for task in result.tasks if task.origin is PodOrigin.NEW}
+    assert [p.name for p in result.api_state.pods if p.name not in new] == left
 
 
-def test_scaling_a_stateful_set_takes_the_highest():
+def test_stateful_set_scales_at_the_highest_ordinals():
     db = workload("StatefulSet", "db", 3)
     pods = [pod(f"db-{i}", "n1", owner=controlled("StatefulSet", "db")) for i in range(3)]
-    found = run([*NODES, db, *pods], Scale("sts/db", 1))
-    assert [p.name for p in found.world.pods] == ["db-0"]
+    result = run([*NODES, db, *pods], Scale("sts/db", 1))
+    assert [p.name for p in result.api_state.pods] == ["db-0"]
 
     more = run([*NODES, db, *pods], Scale("sts/db", 5))
     assert list(placements(more)) == ["db-3", "db-4"]
 
 
-def test_scaling_a_workload_of_the_release():
-    found = run(NODES, Scale("deploy/web", 3), manifests=[workload("Deployment", "web", 1)])
+def test_scale_applies_to_a_workload_from_the_manifests():
+    result = run(NODES, Scale("deploy/web", 3), manifests=[workload("Deployment", "web", 1)])
 
-    assert len(found.tasks) == 3
+    assert len(result.tasks) == 3
 
 
-def test_deleting_a_workload_frees_its_room():
+def test_deleting_a_workload_frees_its_capacity():
     cluster = [
         node("n1", cpu="2"),
         WEB,
@@ -264,13 +264,13 @@ def test_deleting_a_workload_frees_its_room():
         replica("web-abc-1", "n1", cpu="2"),
         pod("a", cpu="2"),
     ]
-    found = run(cluster, Delete("deployment/web"))
+    result = run(cluster, Delete("deployment/web"))
 
-    assert placements(found) == {"a": "n1"}
-    assert not found.lost
+    assert placements(result) == {"a": "n1"}
+    assert not result.lost_pods
 
 
-def test_labels_and_taints():
+def test_label_and_taint_changes_affect_scheduling():
     cluster = [node("n1"), pod("a", nodeSelector={"tier": "hot"})]
     assert placements(run(cluster, LabelNodes("n1", "tier", "hot"))) == {"a": "n1"}
     undone = run(cluster, LabelNodes("*", "tier", "hot"), LabelNodes("n1", "tier", None))
@@ -281,7 +281,7 @@ def test_labels_and_taints():
     assert placements(run(tainted, TaintNodes("n1", Taint(key="dedicated"), remove=True))) == {"a": "n1"}
 
 
-def test_patch_of_a_node_and_of_a_workload():
+def test_patch_changes_node_allocatable_and_workload_replicas():
     patch = Patch({"kind": "Node", "metadata": {"name": "n1"}, "status": {"allocatable": {"cpu": "8"}}})
     assert placements(run([node("n1"), pod("a", cpu="6")], patch)) == {"a": "n1"}
 
@@ -305,13 +305,13 @@ def test_patch_of_a_node_and_of_a_workload():
         ),
     ],
 )
-def test_a_patch_of_a_field_that_there_is_not(patch, message):
+def test_patch_with_an_unknown_field_is_rejected_with_a_hint(patch, message):
     change = Patch({"kind": "Deployment", "metadata": {"name": "web"}, **patch})
     with pytest.raises(UsageError, match=re.escape(message)):
         run([node("n1"), WEB], change)
 
 
-def test_merge_patch():
+def test_merge_patch_deletes_nulls_and_replaces_lists():
     target = {"a": {"b": 1, "c": 2}, "d": [1, 2]}
 
     assert merge_patch(target, {"a": {"b": None, "e": 3}, "d": [3]}) == {"a": {"c": 2, "e": 3}, "d": [3]}
@@ -330,8 +330,8 @@ def test_merge_patch():
         ("!nothing", ["n1", "n2", "n3"]),
     ],
 )
-def test_nodes_by_name_and_selector(selector, names):
-    assert [n.name for n in find_nodes(World(objects(NODES)), selector)] == names
+def test_nodes_are_found_by_name_wildcard_or_label_selector(selector, names):
+    assert [n.name for n in find_nodes(ApiState(objects(NODES)), selector)] == names
 
 
 @pytest.mark.parametrize(
@@ -349,27 +349,27 @@ def test_nodes_by_name_and_selector(selector, names):
         (AddNode(like="n9"), "node 'n9' not found", None),
     ],
 )
-def test_what_is_not_there_is_told(change, message, hint):
-    world = World(objects(NODES, WEB))
+def test_missing_or_invalid_change_target_gives_an_error_and_hint(change, message, hint):
+    world = ApiState(objects(NODES, WEB))
     with pytest.raises(UsageError, match=message) as error:
         change.apply(world)
     if hint:
         assert hint in (error.value.hint or "")
 
 
-def test_a_selector_without_meaning_is_told():
+def test_invalid_label_selector_is_a_usage_error():
     with pytest.raises(UsageError, match="invalid label selector"):
         parse_selector("a=b,=c")
 
 
 @pytest.mark.parametrize("numbers", [(5, 3), (1, 4), (0, 2, 3), (4, 4)], ids=str)
-def test_the_last_number_of_replicas_counts(numbers):
+def test_last_of_several_scale_changes_wins(numbers):
     release = workload("ReplicaSet", "web", 2)
     running = [replica(name, "n1", owner="web", cpu="1") for name in ("web-a", "web-b")]
-    found = run(
+    result = run(
         [node("n1", cpu="9"), release, *running],
         *(Scale("ReplicaSet/web", number) for number in numbers),
     )
-    cluster = found.session.cluster
+    cluster = result.session.cluster
     there = [r.name for r in cluster.pods.records if cluster.pods.node[r.id] >= 0]
     assert len(there) == numbers[-1]

@@ -15,12 +15,12 @@ from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import DEFAULT, feature_gates
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.scheduling.options import Sampling, SchedulingOptions
-from kschedctl.simulation.bulk.pod_limit import most_to_make
+from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import pod_count
+from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import AddNode, Cordon, Scale
-from kschedctl.whatif.simulate import Plan, simulate
+from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import limits
 
 from .builders import CONFIGURATION, objects, workload
@@ -43,10 +43,10 @@ def _workload(rng, name, kind, replicas):
 def _release(seed):
     rng = random.Random(f"counted {seed}")
     cluster = [
-        one | {"status": one["status"] | {"allocatable": one["status"]["allocatable"] | {"pods": "4"}}}
-        if one["kind"] == "Node"
-        else one
-        for one in random_objects(rng, 5)
+        item | {"status": item["status"] | {"allocatable": item["status"]["allocatable"] | {"pods": "4"}}}
+        if item["kind"] == "Node"
+        else item
+        for item in random_objects(rng, 5)
     ]
     release = [
         _workload(rng, "first", rng.choice(KINDS), 3),
@@ -60,25 +60,25 @@ def _release(seed):
 
 def _ends(cluster, release, plan_parts, options, *, counts, changes=()):
     loaded = Session(objects(cluster), CONFIGURATION)
-    plan = Plan(objects(release), changes=changes, counts=counts, **plan_parts)
-    found = simulate(loaded, options, plan)
+    plan = SimulationSpec(objects(release), changes=changes, count_excess_pods=counts, **plan_parts)
+    result = simulate(loaded, options, plan)
     return {
-        "placed": Counter((str(task.workload), task.node) for task in found.tasks if task.placed),
-        "evicted": Counter((e.victim.rpartition("-")[0], e.node) for e in found.evictions),
-        "wanted": pod_count(found.tasks),
+        "placed": Counter((str(task.workload), task.node) for task in result.tasks if task.placed),
+        "evicted": Counter((e.victim.rpartition("-")[0], e.node) for e in result.evictions),
+        "wanted": pod_count(result.tasks),
         "waiting": {
-            str(key): pod_count(t for t in found.tasks if t.workload == key and not t.placed)
-            for key in {task.workload for task in found.tasks}
+            str(key): pod_count(t for t in result.tasks if t.workload == key and not t.placed)
+            for key in {task.workload for task in result.tasks}
         },
-    }, len(found.tasks)
+    }, len(result.tasks)
 
 
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("sampling", Sampling)
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
-def test_counting_changes_nothing_else(monkeypatch, effects, sampling, seed):
-    monkeypatch.setattr(limits, "ONE_BY_ONE", 1)
+def test_counting_surplus_pods_gives_the_same_result_as_creating_them(monkeypatch, effects, sampling, seed):
+    monkeypatch.setattr(limits, "MIN_GENERATED_PODS", 1)
     cluster, release = _release(seed)
     options = SchedulingOptions(sampling=sampling)
     parts = {"effects": effects}
@@ -90,11 +90,11 @@ def test_counting_changes_nothing_else(monkeypatch, effects, sampling, seed):
 
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("seed", range(4))
-def test_counting_what_is_scaled_changes_nothing_else(monkeypatch, effects, seed):
+def test_counting_scaled_up_pods_gives_the_same_result_as_creating_them(monkeypatch, effects, seed):
     """The workloads are already running, and nodes are added after they are scaled."""
-    monkeypatch.setattr(limits, "ONE_BY_ONE", 1)
+    monkeypatch.setattr(limits, "MIN_GENERATED_PODS", 1)
     cluster, release = _release(seed)
-    changes = [Scale(f"{one['kind']}/{one['metadata']['name']}", REPLICAS) for one in release[1::2]]
+    changes = [Scale(f"{item['kind']}/{item['metadata']['name']}", REPLICAS) for item in release[1::2]]
     changes += [AddNode(like="n1", count=2)]
     ends = [
         _ends(
@@ -113,7 +113,7 @@ def test_counting_what_is_scaled_changes_nothing_else(monkeypatch, effects, seed
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
-def test_sides_that_are_compared_count_alike(monkeypatch, tmp_path, seed):
+def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tmp_path, seed):
     """The second side may differ in nodes, replicas, other workloads, or scheduler settings."""
     rng = random.Random(f"sides {seed}")
     cluster, release = _release(seed)
@@ -136,7 +136,7 @@ def test_sides_that_are_compared_count_alike(monkeypatch, tmp_path, seed):
     question = ComparisonQuestion(manifests=[str(tmp_path / "release.json")], changes=changes)
     reports = []
     for one_by_one in (1, 10 * REPLICAS):
-        monkeypatch.setattr(limits, "ONE_BY_ONE", one_by_one)
+        monkeypatch.setattr(limits, "MIN_GENERATED_PODS", one_by_one)
         reports.append(compare(*sides, question))
     assert reports[0] == reports[1]
 
@@ -154,14 +154,14 @@ def test_sides_that_are_compared_count_alike(monkeypatch, tmp_path, seed):
         ),
     ],
 )
-def test_pods_that_leave_a_trace_are_made(parts):
-    release = [workload("Deployment", "huge", REPLICAS + limits.ONE_BY_ONE, pod=parts)]
+def test_pods_with_groups_pvcs_or_named_nodes_are_all_created(parts):
+    release = [workload("Deployment", "huge", REPLICAS + limits.MIN_GENERATED_PODS, pod=parts)]
     _, made = _ends([node("n1")], release, {}, SchedulingOptions(), counts=True)
-    assert made == REPLICAS + limits.ONE_BY_ONE
+    assert made == REPLICAS + limits.MIN_GENERATED_PODS
 
 
-def test_a_profile_that_does_not_count_pods_has_all_of_them_made():
+def test_pod_creation_is_not_capped_if_node_resources_fit_is_disabled():
     config = profile(plugins={"filter": {"disabled": [{"name": "NodeResourcesFit"}]}})
     loaded = load_configuration(config, DEFAULT, feature_gates(DEFAULT, {}), IN_TREE)
     nodes = objects([node("n1", pods="3"), node("n2", pods="4")])
-    assert (most_to_make(nodes, CONFIGURATION), most_to_make(nodes, loaded)) == (8, None)
+    assert (max_pods_to_create(nodes, CONFIGURATION), max_pods_to_create(nodes, loaded)) == (8, None)

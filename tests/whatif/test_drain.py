@@ -7,12 +7,12 @@ import yaml
 
 from kschedctl.errors import UsageError
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.controllers.node_drainer import Treatment
+from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import PodOrigin
+from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.sources.load import load
 from kschedctl.whatif.changes.changes import AddNode, Scale
-from kschedctl.whatif.disruption.drain import DrainPlan, drain
+from kschedctl.whatif.disruption.drain import DrainSimulation, drain
 
 from .builders import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
 
@@ -20,11 +20,11 @@ ZONE = "topology.kubernetes.io/zone"
 FIXTURE = Path(__file__).parents[2] / "fixtures/zone-drain/cluster.yaml"
 
 
-def plan(cluster: list[Data], *nodes: str, force: bool = False) -> DrainPlan:
+def plan(cluster: list[Data], *nodes: str, force: bool = False) -> DrainSimulation:
     return drain(Session(objects(cluster), CONFIGURATION), SchedulingOptions(), nodes, force=force)
 
 
-def budget(name: str, app: str = "web", *, status: Data | None = None, **rule) -> Data:
+def pdb(name: str, app: str = "web", *, status: Data | None = None, **rule) -> Data:
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
@@ -38,8 +38,8 @@ def web(name: str, on: str = "", **more) -> Data:
     return replica(name, on, labels={"app": "web"}, cpu="1", **more)
 
 
-def waves(found: DrainPlan) -> dict[str, int]:
-    return {d.pod.name: d.wave for d in found.pods if d.goes}
+def waves(found: DrainSimulation) -> dict[str, int]:
+    return {d.pod.name: d.wave for d in found.pods if d.is_evictable}
 
 
 def expected_waves(zone: str) -> dict[str, int]:
@@ -61,7 +61,7 @@ def expected_waves(zone: str) -> dict[str, int]:
         total[app] += 1
         if p["spec"]["nodeName"].startswith(zone):
             in_zone[app].append((p["spec"]["nodeName"], p["metadata"]["name"]))
-    found = {}
+    result = {}
     for app, rule in rules.items():
         if "maxUnavailable" in rule:
             allowed = rule["maxUnavailable"]
@@ -70,33 +70,33 @@ def expected_waves(zone: str) -> dict[str, int]:
         else:
             allowed = total[app] - rule["minAvailable"]
         for place, (_, name) in enumerate(sorted(in_zone[app])):
-            found[name] = place // allowed + 1 if allowed else 0
-    return found
+            result[name] = place // allowed + 1 if allowed else 0
+    return result
 
 
 @pytest.mark.parametrize("zone", ["a", "b", "c"])
-def test_the_waves_of_a_zone_follow_the_budgets(zone):
-    found = drain(
+def test_zone_drain_waves_follow_the_pdbs(zone):
+    result = drain(
         Session(load([str(FIXTURE)]).objects, CONFIGURATION),
         SchedulingOptions(),
         [f"topology.kubernetes.io/zone={zone}"],
     )
 
-    assert waves(found) == expected_waves(zone)
-    assert found.waves == max(expected_waves(zone).values())
-    assert not found.pending
-    assert found.possible is (zone == "b")
-    assert all(d.task is not None and d.task.node[0] != zone for d in found.pods if d.wave)
+    assert waves(result) == expected_waves(zone)
+    assert result.waves == max(expected_waves(zone).values())
+    assert not result.pending
+    assert result.succeeds is (zone == "b")
+    assert all(d.task is not None and d.task.node[0] != zone for d in result.pods if d.wave)
 
 
-def test_no_budget_is_ever_overdrawn():
-    found = drain(
+def test_no_wave_evicts_more_pods_than_the_pdb_allows():
+    result = drain(
         Session(load([str(FIXTURE)]).objects, CONFIGURATION),
         SchedulingOptions(),
         ["topology.kubernetes.io/zone in (a, b)"],
     )
     at_once: dict[tuple[str, int], int] = defaultdict(int)
-    for drained in found.pods:
+    for drained in result.pods:
         if drained.wave:
             at_once[drained.pod.metadata.labels["app"], drained.wave] += 1
 
@@ -105,7 +105,7 @@ def test_no_budget_is_ever_overdrawn():
     assert max(count for (app, _), count in at_once.items() if app == "db") == 1
 
 
-def test_pods_are_treated_as_kubectl_drain_does():
+def test_daemon_set_static_and_bare_pods_are_handled_like_kubectl_drain():
     static = pod("static", "n1")
     static["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "x"}
     finished = web("finished", "n1")
@@ -120,59 +120,59 @@ def test_pods_are_treated_as_kubectl_drain_does():
         finished,
         web("ending", "n1", terminating=True),
     ]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert {d.pod.name: d.treatment for d in found.pods} == {
-        "web-1": Treatment.EVICT,
-        "bare": Treatment.REFUSE,
-        "agent": Treatment.DAEMON,
-        "static": Treatment.STATIC,
-        "finished": Treatment.FINISHED,
-        "ending": Treatment.ENDING,
+    assert {d.pod.name: d.action for d in result.pods} == {
+        "web-1": DrainAction.EVICT,
+        "bare": DrainAction.REFUSE,
+        "agent": DrainAction.DAEMON,
+        "static": DrainAction.STATIC,
+        "finished": DrainAction.FINISHED,
+        "ending": DrainAction.ENDING,
     }
-    assert not found.possible
-    assert [d.pod.name for d in found.unmanaged] == ["bare"]
+    assert not result.succeeds
+    assert [d.pod.name for d in result.unmanaged_pods] == ["bare"]
     forced = plan(cluster, "n1", force=True)
-    assert forced.possible
-    assert {d.pod.name: d.wave for d in forced.pods if d.goes} == {"web-1": 1, "bare": 1}
+    assert forced.succeeds
+    assert {d.pod.name: d.wave for d in forced.pods if d.is_evictable} == {"web-1": 1, "bare": 1}
 
 
-def test_a_budget_that_waits_for_a_pod_that_finds_no_node_is_a_deadlock():
+def test_pdb_waiting_for_an_unschedulable_replacement_is_a_deadlock():
     cluster = [
         node("n1", cpu="2"),
         node("n2", cpu="1"),
         web("web-1", "n1"),
         web("web-2", "n1"),
         pod("other", "n2", cpu="1"),
-        budget("web", minAvailable=1),
+        pdb("web", minAvailable=1),
     ]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert waves(found) == {"web-1": 1, "web-2": 0}
-    (deadlock,) = found.deadlocks
-    assert deadlock.budget == "default/web"
+    assert waves(result) == {"web-1": 1, "web-2": 0}
+    (deadlock,) = result.blocking_pdbs
+    assert deadlock.pdb_name == "default/web"
     assert deadlock.pods == ("default/web-2",)
-    assert deadlock.waiting == ("default/web-1",)
-    assert deadlock.state == "1 of 2 pods healthy, 1 needed by minAvailable 1"
-    assert not found.possible
+    assert deadlock.pending_pods == ("default/web-1",)
+    assert deadlock.status_text == "1 of 2 pods healthy, 1 needed by minAvailable 1"
+    assert not result.succeeds
 
 
-def test_a_budget_counts_the_pending_replicas_that_find_a_node():
+def test_pending_replica_that_gets_scheduled_unblocks_the_pdb():
     """Scheduling continues while a drain waits. Once web-2 is scheduled, web-1 can be evicted."""
     cluster = [
         node("n1"),
         node("n2"),
         web("web-1", "n1"),
         web("web-2"),
-        budget("web", minAvailable=1),
+        pdb("web", minAvailable=1),
     ]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert found.possible
-    assert waves(found) == {"web-1": 1}
+    assert result.succeeds
+    assert waves(result) == {"web-1": 1}
 
 
-def test_a_pending_replica_is_placed_once_a_wave_makes_room():
+def test_pending_replica_unblocked_by_one_wave_enables_the_next():
     """web-2 has zone anti-affinity to the blocker, which the first wave evicts."""
     term = {"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "blocker"}}}
     alone = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
@@ -183,31 +183,31 @@ def test_a_pending_replica_is_placed_once_a_wave_makes_room():
         web("web-1", "n1"),
         web("web-2", nodeSelector={ZONE: "a"}, affinity=alone),
         replica("blocker", "n1", labels={"app": "blocker"}, nodeSelector={ZONE: "b"}),
-        budget("web", minAvailable=1),
+        pdb("web", minAvailable=1),
     ]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert waves(found) == {"blocker": 1, "web-1": 2}
-    assert found.possible
+    assert waves(result) == {"blocker": 1, "web-1": 2}
+    assert result.succeeds
 
 
-def test_pods_that_changes_ask_for_are_there_too():
+def test_drain_accounts_for_added_nodes_and_scaled_up_replicas():
     """The added node's DaemonSet pod uses some of its capacity, and the extra replica lets the PDB allow eviction."""
     cluster = [
         node("n1", cpu="2"),
         workload("DaemonSet", "agent"),
         workload("ReplicaSet", "web", 1),
         replica("web-1", "n1", owner="web", labels={"app": "web"}, cpu="1"),
-        budget("web", minAvailable=1),
+        pdb("web", minAvailable=1),
     ]
     changes = (AddNode(count=2, like="n1"), Scale("ReplicaSet/web", 2))
-    found = drain(Session(objects(cluster), CONFIGURATION), SchedulingOptions(), ["n1"], changes=changes)
+    result = drain(Session(objects(cluster), CONFIGURATION), SchedulingOptions(), ["n1"], changes=changes)
 
-    assert found.possible
-    assert Counter(t.node for t in found.tasks) == {"n1-new-1": 2, "n1-new-2": 2}
+    assert result.succeeds
+    assert Counter(t.node for t in result.tasks) == {"n1-new-1": 2, "n1-new-2": 2}
 
 
-def test_a_pod_that_is_preempted_before_its_turn_is_not_evicted_again():
+def test_pod_preempted_during_the_drain_is_not_evicted_again():
     """boss tolerates the cordon but cannot return to n2, so its replacement preempts web-1 on n1."""
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "keeper"}}}
     elsewhere = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
@@ -228,26 +228,26 @@ def test_a_pod_that_is_preempted_before_its_turn_is_not_evicted_again():
             tolerations=[{"operator": "Exists"}],
         ),
         web("web-1", "n1"),
-        budget("web", maxUnavailable=0),
+        pdb("web", maxUnavailable=0),
     ]
-    found = plan(cluster, "n1", "n2")
+    result = plan(cluster, "n1", "n2")
 
-    assert [(e.victim, e.node) for e in found.evictions] == [("default/web-1", "n1")]
-    assert {t.pod.name: t.node for t in found.tasks} == {"boss": "n1", "web-1": "n3"}
-    assert not found.held
+    assert [(e.victim, e.node) for e in result.evictions] == [("default/web-1", "n1")]
+    assert {t.pod.name: t.node for t in result.tasks} == {"boss": "n1", "web-1": "n3"}
+    assert not result.pdb_blocked_pods
 
 
-def test_two_budgets_over_one_pod_are_a_deadlock():
+def test_pod_selected_by_two_pdbs_is_a_deadlock():
     cluster = [
         node("n1"),
         node("n2"),
         web("web-1", "n1"),
-        budget("one", maxUnavailable=1),
-        budget("two", maxUnavailable=1),
+        pdb("one", maxUnavailable=1),
+        pdb("two", maxUnavailable=1),
     ]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert [(d.budget, d.several) for d in found.deadlocks] == [
+    assert [(d.pdb_name, d.overlaps_other_pdbs) for d in result.blocking_pdbs] == [
         ("default/one", True),
         ("default/two", True),
     ]
@@ -270,77 +270,77 @@ def test_two_budgets_over_one_pod_are_a_deadlock():
         pytest.param({"selector": None}, None, [4], id="without a selector it covers nothing"),
     ],
 )
-def test_sizes_of_waves(rule, status, wave_sizes):
+def test_wave_size_follows_min_available_or_max_unavailable(rule, status, wave_sizes):
     cluster = [node("n1"), node("n2"), *(web(f"web-{i}", "n1") for i in range(4))]
-    found = plan([*cluster, budget("web", status=status, **rule)], "n1")
+    result = plan([*cluster, pdb("web", status=status, **rule)], "n1")
 
     sizes: dict[int, int] = defaultdict(int)
-    for wave in waves(found).values():
+    for wave in waves(result).values():
         sizes[wave] += 1
     assert [sizes[w] for w in sorted(sizes)] == wave_sizes
 
 
-def test_an_empty_selector_covers_the_namespace():
+def test_pdb_with_an_empty_selector_covers_the_whole_namespace():
     cluster = [node("n1"), node("n2"), web("web-1", "n1"), web("web-2", "n1")]
-    found = plan([*cluster, budget("all", selector={}, maxUnavailable=1)], "n1")
+    result = plan([*cluster, pdb("all", selector={}, maxUnavailable=1)], "n1")
 
-    assert found.waves == 2
+    assert result.waves == 2
 
 
-def test_what_is_owed_counts_by_the_scale_of_the_workload():
+def test_percentage_pdb_is_based_on_desired_replicas():
     """A percentage PDB is based on the desired replicas, not on the existing pods."""
     deployment = workload("Deployment", "web", 10)
     pods = [web(f"web-abc-{i}", "n1") for i in range(4)]
     for p in pods:
         p["metadata"]["labels"]["pod-template-hash"] = "abc"
-    found = plan([node("n1"), node("n2"), deployment, *pods, budget("web", maxUnavailable="60%")], "n1")
+    result = plan([node("n1"), node("n2"), deployment, *pods, pdb("web", maxUnavailable="60%")], "n1")
 
-    assert found.waves == 0
-    assert found.deadlocks[0].state == "4 of 10 pods healthy, 4 needed by maxUnavailable 60%"
+    assert result.waves == 0
+    assert result.blocking_pdbs[0].status_text == "4 of 10 pods healthy, 4 needed by maxUnavailable 60%"
 
 
-def test_victims_of_replacements_are_followed():
+def test_drain_fails_if_a_replacement_preempts_a_pod_that_cannot_move():
     cluster = [
         node("n1", cpu="2"),
         node("n2", cpu="2"),
         web("web-1", "n1", priority=10) | {},
         replica("low", "n2", owner="low-abc", cpu="2", priority=-1),
     ]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert [e.victim for e in found.evictions] == ["default/low"]
-    assert [t.name for t in found.pending] == ["default/low"]
-    assert not found.possible
+    assert [e.victim for e in result.evictions] == ["default/low"]
+    assert [t.name for t in result.pending] == ["default/low"]
+    assert not result.succeeds
 
 
 @pytest.mark.parametrize(("policy", "goes"), [("", False), ("IfHealthyBudget", False), ("AlwaysAllow", True)])
-def test_pods_that_are_not_ready_go_by_the_policy_of_their_budget(policy, goes):
+def test_unready_pod_is_evicted_only_with_always_allow_policy(policy, goes):
     unready = web("a", "n1")
     unready["status"] = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
     rule = {"minAvailable": 2} | ({"unhealthyPodEvictionPolicy": policy} if policy else {})
-    found = plan([node("n1"), node("n2"), unready, web("b", "n2"), budget("web", **rule)], "n1")
+    result = plan([node("n1"), node("n2"), unready, web("b", "n2"), pdb("web", **rule)], "n1")
 
-    assert waves(found) == {"a": int(goes)}
+    assert waves(result) == {"a": int(goes)}
 
 
-def test_a_replacement_that_tolerates_the_cordon_keeps_the_node_from_being_empty():
+def test_drain_fails_if_a_replacement_tolerating_the_cordon_returns():
     anywhere = {"tolerations": [{"operator": "Exists"}]}
     cluster = [node("n1", cpu="2"), node("n2", cpu="1"), replica("a", "n1", cpu="2", **anywhere)]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert [task.node for task in found.returning] == ["n1"]
-    assert not found.possible
-    assert plan([*cluster, node("n3", cpu="9")], "n1").possible
-
-
-def test_pods_that_were_pending_before_do_not_count():
-    found = plan([node("n1"), node("n2"), web("web-1", "n1"), pod("huge", cpu="100")], "n1")
-
-    assert found.possible
-    assert [(t.name, t.origin) for t in found.tasks if not t.placed] == [("default/huge", PodOrigin.PENDING)]
+    assert [task.node for task in result.returning_pods] == ["n1"]
+    assert not result.succeeds
+    assert plan([*cluster, node("n3", cpu="9")], "n1").succeeds
 
 
-def test_claims_made_for_a_pod_are_made_anew():
+def test_already_pending_pods_do_not_fail_the_drain():
+    result = plan([node("n1"), node("n2"), web("web-1", "n1"), pod("huge", cpu="100")], "n1")
+
+    assert result.succeeds
+    assert [(t.name, t.origin) for t in result.tasks if not t.placed] == [("default/huge", PodOrigin.PENDING)]
+
+
+def test_ephemeral_pvc_is_recreated_so_the_pod_can_change_zones():
     volume = {
         "name": "scratch",
         "ephemeral": {
@@ -397,40 +397,40 @@ def test_claims_made_for_a_pod_are_made_anew():
     ]
     running = web("web-1", "n1", volumes=[volume])
     running["metadata"]["uid"] = "u-1"
-    found = plan([node("n1", "a"), node("n2", "b"), running, *storage], "n1")
+    result = plan([node("n1", "a"), node("n2", "b"), running, *storage], "n1")
 
-    assert [t.node for t in found.tasks] == ["n2"]
+    assert [t.node for t in result.tasks] == ["n2"]
 
 
-def test_an_unknown_node_is_told():
+def test_draining_an_unknown_node_is_a_usage_error():
     with pytest.raises(UsageError, match="node 'n9' not found"):
         plan([node("n1")], "n9")
 
 
-def test_members_of_a_stateful_set_come_back_one_after_another():
+def test_stateful_set_replicas_are_recreated_in_order_after_a_drain():
     members = [pod(f"db-{i}", "n1", cpu="1", owner=controlled("StatefulSet", "db")) for i in range(3)]
     cluster = [node("n1"), node("n2", cpu="1"), workload("StatefulSet", "db", 3), *members]
-    found = plan(cluster, "n1")
+    result = plan(cluster, "n1")
 
-    assert not found.possible
-    assert waves(found) == {"db-0": 1, "db-1": 1, "db-2": 1}
-    assert [(t.pod.name, t.node, t.waits_for) for t in found.tasks] == [
+    assert not result.succeeds
+    assert waves(result) == {"db-0": 1, "db-1": 1, "db-2": 1}
+    assert [(t.pod.name, t.node, t.waits_for) for t in result.tasks] == [
         ("db-0", "n2", ""),
         ("db-1", None, ""),
         ("db-2", None, "db-1"),
     ]
 
 
-def test_a_budget_waits_for_members_that_are_there_and_not_for_those_that_are_not_created():
+def test_pdb_deadlock_lists_pending_but_not_uncreated_replicas():
     members = [
         pod(f"db-{i}", "n1", cpu="1", owner=controlled("StatefulSet", "db"), labels={"app": "db"})
         for i in range(3)
     ]
     more = Scale("statefulset/db", 5)
-    held = budget("db", "db", minAvailable=3)
+    held = pdb("db", "db", minAvailable=3)
     cluster = [node("n1", cpu="3"), node("n2", cpu="500m"), workload("StatefulSet", "db", 3), *members, held]
-    found = drain(Session(objects(cluster), CONFIGURATION), SchedulingOptions(), ["n1"], changes=[more])
+    result = drain(Session(objects(cluster), CONFIGURATION), SchedulingOptions(), ["n1"], changes=[more])
 
-    (deadlock,) = found.deadlocks
-    assert deadlock.waiting == ("default/db-3",)
-    assert [t.pod.name for t in found.tasks if t.waits_for] == ["db-4"]
+    (deadlock,) = result.blocking_pdbs
+    assert deadlock.pending_pods == ("default/db-3",)
+    assert [t.pod.name for t in result.tasks if t.waits_for] == ["db-4"]

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.whatif.scenarios.expectations import check_all
-from kschedctl.whatif.scenarios.scenario import Drainable, Expectations
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
 from kschedctl.workloads import WorkloadKey
 
 from .builders import Data, controlled, node, pod, run, workload
@@ -11,7 +11,7 @@ from .builders import Data, controlled, node, pod, run, workload
 NODES = [node("n1", cpu="2", labels={"pool": "old"}), node("n2", cpu="2", labels={"pool": "new"})]
 
 
-def budget(status: Data | None = None, name: str = "web", **rule: int) -> Data:
+def pdb(status: Data | None = None, name: str = "web", **rule: int) -> Data:
     """Build a PDB that selects the web pods."""
     return {
         "apiVersion": "policy/v1",
@@ -24,8 +24,8 @@ def budget(status: Data | None = None, name: str = "web", **rule: int) -> Data:
 
 def drainable(cluster: list[Data], manifests: list[Data] = (), nodes: str = "*", *, together: bool = False):
     """Evaluate the `drainable` expectation for a cluster with a release."""
-    (check,) = check_all(
-        Expectations(drainable=Drainable(nodes, together)), run(cluster, manifests=manifests)
+    (check,) = check_expectations(
+        Expectations(drainable=DrainableExpectation(nodes, together)), run(cluster, manifests=manifests)
     )
     return check
 
@@ -34,8 +34,8 @@ def messages(check) -> list[str]:
     return [finding.message for finding in check.findings]
 
 
-def test_a_budget_that_lets_nothing_go():
-    check = drainable(NODES, [workload("Deployment", "web", 1), budget(minAvailable=2)])
+def test_pdb_that_never_allows_eviction_fails_the_check():
+    check = drainable(NODES, [workload("Deployment", "web", 1), pdb(minAvailable=2)])
 
     assert check.title == "every node can be drained, one at a time"
     (finding,) = check.findings
@@ -57,14 +57,14 @@ def test_a_budget_that_lets_nothing_go():
         pytest.param({"maxUnavailable": 1}, 1, True, id="one may be unavailable"),
     ],
 )
-def test_budgets(rule, replicas, passed):
-    assert drainable(NODES, [workload("Deployment", "web", replicas), budget(**rule)]).passed is passed
+def test_check_passes_only_if_the_pdb_allows_a_disruption(rule, replicas, passed):
+    assert drainable(NODES, [workload("Deployment", "web", replicas), pdb(**rule)]).passed is passed
 
 
-def test_a_budget_counts_the_pods_that_the_release_brings():
+def test_pdb_counts_pods_added_by_the_release():
     before = {"expectedPods": 1, "currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0}
     one = pod("web-0", "n1", labels={"app": "web"}, owner=controlled("StatefulSet", "web"))
-    cluster = [*NODES, workload("StatefulSet", "web", 1), one, budget(before, minAvailable=1)]
+    cluster = [*NODES, workload("StatefulSet", "web", 1), one, pdb(before, minAvailable=1)]
 
     assert messages(drainable(cluster)) == [
         "n1 cannot be drained: PodDisruptionBudget default/web allows no disruption: 1 of 1 pods healthy, "
@@ -73,14 +73,14 @@ def test_a_budget_counts_the_pods_that_the_release_brings():
     assert drainable(cluster, [workload("StatefulSet", "web", 2)]).passed
 
 
-def test_one_finding_for_all_nodes_that_a_budget_keeps():
+def test_blocking_pdb_gives_one_finding_for_all_its_nodes():
     spread = {"podManagementPolicy": "Parallel"}
-    check = drainable(NODES, [workload("StatefulSet", "web", 3, **spread), budget(maxUnavailable=0)])
+    check = drainable(NODES, [workload("StatefulSet", "web", 3, **spread), pdb(maxUnavailable=0)])
 
     assert [text.partition(" cannot")[0] for text in messages(check)] == ["n1, n2"]
 
 
-def test_pods_that_no_other_node_takes():
+def test_check_fails_if_evicted_pods_cannot_be_rescheduled():
     check = drainable(NODES, [workload("Deployment", "web", 3)])
 
     assert messages(check) == [
@@ -89,7 +89,7 @@ def test_pods_that_no_other_node_takes():
     ]
 
 
-def test_pods_that_nothing_controls():
+def test_bare_pods_fail_the_check_because_they_need_force():
     cluster = [*NODES, *(pod(f"p{i}", "n1", cpu="0") for i in range(6))]
 
     assert messages(drainable(cluster)) == [
@@ -98,14 +98,14 @@ def test_pods_that_nothing_controls():
     ]
 
 
-def test_a_pod_that_several_budgets_cover():
-    release = [workload("Deployment", "web", 1), budget(minAvailable=0), budget(name="other", minAvailable=0)]
+def test_pod_selected_by_several_pdbs_fails_the_check():
+    release = [workload("Deployment", "web", 1), pdb(minAvailable=0), pdb(name="other", minAvailable=0)]
     (text,) = messages(drainable(NODES, release))
 
     assert "selected by more than one PDB (default/other, default/web)" in text
 
 
-def test_a_pod_that_comes_back():
+def test_pod_that_would_return_to_the_cordoned_node_fails_the_check():
     tolerant = workload("Deployment", "web", 1, pod={"tolerations": [{"operator": "Exists"}]})
     (text,) = messages(drainable([NODES[0]], [tolerant]))
 
@@ -131,14 +131,14 @@ def test_a_pod_that_comes_back():
         ),
     ],
 )
-def test_which_nodes(nodes, together, title):
+def test_check_title_describes_the_selected_nodes(nodes, together, title):
     third = node("n3", cpu="2")
     check = drainable([*NODES, third], [workload("Deployment", "web", 2)], nodes, together=together)
 
     assert (check.title, check.passed) == (title, True)
 
 
-def test_what_holds_one_at_a_time_need_not_hold_together():
-    found = [drainable(NODES, [workload("Deployment", "web", 1)], together=both) for both in (False, True)]
+def test_nodes_drainable_one_at_a_time_may_fail_together():
+    result = [drainable(NODES, [workload("Deployment", "web", 1)], together=both) for both in (False, True)]
 
-    assert [check.passed for check in found] == [True, False]
+    assert [check.passed for check in result] == [True, False]

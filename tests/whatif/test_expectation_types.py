@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.whatif import scenarios
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.scenarios import unread
+from kschedctl.whatif.scenarios import manifest_checks
 from kschedctl.whatif.scenarios.context import CheckContext
-from kschedctl.whatif.scenarios.expectations import NOTHING
+from kschedctl.whatif.scenarios.expectations import NO_MANIFESTS
 from kschedctl.whatif.scenarios.registry import ExpectationType, expectation_types
 from kschedctl.whatif.scenarios.scenario import Expectations
 
@@ -30,7 +30,7 @@ RuleName = Literal[
 {names}]
 
 
-class Rule(StrEnum):
+class ExpectationRule(StrEnum):
     """The kinds of expectations."""
 
 {members}'''
@@ -62,7 +62,7 @@ def test_keys_are_unique():
 
 
 def test_duplicate_rule_id_is_rejected(monkeypatch):
-    monkeypatch.setattr(unread, "DUPLICATE", replace(unread.SERVED), raising=False)
+    monkeypatch.setattr(manifest_checks, "DUPLICATE", replace(manifest_checks.SERVED), raising=False)
     with pytest.raises(ValueError, match="two expectations have the rule id 'served'"):
         expectation_types.__wrapped__()
 
@@ -71,7 +71,7 @@ def test_expectation_without_an_attribute_runs_only_if_its_key_is_set():
     record = ExpectationType(rule="max-nodes", key="maxNodes", description="", check=lambda value, _: [value])
 
     def run(expectations):
-        return list(record.run(CheckContext(expectations, None, NOTHING, None, None, None)))
+        return list(record.run(CheckContext(expectations, None, NO_MANIFESTS, None, None, None)))
 
     parsed = record.add_to(Expectations(), 0, ChangeContext())
     assert run(pickle.loads(pickle.dumps(parsed))) == [0]

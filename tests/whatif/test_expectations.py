@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.whatif.scenarios.expectations import check_all
-from kschedctl.whatif.scenarios.scenario import ALL, Expectations, OnNodes, Spread
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.scenario import ALL, Expectations, OnNodesExpectation, SpreadExpectation
 
 from .builders import Data, controlled, node, pod, run, workload
 
@@ -11,10 +11,10 @@ HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"
 
 
-def test_each_reason_of_a_workload_is_told_with_the_pods_that_it_keeps_pending():
+def test_pending_pods_of_a_workload_get_one_finding_per_reason():
     daemons = workload("DaemonSet", "agent", cpu="2")
     cluster = [node("n1", cpu="1"), node("n2", cpu="1"), node("n3", pods="0"), node("n4")]
-    (check,) = check_all(Expectations(schedulable=ALL), run(cluster, manifests=[daemons]))
+    (check,) = check_expectations(Expectations(schedulable=ALL), run(cluster, manifests=[daemons]))
 
     assert [finding.message for finding in check.findings] == [
         "2 pods of DaemonSet/agent stay pending: 0/4 nodes are available: 1 Insufficient cpu, "
@@ -24,9 +24,9 @@ def test_each_reason_of_a_workload_is_told_with_the_pods_that_it_keeps_pending()
     ]
 
 
-def test_members_that_are_not_created_are_no_pending_pods_and_not_schedulable():
-    found = run([node("n1", cpu="1")], manifests=[workload("StatefulSet", "db", 4)])
-    schedulable, few = check_all(Expectations(schedulable=ALL, max_pending=1), found)
+def test_uncreated_replicas_fail_schedulable_but_not_max_pending():
+    result = run([node("n1", cpu="1")], manifests=[workload("StatefulSet", "db", 4)])
+    schedulable, few = check_expectations(Expectations(schedulable=ALL, max_pending=1), result)
 
     assert [finding.message for finding in schedulable.findings] == [
         "1 pod of StatefulSet/db stays pending: 0/1 nodes are available: 1 Insufficient cpu",
@@ -35,10 +35,10 @@ def test_members_that_are_not_created_are_no_pending_pods_and_not_schedulable():
     assert few.findings == ()
 
 
-def test_pods_that_a_kubelet_refuses_are_not_schedulable_and_count_as_pending():
+def test_kubelet_rejected_pods_fail_schedulable_and_max_pending():
     pinned = workload("Deployment", "web", 5, pod={"nodeName": "n1"})
-    found = run([node("n1"), node("n2")], manifests=[pinned])
-    schedulable, few = check_all(Expectations(schedulable=ALL, max_pending=0), found)
+    result = run([node("n1"), node("n2")], manifests=[pinned])
+    schedulable, few = check_expectations(Expectations(schedulable=ALL, max_pending=0), result)
 
     assert [finding.message for finding in schedulable.findings] == [
         "1 pod of Deployment/web is rejected by the kubelet on n1: OutOfcpu: Insufficient cpu: requests 1, 0 of 4 free"
@@ -63,13 +63,13 @@ def operated(*on: str) -> list[Data]:
     ("expectations", "on", "message"),
     [
         pytest.param(
-            Expectations(on_nodes=(OnNodes("statefulset/prom", "n3"),)),
+            Expectations(on_nodes=(OnNodesExpectation("statefulset/prom", "n3"),)),
             ("n1", "n3"),
             "1 pod of StatefulSet/prom is not on n3: default/prom-0 on n1",
             id="on nodes",
         ),
         pytest.param(
-            Expectations(spread=(Spread("default/StatefulSet/prom", HOST, max_skew=1),)),
+            Expectations(spread=(SpreadExpectation("default/StatefulSet/prom", HOST, max_skew=1),)),
             ("n1", "n1"),
             f"StatefulSet/prom has a skew of 2 over {HOST}, expected at most 1 (n1 2, n2 0, n3 0)",
             id="spread",
@@ -82,15 +82,15 @@ def operated(*on: str) -> list[Data]:
         ),
     ],
 )
-def test_the_pods_of_a_workload_that_has_a_controller_are_its_own(expectations, on, message):
-    (check,) = check_all(expectations, run(operated(*on)))
+def test_checks_find_the_pods_of_an_operator_owned_stateful_set(expectations, on, message):
+    (check,) = check_expectations(expectations, run(operated(*on)))
 
     assert [finding.message for finding in check.findings] == [message]
 
 
-def test_a_pod_that_a_workload_with_a_controller_gets_is_its_own():
+def test_schedulable_passes_for_an_operator_owned_stateful_set():
     expectations = Expectations(schedulable=("statefulset/prom",))
-    (check,) = check_all(expectations, run(operated("n1", "")))
+    (check,) = check_expectations(expectations, run(operated("n1", "")))
 
     assert check.passed
 
@@ -99,14 +99,15 @@ def test_a_pod_that_a_workload_with_a_controller_gets_is_its_own():
     "expectations",
     [
         pytest.param(Expectations(schedulable=("deployment/web",)), id="schedulable"),
-        pytest.param(Expectations(on_nodes=(OnNodes("deployment/web", "n1"),)), id="on nodes"),
+        pytest.param(Expectations(on_nodes=(OnNodesExpectation("deployment/web", "n1"),)), id="on nodes"),
         pytest.param(
-            Expectations(spread=(Spread("deployment/web", HOST, max_skew=1, min_domains=1),)), id="spread"
+            Expectations(spread=(SpreadExpectation("deployment/web", HOST, max_skew=1, min_domains=1),)),
+            id="spread",
         ),
     ],
 )
-def test_nothing_is_as_expected_of_a_workload_without_a_pod(expectations):
-    (check,) = check_all(expectations, run([node("n1"), workload("Deployment", "web", 2)]))
+def test_checks_fail_for_a_workload_without_pods(expectations):
+    (check,) = check_expectations(expectations, run([node("n1"), workload("Deployment", "web", 2)]))
 
     assert [finding.message for finding in check.findings] == ["Deployment/web has no pods"]
 
@@ -114,13 +115,17 @@ def test_nothing_is_as_expected_of_a_workload_without_a_pod(expectations):
 @pytest.mark.parametrize(
     "expectations",
     [
-        pytest.param(Expectations(on_nodes=(OnNodes("deployment/web", "n1"),)), id="on nodes"),
-        pytest.param(Expectations(spread=(Spread("deployment/web", HOST, max_skew=1),)), id="skew"),
-        pytest.param(Expectations(spread=(Spread("deployment/web", HOST, min_domains=1),)), id="domains"),
+        pytest.param(Expectations(on_nodes=(OnNodesExpectation("deployment/web", "n1"),)), id="on nodes"),
+        pytest.param(
+            Expectations(spread=(SpreadExpectation("deployment/web", HOST, max_skew=1),)), id="skew"
+        ),
+        pytest.param(
+            Expectations(spread=(SpreadExpectation("deployment/web", HOST, min_domains=1),)), id="domains"
+        ),
     ],
 )
-def test_pods_that_are_on_no_node_are_not_where_they_should_be(expectations):
-    (check,) = check_all(
+def test_placement_checks_fail_if_no_pod_is_scheduled(expectations):
+    (check,) = check_expectations(
         expectations, run([node("n1", cpu="1")], manifests=[workload("Deployment", "web", 2, cpu="2")])
     )
 
@@ -144,33 +149,33 @@ def test_pods_that_are_on_no_node_are_not_where_they_should_be(expectations):
         ),
     ],
 )
-def test_pods_on_nodes_without_the_label_are_not_spread_over_it(labels, message):
+def test_spread_check_fails_for_pods_on_nodes_without_the_label(labels, message):
     nodes = [node(name, labels=labels.get(name, {})) for name in ("n1", "n2", "n3")]
     pods = [pod(f"web-{i}", "n3", labels={"app": "web"}) for i in range(2)]
-    wanted = Expectations(spread=(Spread("deployment/web", "rack", max_skew=1),))
-    (check,) = check_all(wanted, run([*nodes, workload("Deployment", "web", 2), *pods]))
+    wanted = Expectations(spread=(SpreadExpectation("deployment/web", "rack", max_skew=1),))
+    (check,) = check_expectations(wanted, run([*nodes, workload("Deployment", "web", 2), *pods]))
 
     assert [finding.message for finding in check.findings] == [message]
 
 
-def test_nothing_is_as_expected_of_manifests_that_there_are_not():
-    (check,) = check_all(Expectations(schedulable="manifests"), run([node("n1"), pod("waiting")]))
+def test_schedulable_manifests_check_fails_without_manifests():
+    (check,) = check_expectations(Expectations(schedulable="manifests"), run([node("n1"), pod("waiting")]))
 
     assert [finding.message for finding in check.findings] == [
         "the scenario has no manifests with pods; pass a workload or pod with -f"
     ]
 
 
-def test_a_workload_that_asks_for_no_pod_needs_none():
-    found = run([node("n1"), workload("Deployment", "web", 0)])
-    (check,) = check_all(Expectations(schedulable=("deployment/web",)), found)
+def test_workload_with_zero_replicas_is_schedulable():
+    result = run([node("n1"), workload("Deployment", "web", 0)])
+    (check,) = check_expectations(Expectations(schedulable=("deployment/web",)), result)
 
     assert check.passed
 
 
-def test_a_pod_that_a_workload_selects_and_nothing_controls_is_its_own():
+def test_orphan_pod_counts_for_the_workload_that_selects_it():
     cluster = [node("n1"), workload("Deployment", "web", 1), pod("web-1", "n1", labels={"app": "web"})]
-    (check,) = check_all(Expectations(schedulable=("deployment/web",)), run(cluster))
+    (check,) = check_expectations(Expectations(schedulable=("deployment/web",)), run(cluster))
 
     assert check.passed
 
@@ -205,9 +210,9 @@ def test_a_pod_that_a_workload_selects_and_nothing_controls_is_its_own():
         ),
     ],
 )
-def test_what_is_not_there_cannot_be_lost(expectations, zones, message):
+def test_survives_check_fails_if_there_are_too_few_nodes_or_zones(expectations, zones, message):
     cluster = [node(f"n{i}", labels={ZONE: zone}) for i, zone in enumerate(zones or ())]
     cluster += [node("plain")] if zones == () else []
-    (check,) = check_all(expectations, run(cluster))
+    (check,) = check_expectations(expectations, run(cluster))
 
     assert [finding.message for finding in check.findings] == [message]

@@ -6,16 +6,16 @@ from pathlib import Path
 import pytest
 
 import kschedctl.conformance
-from kschedctl.admission.invalid import Invalid
-from kschedctl.conformance.run import GOLDEN
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.conformance.replay import GOLDEN_OPTIONS
 from kschedctl.conformance.scenario import GoldenCase, read_cases
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import PodOrigin, Task
-from kschedctl.workloads import key_of
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.workloads import workload_key
 from tests.whatif.builders import without_controllers
 
 FOLDER = Path(kschedctl.conformance.__file__).parent / "golden"
@@ -23,7 +23,7 @@ CASES = [
     case
     for path in sorted(FOLDER.rglob("sequence.jsonl.gz"))
     for case in read_cases(path)
-    if case.scenario.sequence and case.expected is not None
+    if case.scenario.is_sequential and case.expected is not None
 ]
 
 
@@ -35,33 +35,35 @@ def decided_in_turn(case: GoldenCase, *, travels: bool) -> list[tuple[str, str |
     scenario = case.scenario
     gates = feature_gates(scenario.version, scenario.gates)
     session = Session(
-        scenario.objects, load_configuration(scenario.config, scenario.version, gates, IN_TREE), GOLDEN
+        scenario.objects,
+        load_configuration(scenario.config, scenario.version, gates, IN_TREE),
+        GOLDEN_OPTIONS,
     )
     tasks = []
     for pod in scenario.pods:
-        record = session.enter_pending(pod)
-        entered = None if isinstance(record, Invalid) else record
-        tasks.append(Task(pod, entered, key_of(pod), PodOrigin.NEW))
-    found = []
+        record = session.add_pending_candidate(pod)
+        entered = None if isinstance(record, AdmissionRejection) else record
+        tasks.append(TrackedPod(pod, entered, workload_key(pod), PodOrigin.NEW))
+    result = []
     for task in tasks:
         if travels:
             session = pickle.loads(pickle.dumps(session))
             task.record = task.record and session.cluster.pods.records[task.record.id]
         if task.record is not None:
             simulator = without_controllers(session, SinglePassLoop)
-            task = simulator.world.enqueue(task.pod, task.record)
+            task = simulator.api_state.enqueue(task.pod, task.record)
             simulator.settle()
-        found.append((task.name, task.node, task.evicted))
-    return found
+        result.append((task.name, task.node, task.victims))
+    return result
 
 
-def test_there_are_golden_sequences():
+def test_golden_sequence_cases_are_found():
     assert CASES
 
 
 @pytest.mark.parametrize("travels", [False, True], ids=["here", "travelling"])
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.scenario.version}-{case.scenario.name}")
-def test_placements_and_victims(case, travels):
+def test_nodes_and_victims_match_kube_scheduler_sequences(case, travels):
     assert case.expected is not None
     expected = [(e["pod"], e.get("selected"), e.get("victims", [])) for e in case.expected]
 

@@ -7,7 +7,7 @@ import pytest
 from builders import profile
 from random_clusters import random_objects, random_pod
 
-from kschedctl.run.story import Happening
+from kschedctl.run.event_log import EventType
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 
 from .builders import node, owned_replica_set, placements, pod, replica, run, workload
@@ -24,7 +24,7 @@ IN_PLACE = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
     ],
 )
 @pytest.mark.parametrize("grace", [0, 30])
-def test_three_pods_preempt_on_three_nodes(effects, taken, grace):
+def test_preemptors_use_more_nodes_while_victims_are_terminating(effects, taken, grace):
     nodes = [node(name, cpu="2") for name in "abc"]
     low = [
         replica(f"low-{name}{i}", name, cpu="1", priority=0, terminationGracePeriodSeconds=grace)
@@ -32,13 +32,13 @@ def test_three_pods_preempt_on_three_nodes(effects, taken, grace):
         for i in (1, 2)
     ]
     high = workload("Deployment", "high", 3, pod={"priority": 100})
-    found = run([*nodes, *low], manifests=[high], effects=effects)
+    result = run([*nodes, *low], manifests=[high], effects=effects)
 
-    hits = Counter(eviction.node for eviction in found.evictions)
+    hits = Counter(eviction.node for eviction in result.evictions)
     assert sorted(hits.values(), reverse=True) == taken
-    assert len(found.pending) == 3
-    assert found.seconds == {EffectsModel.IN_FLIGHT: max(grace, 1), EffectsModel.IMMEDIATE: 0}[effects]
-    assert bool(found.story) is (effects is EffectsModel.IN_FLIGHT)
+    assert len(result.pending) == 3
+    assert result.seconds == {EffectsModel.IN_FLIGHT: max(grace, 1), EffectsModel.IMMEDIATE: 0}[effects]
+    assert bool(result.event_log) is (effects is EffectsModel.IN_FLIGHT)
 
 
 def deployed(name: str, replicas: int, cpu: str = "2") -> list[dict]:
@@ -49,43 +49,43 @@ def deployed(name: str, replicas: int, cpu: str = "2") -> list[dict]:
 
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("replicas", [1, 6])
-def test_one_workload_frees_the_room_that_another_needs(replicas, effects):
+def test_one_rollout_frees_capacity_for_the_surge_of_another(replicas, effects):
     cluster = [node("n", cpu=str(4 * replicas)), *deployed("a", replicas), *deployed("b", replicas)]
     release = [
         workload("Deployment", "a", replicas, strategy=SURGE),
         workload("Deployment", "b", replicas, strategy=IN_PLACE),
     ]
-    found = run(cluster, manifests=release, rollout=RolloutMode.ROLLING, effects=effects)
+    result = run(cluster, manifests=release, rollout=RolloutMode.ROLLING, effects=effects)
 
-    assert [(update.updated, update.old, update.stuck) for update in found.rollouts] == [
+    assert [(update.updated, update.old, update.stuck) for update in result.rollouts] == [
         (replicas, 0, "")
     ] * 2
-    assert found.pending == []
+    assert result.pending == []
 
 
-def test_a_member_frees_the_room_that_another_workload_needs():
+def test_stateful_set_rollout_frees_capacity_for_a_deployment_surge():
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"}
     members = [
         workload("StatefulSet", "db", 2, cpu="2"),
         *(pod(f"db-{i}", "n", cpu="2", owner=owner) for i in (0, 1)),
     ]
     release = [workload("Deployment", "a", 2, strategy=SURGE), workload("StatefulSet", "db", 2)]
-    found = run(
+    result = run(
         [node("n", cpu="8"), *deployed("a", 2), *members], manifests=release, rollout=RolloutMode.ROLLING
     )
 
-    assert [(update.updated, update.old, update.stuck) for update in found.rollouts] == [(2, 0, "")] * 2
+    assert [(update.updated, update.old, update.stuck) for update in result.rollouts] == [(2, 0, "")] * 2
 
 
-def test_none_can_go_on_where_both_wait_for_room():
+def test_two_rollouts_that_both_need_surge_capacity_are_stuck():
     cluster = [node("n", cpu="4"), *deployed("a", 1), *deployed("b", 1)]
     release = [workload("Deployment", name, 1, strategy=SURGE) for name in "ab"]
-    found = run(cluster, manifests=release, rollout=RolloutMode.ROLLING)
+    result = run(cluster, manifests=release, rollout=RolloutMode.ROLLING)
 
-    assert [(update.updated, update.old) for update in found.rollouts] == [(0, 1), (0, 1)]
-    for update in found.rollouts:
+    assert [(update.updated, update.old) for update in result.rollouts] == [(0, 1), (0, 1)]
+    for update in result.rollouts:
         name = update.stuck.partition(":")[0]
-        assert [task.placed for task in found.tasks if task.name == name] == [False]
+        assert [task.placed for task in result.tasks if task.name == name] == [False]
 
 
 def created(name: str, at: str, **parts: object) -> dict:
@@ -102,49 +102,49 @@ def created(name: str, at: str, **parts: object) -> dict:
         pytest.param("2026-03-01T00:00:00Z", "2026-03-01T00:00:00Z", "a", id="of the same age the first one"),
     ],
 )
-def test_who_comes_first(late, early, first, effects):
-    found = run([node("n", cpu="4"), created("a", late), created("b", early)], effects=effects)
+def test_older_pending_pod_is_scheduled_first(late, early, first, effects):
+    result = run([node("n", cpu="4"), created("a", late), created("b", early)], effects=effects)
 
-    assert placements(found) == {"a": None, "b": None} | {first: "n"}
+    assert placements(result) == {"a": None, "b": None} | {first: "n"}
 
 
-def test_priority_comes_before_age():
+def test_higher_priority_pod_is_scheduled_before_an_older_pod():
     high = created("high", "2026-03-02T00:00:00Z", priority=10)
-    found = run([node("n", cpu="4"), high, created("old", "2026-03-01T00:00:00Z")])
+    result = run([node("n", cpu="4"), high, created("old", "2026-03-01T00:00:00Z")])
 
-    assert placements(found) == {"high": "n", "old": None}
-
-
-def test_manifests_come_in_their_order():
-    found = run([node("n", cpu="4")], manifests=[pod("b", cpu="3"), pod("a", cpu="3")])
-
-    assert placements(found) == {"b": "n", "a": None}
+    assert placements(result) == {"high": "n", "old": None}
 
 
-def test_what_is_told_of_a_pod_that_waits_is_as_things_are_at_the_end():
+def test_pods_from_manifests_are_scheduled_in_file_order():
+    result = run([node("n", cpu="4")], manifests=[pod("b", cpu="3"), pod("a", cpu="3")])
+
+    assert placements(result) == {"b": "n", "a": None}
+
+
+def test_pending_victim_message_reflects_the_final_cluster_state():
     low = replica("low", "n", cpu="2", priority=0)
-    found = run([node("n", cpu="2"), low, pod("high", cpu="2", priority=9)])
+    result = run([node("n", cpu="2"), low, pod("high", cpu="2", priority=9)])
 
-    (waits,) = found.pending
+    (waits,) = result.pending
     assert waits.message.startswith("0/1 nodes are available: 1 Insufficient cpu.")
-    assert [event.happening for event in found.story if event.pod == "default/low"] == [
-        Happening.PREEMPTED,
-        Happening.GONE,
+    assert [event.event_type for event in result.event_log if event.pod == "default/low"] == [
+        EventType.PREEMPTED,
+        EventType.GONE,
     ]
 
 
-def test_pods_that_were_ending_before_stay_where_nobody_knows_for_how_long():
+def test_already_terminating_pod_keeps_using_its_capacity():
     ending = pod("ending", "n", cpu="2", terminating=True)
-    found = run([node("n", cpu="2"), ending, pod("waits", cpu="2")])
+    result = run([node("n", cpu="2"), ending, pod("waits", cpu="2")])
 
-    assert placements(found) == {"waits": None}
+    assert placements(result) == {"waits": None}
 
 
-def test_they_go_where_a_preemptor_waits_for_them():
+def test_already_terminating_pod_is_removed_for_a_preemptor():
     ending = pod("ending", "n", cpu="2", priority=0, terminating=True)
-    found = run([node("n", cpu="2"), ending, pod("high", cpu="2", priority=9)])
+    result = run([node("n", cpu="2"), ending, pod("high", cpu="2", priority=9)])
 
-    assert placements(found) == {"high": "n"}
+    assert placements(result) == {"high": "n"}
 
 
 @pytest.mark.parametrize(
@@ -155,19 +155,19 @@ def test_they_go_where_a_preemptor_waits_for_them():
         pytest.param(EffectsModel.IMMEDIATE, {}, 0, id="without a queue"),
     ],
 )
-def test_pods_that_share_scores_are_told(effects, gates, notes):
+def test_opportunistic_batching_is_noted_when_pods_reuse_scores(effects, gates, notes):
     config = profile("PodTopologySpread", {"defaultingType": "List"})
     nodes = [node(name) for name in "abc"]
-    found = run(
+    result = run(
         nodes, manifests=[workload("Deployment", "web", 3)], config=config, gates=gates, effects=effects
     )
-    told = [note for note in found.notes if "OpportunisticBatching" in note]
-    assert len(told) == notes
-    assert all(note.startswith("2 pods reused the scores of an equivalent pod") for note in told)
+    reported = [note for note in result.notes if "OpportunisticBatching" in note]
+    assert len(reported) == notes
+    assert all(note.startswith("2 pods reused the scores of an equivalent pod") for note in reported)
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_where_nothing_preempts_both_models_place_alike(seed):
+def test_in_flight_and_immediate_effects_agree_without_preemption(seed):
     rng = random.Random(seed)
     cluster = list(random_objects(rng, 6))
     kinds = [random_pod(rng, "") for _ in range(5)]

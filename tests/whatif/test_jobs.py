@@ -7,7 +7,7 @@ import pytest
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, Scale
 
-from .builders import Data, controlled, left, node, placements, pod, run, workload
+from .builders import Data, controlled, node, placements, pod, remaining_old_pods, run, workload
 
 ZONE = "topology.kubernetes.io/zone"
 NODES = [node("n1", "a"), node("n2", "b")]
@@ -38,22 +38,22 @@ IDLE = [
 
 @pytest.mark.parametrize("rollout", RolloutMode)
 @pytest.mark.parametrize(("spec", "status", "why"), IDLE)
-def test_a_job_that_is_over_or_suspended_starts_no_pods(spec, status, why, rollout):
-    found = run([*NODES, job(status, **spec)], manifests=[job(**spec)], rollout=rollout)
+def test_finished_or_suspended_job_starts_no_pods(spec, status, why, rollout):
+    result = run([*NODES, job(status, **spec)], manifests=[job(**spec)], rollout=rollout)
 
-    assert found.tasks == []
-    assert found.notes == [f"Job/batch: no pods, as {why}"]
+    assert result.tasks == []
+    assert result.notes == [f"Job/batch: no pods, as {why}"]
 
 
 @pytest.mark.parametrize(("spec", "status", "why"), IDLE)
-def test_a_job_that_is_over_or_suspended_is_not_scaled_up(spec, status, why):
+def test_finished_or_suspended_job_is_not_scaled_up(spec, status, why):
     assert run([*NODES, job(status, **spec)], Scale("job/batch", 4)).tasks == []
 
 
-def test_a_condition_that_is_not_met_stops_nothing():
-    found = run(NODES, manifests=[job(condition("Failed", "False"))])
+def test_job_with_a_false_failed_condition_starts_pods():
+    result = run(NODES, manifests=[job(condition("Failed", "False"))])
 
-    assert len(found.tasks) == 2
+    assert len(result.tasks) == 2
 
 
 ENDING = worker(terminating=True)
@@ -62,27 +62,27 @@ ENDING = worker(terminating=True)
 @pytest.mark.parametrize(
     ("policy", "started"), [("Failed", 1), ("TerminatingOrFailed", 2)], ids=["once gone", "at once"]
 )
-def test_a_pod_that_ends_counts_where_only_ended_ones_are_replaced(policy, started):
-    found = run([*NODES, job(parallelism=1, podReplacementPolicy=policy), ENDING], Scale("job/batch", 2))
+def test_terminating_pod_counts_as_active_with_failed_replacement_policy(policy, started):
+    result = run([*NODES, job(parallelism=1, podReplacementPolicy=policy), ENDING], Scale("job/batch", 2))
 
-    assert len(found.tasks) == started
+    assert len(result.tasks) == started
 
 
 @pytest.mark.parametrize(("policy", "made"), [("Failed", {"batch-a": "n2"}), ("TerminatingOrFailed", {})])
-def test_a_pod_that_ends_is_replaced_once_it_is_gone(policy, made):
-    found = run([*NODES, job(podReplacementPolicy=policy), ENDING], DrainNodes("n1"))
+def test_failed_replacement_policy_replaces_a_pod_after_it_terminates(policy, made):
+    result = run([*NODES, job(podReplacementPolicy=policy), ENDING], DrainNodes("n1"))
 
-    assert placements(found) == made
+    assert placements(result) == made
 
 
 @pytest.mark.parametrize(("policy", "made"), [("Failed", 0), ("TerminatingOrFailed", 1)])
-def test_a_pod_on_an_unreachable_node_is_not_replaced_before_it_is_gone(policy, made):
-    found = run(
+def test_failed_replacement_policy_waits_for_a_pod_on_unreachable_node(policy, made):
+    result = run(
         [*NODES, job(podReplacementPolicy=policy), worker()], FailDomain(ZONE, "a", FailMode.UNREACHABLE)
     )
 
-    assert len(found.tasks) - len(found.not_created) == made
-    assert [task.waits_for for task in found.not_created] == ["the old pod batch-a to finish terminating"][
+    assert len(result.tasks) - len(result.not_created) == made
+    assert [task.waits_for for task in result.not_created] == ["the old pod batch-a to finish terminating"][
         made:
     ]
-    assert left(found) == ["batch-a"]
+    assert remaining_old_pods(result) == ["batch-a"]

@@ -2,8 +2,8 @@
 
 import pytest
 
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.world import World
 from kschedctl.whatif.changes.changes import Delete, Scale
 
 from .builders import (
@@ -35,29 +35,29 @@ def operated(replicas: int = 2) -> list[Data]:
 
 
 def running(found) -> list[str]:
-    return [pod.name for pod in found.world.pods]
+    return [pod.name for pod in found.api_state.pods]
 
 
-def test_scaling_down_the_set_of_a_custom_resource_takes_a_pod_away():
-    found = run(operated(), Scale("statefulset/prom", 1))
+def test_scaling_down_an_operator_owned_stateful_set_removes_a_pod():
+    result = run(operated(), Scale("statefulset/prom", 1))
 
-    assert running(found) == ["prom-0"]
-    assert placements(found) == {}
+    assert running(result) == ["prom-0"]
+    assert placements(result) == {}
 
 
-def test_deleting_the_set_of_a_custom_resource_takes_its_pods_away():
+def test_deleting_an_operator_owned_stateful_set_removes_its_pods():
     assert running(run(operated(), Delete("statefulset/prom"))) == []
 
 
-def test_a_manifest_replaces_the_pods_of_the_set_of_a_custom_resource():
-    found = run(operated(), manifests=[workload("StatefulSet", "prom", 2, cpu="2")])
+def test_manifest_replaces_the_pods_of_an_operator_owned_stateful_set():
+    result = run(operated(), manifests=[workload("StatefulSet", "prom", 2, cpu="2")])
 
-    assert running(found) == sorted(placements(found))
-    assert len(placements(found)) == len(nodes_of(found, "StatefulSet/prom")) == 2
+    assert running(result) == sorted(placements(result))
+    assert len(placements(result)) == len(nodes_of(result, "StatefulSet/prom")) == 2
 
 
 @pytest.mark.parametrize(("replicas", "fresh"), [(5, 3), (2, 0)])
-def test_scaling_the_replica_set_of_a_deployment_counts_its_pods(replicas, fresh):
+def test_scaling_a_deployment_replica_set_counts_its_existing_pods(replicas, fresh):
     web = workload("Deployment", "web", 2)
     pods = [replica(f"web-abc-{i}", "n1", labels={"app": "web", "pod-template-hash": "abc"}) for i in "ab"]
     cluster = [node("n1", cpu="8"), web, owned_replica_set("web-abc", web), *pods]
@@ -65,7 +65,7 @@ def test_scaling_the_replica_set_of_a_deployment_counts_its_pods(replicas, fresh
     assert len(run(cluster, Scale("rs/web-abc", replicas)).tasks) == fresh
 
 
-def test_a_budget_counts_by_the_scale_of_the_set_of_a_custom_resource():
+def test_pdb_uses_the_replicas_of_an_operator_owned_stateful_set():
     cluster = operated()
     next(data for data in cluster if data["kind"] == "StatefulSet")["spec"]["replicas"] = 4
     assert expected_pods(cluster, "prom") == 4
@@ -75,7 +75,7 @@ def test_a_budget_counts_by_the_scale_of_the_set_of_a_custom_resource():
     ("owner", "expected"),
     [pytest.param("Deployment", 3, id="deployment"), pytest.param("Rollout", 5, id="custom resource")],
 )
-def test_a_budget_counts_by_the_replica_set_unless_a_deployment_has_it(owner, expected):
+def test_pdb_uses_replica_set_scale_unless_a_deployment_owns_it(owner, expected):
     web = workload("Deployment", "web", 3)
     replicas = owned_replica_set("web-abc", web)
     replicas["spec"]["replicas"] = 5
@@ -93,6 +93,6 @@ def expected_pods(cluster: list[Data], app: str) -> int:
         "metadata": {"name": "budget"},
         "spec": {"selector": {"matchLabels": {"app": app}}, "maxUnavailable": "50%"},
     }
-    world = World(objects([*cluster, budget]))
-    (found,) = DisruptionBudgets(world).of(world.pods[0])
-    return found.expected
+    world = ApiState(objects([*cluster, budget]))
+    (result,) = DisruptionBudgets(world).of(world.pods[0])
+    return result.expected_pods

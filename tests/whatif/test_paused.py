@@ -8,7 +8,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.changes.changes import Patch, Scale
 from kschedctl.whatif.simulate import SimulationResult
 
-from .builders import Data, left, node, owned_replica_set, replica, run, workload
+from .builders import Data, node, owned_replica_set, remaining_old_pods, replica, run, workload
 
 NODES = [node("n1", cpu="20")]
 LABELS = {"app": "web", "pod-template-hash": "abc"}
@@ -34,35 +34,37 @@ def sizes(found: SimulationResult) -> list[str]:
 @pytest.mark.parametrize("rollout", RolloutMode)
 @pytest.mark.parametrize("replica_set", [True, False])
 @pytest.mark.parametrize(("replicas", "made", "kept"), [(2, [], 2), (3, ["1"], 2), (1, [], 1)])
-def test_applying_a_paused_deployment_only_changes_its_number(rollout, replica_set, replicas, made, kept):
-    found = run(
+def test_applying_a_paused_deployment_changes_only_its_replica_count(
+    rollout, replica_set, replicas, made, kept
+):
+    result = run(
         cluster(replica_set=replica_set), manifests=[web(replicas, "3", paused=True)], rollout=rollout
     )
 
-    assert sizes(found) == made
-    assert len(left(found)) == kept
-    assert found.rollouts == []
-    assert found.notes == ["Deployment/web: no rollout, as it is paused"]
+    assert sizes(result) == made
+    assert len(remaining_old_pods(result)) == kept
+    assert result.rollouts == []
+    assert result.notes == ["Deployment/web: no rollout, as it is paused"]
 
 
-def test_a_paused_deployment_is_scaled_in_the_form_that_runs():
-    found = run(cluster(paused=True, changed=True), Scale("deployment/web", 3))
+def test_paused_deployment_scales_with_its_running_template():
+    result = run(cluster(paused=True, changed=True), Scale("deployment/web", 3))
 
-    assert sizes(found) == ["1"]
+    assert sizes(result) == ["1"]
 
 
 @pytest.mark.parametrize("rollout", [RolloutMode.ROLLING, RolloutMode.RECREATE])
-def test_a_deployment_that_is_paused_no_more_is_rolled_out(rollout):
+def test_resumed_deployment_is_rolled_out(rollout):
     resume = Patch({"kind": "Deployment", "metadata": {"name": "web"}, "spec": {"paused": None}}, rollout)
-    found = run(cluster(paused=True, changed=True), resume)
+    result = run(cluster(paused=True, changed=True), resume)
 
-    assert sizes(found) == ["3", "3"]
-    assert left(found) == []
+    assert sizes(result) == ["3", "3"]
+    assert remaining_old_pods(result) == []
 
 
 @pytest.mark.parametrize("rollout", RolloutMode)
-def test_a_new_deployment_that_is_paused_has_no_pods(rollout):
-    found = run(NODES, manifests=[web(2, "1", paused=True)], rollout=rollout)
+def test_new_paused_deployment_has_no_pods(rollout):
+    result = run(NODES, manifests=[web(2, "1", paused=True)], rollout=rollout)
 
-    assert found.tasks == []
-    assert found.notes == ["Deployment/web: no pods before its first rollout, as it is paused"]
+    assert result.tasks == []
+    assert result.notes == ["Deployment/web: no pods before its first rollout, as it is paused"]

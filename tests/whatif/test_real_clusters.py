@@ -13,15 +13,15 @@ from typing import Any, Final
 import pytest
 from builders import session
 
-from kschedctl.framework.versions import version_of
+from kschedctl.framework.versions import get_version
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.load import load
 from kschedctl.whatif.disruption.drain import drain
-from kschedctl.whatif.simulate import Plan, simulate
+from kschedctl.whatif.simulate import SimulationSpec, simulate
 
 SHARED = Path(__file__).parents[3] / "shared"
 FOLDERS: Final = {"controllers": "1.36", "controllers-1.37": "1.37"}
@@ -44,15 +44,15 @@ Ends = dict[str, tuple[int, int, Counter[str], list[int]]]
 """Maps each app to: scheduled pods, pending pods, pods per image/cpu, and pods per node in descending order."""
 
 
-def really(after: Any) -> Ends:
+def recorded_results(after: Any) -> Ends:
     return {
         app: (
-            found["placed"],
-            found["pending"],
-            Counter(found["imgs"]),
-            sorted(found["nodes"].values(), reverse=True),
+            item["placed"],
+            item["pending"],
+            Counter(item["imgs"]),
+            sorted(item["nodes"].values(), reverse=True),
         )
-        for app, found in after.items()
+        for app, item in after.items()
     }
 
 
@@ -61,32 +61,32 @@ def image(pod: Pod) -> str:
     return f"{container.image}/{container.resources.requests['cpu']}"
 
 
-def ends(tasks: Sequence[Task], at_end: Session) -> Ends:
+def simulated_results(tasks: Sequence[TrackedPod], at_end: Session) -> Ends:
     cluster = at_end.cluster
     placed = [record for record in cluster.pods.records if cluster.pods.node[record.id] >= 0]
     waiting = [task.pod for task in tasks if task.pending]
     apps = {record.pod.labels["app"] for record in placed} | {pod.metadata.labels["app"] for pod in waiting}
-    found: Ends = {}
+    result: Ends = {}
     for app in sorted(apps):
         on = [record for record in placed if record.pod.labels["app"] == app]
         off = [pod for pod in waiting if pod.metadata.labels["app"] == app]
         pods = [Pod("v1", "Pod", record.pod.metadata, record.pod.spec, record.pod.status) for record in on]
         nodes = Counter(int(cluster.pods.node[record.id]) for record in on)
         counts = sorted(nodes.values(), reverse=True)
-        found[app] = (len(on), len(off), Counter(map(image, [*pods, *off])), counts)
-    return found
+        result[app] = (len(on), len(off), Counter(map(image, [*pods, *off])), counts)
+    return result
 
 
 @pytest.mark.skipif(not CASES, reason="what real clusters did is not at hand")
 @pytest.mark.parametrize(("path", "version"), CASES)
-def test_what_a_real_cluster_did(path, version):
+def test_releases_and_drains_match_recordings_from_real_clusters(path, version):
     real = json.loads((path / "real.json").read_text())
-    loaded = session(load([str(path / "cluster.json")]).objects, version=version_of(version))
+    loaded = session(load([str(path / "cluster.json")]).objects, version=get_version(version))
     if "drained" in real:
         plan = drain(loaded, OPTIONS, real["drained"])
-        found = ends(plan.tasks, plan.session)
+        actual = simulated_results(plan.tasks, plan.session)
     else:
         release = load([str(path / "release.json")]).objects
-        result = simulate(loaded, OPTIONS, Plan(release, RolloutMode.ROLLING))
-        found = ends(result.tasks, result.session)
-    assert (found == really(real["after"])) == (f"{version} {path.name}" not in BY_CHANCE)
+        result = simulate(loaded, OPTIONS, SimulationSpec(release, RolloutMode.ROLLING))
+        actual = simulated_results(result.tasks, result.session)
+    assert (actual == recorded_results(real["after"])) == (f"{version} {path.name}" not in BY_CHANCE)

@@ -24,10 +24,10 @@ def replicated(kind: str, replicas: int | None, cpu: str = "1") -> Data:
         pytest.param(None, None, 1, id="none stated anywhere"),
     ],
 )
-def test_a_manifest_without_replicas_keeps_those_of_the_live_workload(kind, live, stated, pods):
-    found = run([*NODES, replicated(kind, live)], manifests=[replicated(kind, stated, cpu="2")])
+def test_manifest_without_replicas_keeps_the_live_replica_count(kind, live, stated, pods):
+    result = run([*NODES, replicated(kind, live)], manifests=[replicated(kind, stated, cpu="2")])
 
-    assert nodes_of(found, f"{kind}/web") == ["n1"] * pods
+    assert nodes_of(result, f"{kind}/web") == ["n1"] * pods
 
 
 def job(succeeded: int = 0, **spec) -> Data:
@@ -47,11 +47,11 @@ def workers(count: int) -> list[Data]:
         pytest.param(6, 0, 0, id="complete"),
     ],
 )
-def test_an_applied_job_goes_on_from_what_it_has_completed(succeeded, running, new):
+def test_reapplied_job_creates_pods_only_for_remaining_completions(succeeded, running, new):
     spec = {"parallelism": 4, "completions": 6}
-    found = run([*NODES, job(succeeded, **spec), *workers(running)], manifests=[job(**spec)])
+    result = run([*NODES, job(succeeded, **spec), *workers(running)], manifests=[job(**spec)])
 
-    assert len(found.tasks) == new
+    assert len(result.tasks) == new
 
 
 @pytest.mark.parametrize(
@@ -65,9 +65,9 @@ def test_an_applied_job_goes_on_from_what_it_has_completed(succeeded, running, n
         pytest.param({"completions": 6, "suspend": True}, 0, 0, 3, 0, 0, id="suspended"),
     ],
 )
-def test_a_scaled_job_runs_what_its_controller_would(spec, succeeded, running, to, new, left):
+def test_scaled_job_respects_completions_successes_and_suspend(spec, succeeded, running, to, new, left):
     cluster = [*NODES, job(succeeded, parallelism=2, **spec), *workers(running)]
-    found = run(cluster, Scale("job/etl", to))
+    result = run(cluster, Scale("job/etl", to))
 
-    assert len(found.tasks) == new
-    assert len(found.world.pods) - len(found.tasks) == left
+    assert len(result.tasks) == new
+    assert len(result.api_state.pods) - len(result.tasks) == left

@@ -34,7 +34,7 @@ def _deployment(cpu, **strategy):
         pytest.param("2", {"maxSurge": 0, "maxUnavailable": 1}, False, id="so written"),
     ],
 )
-def test_updates_that_wait_for_themselves(tmp_path, cpu, strategy, told):
+def test_rollout_blocked_by_its_old_pod_suggests_zero_max_surge(tmp_path, cpu, strategy, told):
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-old"}
     old_set = {
         "apiVersion": "apps/v1",

@@ -3,14 +3,14 @@ from collections.abc import Callable
 
 import pytest
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.capacity.capacity import FillingQuestion, RepeatedFilling
-from kschedctl.whatif.changes.replicas import WantedPods
+from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, FillRequest
+from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.disruption.drain import drain
-from kschedctl.whatif.simulate import Plan, simulate
+from kschedctl.whatif.simulate import SimulationSpec, simulate
 
 from .builders import CONFIGURATION, node, objects, replica, workload
 
@@ -31,7 +31,7 @@ LIMITS = {
 
 def alive(kind: type) -> int:
     gc.collect()
-    return sum(isinstance(found, kind) for found in gc.get_objects())
+    return sum(isinstance(item, kind) for item in gc.get_objects())
 
 
 def draining(session: Session) -> None:
@@ -39,20 +39,20 @@ def draining(session: Session) -> None:
 
 
 def releasing(session: Session) -> None:
-    simulate(session, OPTIONS, Plan(objects(workload("Deployment", "api", 3))))
+    simulate(session, OPTIONS, SimulationSpec(objects(workload("Deployment", "api", 3))))
 
 
 def other_admission(session: Session) -> None:
-    simulate(session, OPTIONS, Plan(objects(LIMITS, workload("Deployment", "api", 3))))
+    simulate(session, OPTIONS, SimulationSpec(objects(LIMITS, workload("Deployment", "api", 3))))
 
 
 def counting(session: Session) -> None:
     (obj,) = objects(workload("Deployment", "api", 3))
-    RepeatedFilling(session, OPTIONS).capacity(FillingQuestion([WantedPods(obj, 1, False)], limit=20))
+    CapacityCounter(session, OPTIONS).count_capacity(FillRequest([ReplicaSource(obj, 1, False)], max_sets=20))
 
 
 @pytest.mark.parametrize("ask", [draining, releasing, other_admission, counting])
-def test_what_ifs_in_a_row_keep_no_pods(ask: Callable[[Session], None]):
+def test_repeated_simulations_do_not_leak_pod_objects(ask: Callable[[Session], None]):
     session = Session(objects(CLUSTER), CONFIGURATION)
     ask(session)
     before = alive(AdmittedPod), alive(PodClass)
@@ -61,9 +61,9 @@ def test_what_ifs_in_a_row_keep_no_pods(ask: Callable[[Session], None]):
     assert (alive(AdmittedPod), alive(PodClass)) == before
 
 
-def test_a_what_if_takes_over_the_pods_that_are_the_same():
+def test_derived_session_shares_unchanged_pod_objects():
     session = Session(objects(CLUSTER), CONFIGURATION)
     twin = session.with_objects([*session.objects, *objects(replica("web-9", "n2"))], OPTIONS)
-    mine, theirs = ({r.name: r.pod for r in one.cluster.pods.records} for one in (session, twin))
+    mine, theirs = ({r.name: r.pod for r in item.cluster.pods.records} for item in (session, twin))
     assert theirs.keys() - mine.keys() == {"web-9"}
     assert all(theirs[name] is pod for name, pod in mine.items())

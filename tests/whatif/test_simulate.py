@@ -2,7 +2,7 @@ import pytest
 
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.task import PodOrigin
+from kschedctl.simulation.tracked_pod import PodOrigin
 
 from .builders import (
     controlled,
@@ -17,23 +17,23 @@ from .builders import (
 )
 
 
-def test_pending_pods_of_the_cluster_are_scheduled():
-    found = run([node("n1"), pod("a", "n1", cpu="3"), pod("b", cpu="1"), pod("c", cpu="1")])
+def test_existing_pending_pods_are_scheduled_if_they_fit():
+    result = run([node("n1"), pod("a", "n1", cpu="3"), pod("b", cpu="1"), pod("c", cpu="1")])
 
-    assert placements(found) == {"b": "n1", "c": None}
-    (left,) = found.pending
+    assert placements(result) == {"b": "n1", "c": None}
+    (left,) = result.pending
     assert left.outcome is Outcome.UNSCHEDULABLE
     assert left.message.startswith("0/1 nodes are available: 1 Insufficient cpu.")
-    assert [task.origin for task in found.tasks] == [PodOrigin.PENDING, PodOrigin.PENDING]
+    assert [task.origin for task in result.tasks] == [PodOrigin.PENDING, PodOrigin.PENDING]
 
 
-def test_higher_priority_comes_first_then_order_of_arrival():
+def test_pods_are_scheduled_by_priority_then_arrival_order():
     cluster = [node("n1", cpu="2"), pod("a", cpu="1"), pod("b", cpu="1"), pod("z", cpu="1", priority=5)]
 
     assert placements(run(cluster)) == {"a": "n1", "b": None, "z": "n1"}
 
 
-def test_a_pod_that_fails_holds_its_nominated_node_no_longer():
+def test_unschedulable_pod_releases_its_nominated_node():
     cluster = [
         node("n1", cpu="4"),
         pod("p0", cpu="6", priority=10, nominated="n1"),
@@ -43,27 +43,27 @@ def test_a_pod_that_fails_holds_its_nominated_node_no_longer():
     assert placements(run(cluster)) == {"p0": None, "p1": "n1"}
 
 
-def test_a_pod_whose_nomination_was_cleared_frees_those_that_failed_before():
+def test_clearing_a_nomination_retries_pods_that_it_blocked():
     cluster = [
         node("n1", cpu="4"),
         pod("p0", cpu="1", priority=10),
         pod("p1", cpu="6", priority=10, nominated="n1"),
     ]
-    found = run(cluster)
+    result = run(cluster)
 
-    assert placements(found) == {"p0": "n1", "p1": None}
+    assert placements(result) == {"p0": "n1", "p1": None}
 
 
-def test_equal_pods_that_fail_move_the_start_of_the_search_one_by_one():
+def test_each_failed_equivalent_pod_advances_the_node_search_start():
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
     large = [pod(name, cpu="9", affinity={"nodeAffinity": required}) for name in ("a1", "a2")]
-    found = run([*(node(f"n{i}") for i in range(1, 5)), *large, pod("z", cpu="1")])
+    result = run([*(node(f"n{i}") for i in range(1, 5)), *large, pod("z", cpu="1")])
 
-    assert placements(found) == {"a1": None, "a2": None, "z": "n3"}
+    assert placements(result) == {"a1": None, "a2": None, "z": "n3"}
 
 
-def test_a_workload_that_is_there_is_not_counted_twice():
+def test_reapplied_workload_replaces_its_pods_unless_rollout_is_add():
     old = workload("Deployment", "web", 2, cpu="2")
     cluster = [
         node("n1", cpu="4"),
@@ -78,48 +78,48 @@ def test_a_workload_that_is_there_is_not_counted_twice():
     assert nodes_of(kept, "Deployment/web") == [None, None]
 
 
-def test_preemption_evicts_and_the_victims_come_back_elsewhere():
+def test_preempted_replica_is_recreated_on_another_node():
     cluster = [
         node("n1", cpu="2", labels={"disk": "ssd"}),
         node("n2", cpu="2"),
         replica("low", "n1", cpu="2", priority=1),
         pod("high", cpu="2", priority=10, nodeSelector={"disk": "ssd"}),
     ]
-    found = run(cluster)
+    result = run(cluster)
 
-    assert placements(found) == {"high": "n1", "low": "n2"}
-    (eviction,) = found.evictions
-    assert (eviction.victim, eviction.by, eviction.node) == ("default/low", "default/high", "n1")
+    assert placements(result) == {"high": "n1", "low": "n2"}
+    (eviction,) = result.evictions
+    assert (eviction.victim, eviction.preemptor, eviction.node) == ("default/low", "default/high", "n1")
     assert eviction.successor is not None
     assert eviction.successor.origin is PodOrigin.PREEMPTED
 
 
-def test_a_victim_without_a_controller_is_gone():
+def test_preempted_bare_pod_is_not_recreated():
     cluster = [
         node("n1", cpu="2"),
         pod("low", "n1", cpu="2", priority=1),
         pod("high", cpu="2", priority=10),
     ]
-    found = run(cluster)
+    result = run(cluster)
 
-    assert placements(found) == {"high": "n1"}
-    assert found.evictions[0].successor is None
+    assert placements(result) == {"high": "n1"}
+    assert result.evictions[0].successor is None
 
 
-def test_without_preemption_nobody_is_evicted():
+def test_no_pod_is_evicted_if_preemption_is_disabled():
     cluster = [
         node("n1", cpu="2"),
         replica("low", "n1", cpu="2", priority=1),
         pod("high", cpu="2", priority=10),
     ]
-    found = run(cluster, preemption=False)
+    result = run(cluster, preemption=False)
 
-    assert placements(found) == {"high": None}
-    assert not found.evictions
+    assert placements(result) == {"high": None}
+    assert not result.evictions
 
 
 @pytest.mark.parametrize(("single_pass", "node_of_first"), [(True, None), (False, "n1")])
-def test_pods_are_tried_again_once_something_has_moved(single_pass, node_of_first):
+def test_pending_pod_is_retried_after_a_placement_unless_single_pass(single_pass, node_of_first):
     affinity = {
         "podAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": [
@@ -129,14 +129,14 @@ def test_pods_are_tried_again_once_something_has_moved(single_pass, node_of_firs
     }
     cluster = [node("n1"), pod("a", affinity=affinity), pod("b", labels={"app": "db"})]
 
-    found = run(cluster, single_pass=single_pass)
-    assert placements(found) == {"a": node_of_first, "b": "n1"}
+    result = run(cluster, single_pass=single_pass)
+    assert placements(result) == {"a": node_of_first, "b": "n1"}
 
 
-def test_pods_that_the_api_server_refuses_are_invalid():
-    found = run([node("n1")], manifests=[pod("a", priorityClassName="unknown")])
+def test_pod_rejected_by_admission_has_the_invalid_outcome():
+    result = run([node("n1")], manifests=[pod("a", priorityClassName="unknown")])
 
-    (task,) = found.tasks
+    (task,) = result.tasks
     assert task.outcome is Outcome.INVALID
     assert "no PriorityClass with name unknown was found" in task.message
 
@@ -145,7 +145,7 @@ def test_terminating_pods_are_not_scheduled():
     assert not run([node("n1"), pod("a", terminating=True)]).tasks
 
 
-def test_companions_of_a_release_count():
+def test_priority_class_in_the_release_applies_to_its_pods():
     release = [
         {
             "apiVersion": "scheduling.k8s.io/v1",
@@ -155,16 +155,16 @@ def test_companions_of_a_release_count():
         },
         pod("a", priorityClassName="gold"),
     ]
-    found = run([node("n1")], manifests=release)
+    result = run([node("n1")], manifests=release)
 
-    assert found.tasks[0].record is not None
-    assert found.tasks[0].record.priority == 7
+    assert result.tasks[0].record is not None
+    assert result.tasks[0].record.priority == 7
 
 
 def test_daemon_set_in_a_release_reaches_every_node():
-    found = run([node("n1"), node("n2", cordoned=True)], manifests=[workload("DaemonSet", "agent")])
+    result = run([node("n1"), node("n2", cordoned=True)], manifests=[workload("DaemonSet", "agent")])
 
-    assert nodes_of(found, "DaemonSet/agent") == ["n1", "n2"]
+    assert nodes_of(result, "DaemonSet/agent") == ["n1", "n2"]
 
 
 def test_stateful_set_claims_are_provisioned():
@@ -192,22 +192,22 @@ def test_stateful_set_claims_are_provisioned():
     assert nodes_of(no_class, "StatefulSet/db") == [None, None]
 
 
-def test_before_and_after():
-    found = run([node("n1", cpu="4"), pod("a", "n1", cpu="1")], manifests=[pod("b", cpu="2")])
+def test_utilization_is_reported_before_and_after():
+    result = run([node("n1", cpu="4"), pod("a", "n1", cpu="1")], manifests=[pod("b", cpu="2")])
 
-    assert found.before.total()["cpu"].requested == 1000
-    assert found.after.total()["cpu"].requested == 3000
-    assert found.after.total()["cpu"].share == 0.75
-    assert found.after.shares("cpu") == {"n1": 0.75}
-
-
-def test_a_bare_pod_of_a_release_replaces_the_one_of_its_name():
-    found = run([node("n1", cpu="2"), pod("a", "n1", cpu="2")], manifests=[pod("a", cpu="2")])
-
-    assert placements(found) == {"a": "n1"}
+    assert result.utilization_before.total()["cpu"].requested == 1000
+    assert result.utilization_after.total()["cpu"].requested == 3000
+    assert result.utilization_after.total()["cpu"].requested_fraction == 0.75
+    assert result.utilization_after.requested_fractions("cpu") == {"n1": 0.75}
 
 
-def test_victims_that_were_placed_in_this_run_go_back_to_the_queue():
+def test_applied_bare_pod_replaces_the_pod_with_the_same_name():
+    result = run([node("n1", cpu="2"), pod("a", "n1", cpu="2")], manifests=[pod("a", cpu="2")])
+
+    assert placements(result) == {"a": "n1"}
+
+
+def test_victims_placed_earlier_in_the_run_are_requeued():
     # `high` has affinity to `db`, so it is scheduled in a second pass, after the low-priority pods.
     affinity = {
         "podAffinity": {
@@ -219,33 +219,33 @@ def test_victims_that_were_placed_in_this_run_go_back_to_the_queue():
     cluster = [node("n1", cpu="4"), pod("db", cpu="1", labels={"app": "db"}, priority=5)]
     cluster += [replica(f"low-{i}", cpu="1", priority=-1) for i in range(3)]
     cluster += [pod("a-high", cpu="2", priority=5, affinity=affinity)]
-    found = run(cluster)
+    result = run(cluster)
 
-    assert placements(found)["a-high"] == "n1"
-    assert len(found.pending) == 2
-    assert [e.successor in found.pending for e in found.evictions] == [True, True]
-    assert len(found.tasks) == 5
-
-
-def test_pods_of_a_job_keep_their_workload():
-    found = run([node("n1")], manifests=[workload("Job", "once", parallelism=2, completions=2)])
-
-    assert nodes_of(found, "Job/once") == ["n1", "n1"]
+    assert placements(result)["a-high"] == "n1"
+    assert len(result.pending) == 2
+    assert [e.successor in result.pending for e in result.evictions] == [True, True]
+    assert len(result.tasks) == 5
 
 
-def test_controlled_by_an_unknown_replica_set():
-    found = run([node("n1"), pod("x", owner=controlled("ReplicaSet", "api-1"))])
+def test_job_pods_are_attributed_to_their_job():
+    result = run([node("n1")], manifests=[workload("Job", "once", parallelism=2, completions=2)])
 
-    assert str(found.tasks[0].workload) == "ReplicaSet/api-1"
+    assert nodes_of(result, "Job/once") == ["n1", "n1"]
+
+
+def test_pod_is_attributed_to_a_replica_set_missing_from_the_input():
+    result = run([node("n1"), pod("x", owner=controlled("ReplicaSet", "api-1"))])
+
+    assert str(result.tasks[0].workload) == "ReplicaSet/api-1"
 
 
 @pytest.mark.parametrize("single_pass", [True, False])
-def test_every_pending_pod_is_inspected_once_for_its_class(single_pass):
+def test_equivalent_pending_pods_are_diagnosed_only_once(single_pass):
     inspected = []
     cluster = [node("n1", cpu="4"), *(pod(f"big-{i}", cpu="3") for i in range(3)), pod("small", cpu="1")]
-    found = run(
+    result = run(
         cluster, single_pass=single_pass, inspect=lambda decision: inspected.append(decision) or "why"
     )
 
-    assert [task.inspected for task in found.pending] == ["why", "why"]
+    assert [task.inspected for task in result.pending] == ["why", "why"]
     assert len(inspected) == 1

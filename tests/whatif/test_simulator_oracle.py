@@ -12,18 +12,18 @@ import pytest
 from builders import made
 from random_clusters import random_objects, random_pod
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.node_usage import NodeUsage
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.cluster.usage import Usage
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.versions import feature_gates
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduling.apply_decision import evict_and_retry, place_pod, update_nomination_after_failure
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.scheduling.effects import evict_and_retry, place, settle_nomination
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop
 from kschedctl.simulation.session import Session
@@ -68,12 +68,12 @@ class Plain:
             self.evicted += [(cluster.pods.records[victim].full_name, record.full_name) for victim in victims]
             decision = evict_and_retry(scheduler, decision)
         if decision.outcome is Outcome.SCHEDULED:
-            assert place(decision) is None
+            assert place_pod(decision) is None
             self.placed[record.full_name] = str(decision.selected_node)
             self.messages.pop(record.full_name, None)
             return True
         self.messages[record.full_name] = decision.event or decision.message
-        self.cleared += settle_nomination(decision)
+        self.cleared += update_nomination_after_failure(decision)
         return False
 
 
@@ -102,16 +102,16 @@ def play(seed: int) -> Counter[str]:
     seen: Counter[str] = Counter()
 
     plain_session = session_of(objects, reuse=False)
-    entered = [plain_session.enter_pending(one) for one in waiting]
-    plain = Plain(plain_session, [r for r in entered if not isinstance(r, Invalid)])
+    entered = [plain_session.add_pending_candidate(item) for item in waiting]
+    plain = Plain(plain_session, [r for r in entered if not isinstance(r, AdmissionRejection)])
     plain.settle()
 
     session = session_of(objects, reuse=True)
     simulator = without_controllers(session, ImmediateLoop)
-    tasks = [simulator.world.create_pod(one) for one in waiting]
+    tasks = [simulator.api_state.create_pod(item) for item in waiting]
     simulator.settle()
 
-    assert [(e.victim, e.by) for e in simulator.world.evictions] == plain.evicted
+    assert [(e.victim, e.preemptor) for e in simulator.api_state.evictions] == plain.evicted
     assert {t.name: t.node for t in tasks if t.placed} == {
         name: node for name, node in plain.placed.items() if name not in dict(plain.evicted)
     }
@@ -130,18 +130,18 @@ def play(seed: int) -> Counter[str]:
 
 def check(cluster: ClusterState) -> None:
     """Check that each node's usage equals the sum of its pods."""
-    anew = Usage(cluster.nodes.count, cluster.pods)
-    assert np.array_equal(anew.requested, cluster.usage.requested)
-    assert np.array_equal(anew.non_zero, cluster.usage.non_zero)
-    assert np.array_equal(anew.pod_count, cluster.usage.pod_count)
-    assert [sorted(listed) for listed in anew.pods] == [sorted(listed) for listed in cluster.usage.pods]
+    rebuilt = NodeUsage(cluster.nodes.count, cluster.pods)
+    assert np.array_equal(rebuilt.requested, cluster.usage.requested)
+    assert np.array_equal(rebuilt.non_zero, cluster.usage.non_zero)
+    assert np.array_equal(rebuilt.pod_count, cluster.usage.pod_count)
+    assert [sorted(listed) for listed in rebuilt.pods] == [sorted(listed) for listed in cluster.usage.pods]
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_attempts_are_those_of_a_plain_loop(seed: int) -> None:
+def test_simulator_matches_a_naive_scheduling_loop(seed: int) -> None:
     play(seed)
 
 
-def test_histories_hold_what_they_are_for() -> None:
+def test_random_clusters_cover_placed_evicted_and_pending_pods() -> None:
     seen = sum((play(seed) for seed in range(10)), Counter[str]())
     assert min(seen["placed"], seen["evicted"], seen["pending"], seen["cleared"]) > 0, seen

@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.errors import UsageError
-from kschedctl.simulation.world import World
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.targets import find_nodes, find_object
 
 from .builders import node, objects, pod
@@ -12,11 +12,11 @@ NODES = [node("w1", labels={"zone": "a"}), node("w2", labels={"zone": "b", "disk
 
 
 def names(target, nodes=NODES):
-    return [found.name for found in find_nodes(World(objects(nodes)), target)]
+    return [item.name for item in find_nodes(ApiState(objects(nodes)), target)]
 
 
 @pytest.mark.parametrize("target", ["w2", "node/w2", "nodes/w2", "no/w2", "zone=b", "zone,zone!=a", "disk "])
-def test_ways_of_naming_a_node(target):
+def test_node_is_selected_by_name_resource_prefix_or_labels(target):
     assert names(target) == ["w2"]
 
 
@@ -45,14 +45,14 @@ def test_ways_of_naming_a_node(target):
         ("node/w11", "node 'w11' not found", "Did you mean w1"),
     ],
 )
-def test_what_is_no_node(target, message, hint):
+def test_invalid_or_unmatched_node_target_gives_a_hint(target, message, hint):
     with pytest.raises(UsageError) as raised:
         names(target)
     assert raised.value.message == message
     assert raised.value.hint.startswith(hint)
 
 
-def test_no_node_at_all():
+def test_wildcard_on_an_empty_cluster_is_a_usage_error():
     with pytest.raises(UsageError, match="the cluster has no nodes"):
         names("*", [])
 
@@ -65,7 +65,7 @@ def test_no_node_at_all():
         ("pod/other", None),
     ],
 )
-def test_what_is_no_object_of_the_namespace(reference, hint):
+def test_missing_object_hint_suggests_another_namespace_or_name(reference, hint):
     with pytest.raises(UsageError) as raised:
-        find_object(World(objects([pod("web", namespace="shop")])), reference)
+        find_object(ApiState(objects([pod("web", namespace="shop")])), reference)
     assert raised.value.hint == hint

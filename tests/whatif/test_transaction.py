@@ -40,14 +40,14 @@ def shop(*more: Data) -> Session:
     )
 
 
-def test_the_documented_examples(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_documented_examples_pass_as_doctests(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(Path(__file__).parents[2])
-    found = doctest.testmod(documented)
-    assert found.attempted > 10
-    assert not found.failed
+    result = doctest.testmod(documented)
+    assert result.attempted > 10
+    assert not result.failed
 
 
-def test_every_answer_carries_its_diagnosis() -> None:
+def test_placement_result_includes_per_node_diagnosis() -> None:
     with Transaction(shop()) as trial:
         placed = trial.place(pod("web", cpu="500m"))
         refused = trial.place(pod("large", cpu="1500m"))
@@ -68,13 +68,13 @@ def test_every_answer_carries_its_diagnosis() -> None:
     }
 
 
-def test_every_plugin_that_rejects_a_node_is_told() -> None:
+def test_diagnosis_lists_every_plugin_that_rejects_a_node() -> None:
     with Transaction(shop()) as trial:
         diagnosis = trial.diagnose(pod("web", cpu="3"))
     assert [status.plugin for status in diagnosis.why("n2")] == ["TaintToleration", "NodeResourcesFit"]
 
 
-def test_without_diagnosis_the_message_is_the_same() -> None:
+def test_disabling_diagnosis_keeps_the_failure_message() -> None:
     with Transaction(shop(), diagnose=False) as trial:
         refused = trial.place(pod("web", cpu="3"))
     assert refused.diagnosis is None
@@ -83,7 +83,7 @@ def test_without_diagnosis_the_message_is_the_same() -> None:
     )
 
 
-def test_only_some_nodes_are_looked_at() -> None:
+def test_placement_can_be_restricted_to_given_nodes() -> None:
     with Transaction(session([node(f"n{i}") for i in range(4)])) as trial:
         placed = trial.place(pod("web", cpu="1"), nodes=["n3", "n1"])
         assert placed.diagnosis is not None
@@ -92,7 +92,7 @@ def test_only_some_nodes_are_looked_at() -> None:
     assert (nowhere.node, nowhere.message) == (None, "no nodes available to schedule pods")
 
 
-def test_pods_are_placed_in_order() -> None:
+def test_place_all_schedules_pods_in_the_given_order() -> None:
     one, two = pod("one", cpu="400m"), pod("two", cpu="300m")
     with Transaction(shop()) as trial:
         assert [p.node for p in trial.place_all([one, two])] == ["n1", None]
@@ -100,7 +100,7 @@ def test_pods_are_placed_in_order() -> None:
         assert [p.node for p in trial.place_all([two, one])] == ["n1", None]
 
 
-def test_pods_of_lower_priority_go_only_where_that_is_asked_for() -> None:
+def test_place_preempts_only_if_preempt_is_set() -> None:
     urgent = pod("urgent", cpu="1", priority=10)
     with Transaction(shop()) as trial:
         assert not trial.place(urgent).is_placed
@@ -114,7 +114,7 @@ def test_pods_of_lower_priority_go_only_where_that_is_asked_for() -> None:
         assert "preemption: " in trial.place(pod("huge", cpu="9", priority=10), preempt=True).message
 
 
-def test_a_template_is_placed_up_to_a_number() -> None:
+def test_fill_places_copies_until_the_count_or_capacity_is_reached() -> None:
     with Transaction(session([node("n1", cpu="2"), node("n2", cpu="1")])) as trial:
         some = trial.fill(pod("web", cpu="1"), 2)
         assert (some.pods, some.by_node, some.stopped_by) == (
@@ -128,7 +128,7 @@ def test_a_template_is_placed_up_to_a_number() -> None:
         assert more.stopped_by.message == "0/2 nodes are available: 2 Insufficient cpu."
 
 
-def test_a_removed_pod_can_be_put_back_where_it_still_fits() -> None:
+def test_removed_pod_can_be_put_back_only_if_it_still_fits() -> None:
     with Transaction(shop()) as trial:
         removed = trial.remove("default/old")
         assert (removed.pod, removed.node) == ("default/old", "n1")
@@ -139,13 +139,13 @@ def test_a_removed_pod_can_be_put_back_where_it_still_fits() -> None:
         assert trial.put_back(removed).message == "0/1 nodes are available: 1 Insufficient cpu."
 
 
-def test_pods_of_the_cluster_are_placed_by_name() -> None:
+def test_existing_pending_pod_can_be_placed_by_name() -> None:
     with Transaction(shop()) as trial:
         assert trial.place("default/waits").node == "n1"
         assert trial.place("waits" if trial.remove("waits") else "").node == "n1"
 
 
-def test_a_pod_that_names_its_node_is_not_scheduled() -> None:
+def test_pod_with_node_name_bypasses_the_scheduler() -> None:
     with Transaction(shop()) as trial:
         placed = trial.place(pod("web", "n2", cpu="1"))
         assert (placed.node, placed.diagnosis) == ("n2", None)
@@ -158,7 +158,7 @@ def test_a_pod_that_names_its_node_is_not_scheduled() -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_pods_go_where_a_simulation_puts_them(seed: int) -> None:
+def test_placements_and_victims_match_a_simulation(seed: int) -> None:
     """Sequential placement with preemption selects the same nodes and the same victims."""
     rng = random.Random(seed)
     candidates = [random_pod(rng, f"c{i}") for i in range(20)]
@@ -172,16 +172,16 @@ def test_pods_go_where_a_simulation_puts_them(seed: int) -> None:
         candidate = made(data)
         assert isinstance(candidate, Pod)
         simulator = without_controllers(asked, SinglePassLoop)
-        task = simulator.world.create_pod(candidate)
+        task = simulator.api_state.create_pod(candidate)
         simulator.settle()
-        expected.append((task.node, tuple(task.evicted)))
+        expected.append((task.node, tuple(task.victims)))
     with Transaction(loaded(seed), diagnose=False) as trial:
-        found = trial.place_all(candidates, preempt=True)
-    assert [(answer.node, answer.evicted) for answer in found] == expected
-    assert any(answer.evicted for answer in found)
+        result = trial.place_all(candidates, preempt=True)
+    assert [(answer.node, answer.evicted) for answer in result] == expected
+    assert any(answer.evicted for answer in result)
 
 
-def test_a_pod_that_found_no_node_can_be_tried_again() -> None:
+def test_unschedulable_pod_can_be_retried_after_a_change() -> None:
     with Transaction(shop()) as trial:
         web = pod("web", cpu="1")
         assert not trial.place(web).is_placed
@@ -203,7 +203,9 @@ def test_a_pod_that_found_no_node_can_be_tried_again() -> None:
         pytest.param(lambda t: t.set_allocatable("n1", {"cpu": "1"}), ["NodeResourcesFit"], id="other room"),
     ],
 )
-def test_nodes_change(change: Callable[[Transaction], None], rejects: list[str]) -> None:
+def test_node_change_in_a_fork_affects_scheduling_until_undone(
+    change: Callable[[Transaction], None], rejects: list[str]
+) -> None:
     web = pod("web", cpu="100m", nodeSelector={ZONE: "a"})
     with Transaction(shop()) as trial:
         assert trial.place(web, nodes=["n1"]).is_placed
@@ -214,7 +216,7 @@ def test_nodes_change(change: Callable[[Transaction], None], rejects: list[str])
         assert trial.place(web).node == "n1"
 
 
-def test_nodes_come_and_go() -> None:
+def test_pods_of_a_removed_node_can_be_placed_on_an_added_node() -> None:
     with Transaction(shop()) as trial:
         trial.add_node(made(node("n3", cpu="4")))  # type: ignore[arg-type]
         assert trial.nodes == ("n1", "n2", "n3")
@@ -225,7 +227,7 @@ def test_nodes_come_and_go() -> None:
         assert trial.pods_on("n3") == ("default/old",)
 
 
-def test_forks_are_kept_or_undone() -> None:
+def test_fork_changes_are_undone_unless_kept() -> None:
     with Transaction(shop()) as trial:
         with trial.fork() as kept:
             kept.place(pod("one", cpu="100m"))
@@ -240,7 +242,7 @@ def test_forks_are_kept_or_undone() -> None:
         assert trial.node_of("default/old") == "n1"
 
 
-def test_an_error_undoes() -> None:
+def test_exception_rolls_back_the_transaction() -> None:
     asked = shop()
     with pytest.raises(UsageError), Transaction(asked) as trial:
         trial.place_all([pod("web", cpu="100m"), "none"])
@@ -285,12 +287,14 @@ def test_an_error_undoes() -> None:
         ),
     ],
 )
-def test_misuse_is_told(what: Callable[[Transaction], object], message: str) -> None:
+def test_api_misuse_raises_a_specific_usage_error(
+    what: Callable[[Transaction], object], message: str
+) -> None:
     with Transaction(shop()) as trial, pytest.raises(UsageError, match=message):
         what(trial)
 
 
-def test_one_transaction_of_a_cluster_at_a_time() -> None:
+def test_cluster_allows_only_one_open_transaction() -> None:
     asked = shop()
     with Transaction(asked), pytest.raises(UsageError, match="already has an open transaction"):
         Transaction(asked)
@@ -298,7 +302,7 @@ def test_one_transaction_of_a_cluster_at_a_time() -> None:
         assert trial.nodes
 
 
-def test_a_manifest_that_is_no_pod_is_an_error_and_one_that_is_refused_an_answer() -> None:
+def test_malformed_pod_raises_but_rejected_pod_returns_an_outcome() -> None:
     with Transaction(shop()) as trial:
         with pytest.raises(InputError, match="invalid pod manifest"):
             trial.place({"metadata": {"name": "x"}, "spec": {"containers": "none"}})
@@ -313,7 +317,7 @@ def test_a_manifest_that_is_no_pod_is_an_error_and_one_that_is_refused_an_answer
 # Volumes, devices and other objects
 
 
-def test_objects_change_what_pods_find() -> None:
+def test_adding_or_deleting_a_pvc_affects_placement() -> None:
     asked = shop()
     with Transaction(asked) as trial:
         web = pod("web", cpu="100m", volumes=[storage.mount("data")])
@@ -348,7 +352,7 @@ def storing() -> Session:
     )
 
 
-def test_volumes_are_taken_and_given_back() -> None:
+def test_pv_bound_in_a_fork_is_released_on_undo() -> None:
     with Transaction(storing()) as trial:
         with trial.fork() as inner:
             assert inner.place(pod("one", volumes=[storage.mount("a")])).node == "n1"
@@ -362,18 +366,18 @@ def test_volumes_are_taken_and_given_back() -> None:
     assert bound.spec.volume_name == "v1"
 
 
-def test_claims_of_templates_are_made() -> None:
+def test_placing_a_pod_creates_its_claim_from_the_template() -> None:
     template = {
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceClaimTemplate",
         "metadata": {"name": "gpu", "namespace": "default"},
         "spec": {"spec": {"devices": {"requests": [dra.exactly()]}}},
     }
-    asked = session(
+    loaded = session(
         [node("n1"), node("n2")], [template], [dra.device_class(), dra.resource_slice("s", dra.devices("d0"))]
     )
     wanted = {"resourceClaims": [{"name": "g", "resourceClaimTemplateName": "gpu"}]}
-    with Transaction(asked) as trial:
+    with Transaction(loaded) as trial:
         assert trial.place(pod("one", **wanted)).node == "n1"
         assert not trial.place(pod("two", **wanted)).is_placed
         with Transaction(session(trial.objects())) as afterwards:
@@ -400,15 +404,15 @@ CHANGES: tuple[Callable[[Transaction, str], None], ...] = (
 )
 
 
-def play(asked: Session, steps: list[tuple[str, int]], look: Callable[[Transaction], None]) -> None:
+def play(loaded: Session, steps: list[tuple[str, int]], look: Callable[[Transaction], None]) -> None:
     """Perform the applicable steps, then call `look` while all transactions are still open."""
 
-    with Transaction(asked, diagnose=False) as outermost:
+    with Transaction(loaded, diagnose=False) as outermost:
         open_ones = [outermost]
         for step, (what, number) in enumerate(steps):
             trial, rng = open_ones[-1], random.Random(number)
             nodes, name = trial.nodes, f"p{step}"
-            on_nodes = [one for where in nodes for one in trial.pods_on(where)]
+            on_nodes = [item for where in nodes for item in trial.pods_on(where)]
             match what:
                 case "place":
                     trial.place(random_pod(rng, name))
@@ -436,9 +440,9 @@ def play(asked: Session, steps: list[tuple[str, int]], look: Callable[[Transacti
         look(open_ones[-1])
 
 
-def everything(asked: Session) -> dict[str, Any]:
+def cluster_state(loaded: Session) -> dict[str, Any]:
     """Return the cluster state as comparable values."""
-    cluster = asked.cluster
+    cluster = loaded.cluster
     return {
         "nodes": cluster.nodes.objects,
         "order": cluster.present.order.tolist(),
@@ -449,7 +453,7 @@ def everything(asked: Session) -> dict[str, Any]:
         "start": cluster.next_start,
         "revision": cluster.journal.revision,
         "objects": cluster.objects,
-        "open": asked.in_transaction,
+        "open": loaded.in_transaction,
     }
 
 
@@ -460,28 +464,32 @@ def loaded(seed: int) -> Session:
 
 @settings(max_examples=60)
 @given(seed=st.integers(0, 20), steps=STEPS)
-def test_nothing_is_left_of_a_transaction(seed: int, steps: list[tuple[str, int]]) -> None:
+def test_ending_a_transaction_restores_the_whole_cluster_state(
+    seed: int, steps: list[tuple[str, int]]
+) -> None:
     asked = loaded(seed)
-    before = everything(asked)
+    before = cluster_state(asked)
     play(asked, steps, lambda _: None)
-    assert everything(asked) == before
+    assert cluster_state(asked) == before
 
 
 @settings(max_examples=40)
 @given(seed=st.integers(0, 20), steps=STEPS)
-def test_a_transaction_decides_as_a_cluster_of_its_objects(seed: int, steps: list[tuple[str, int]]) -> None:
+def test_transaction_decides_like_a_cluster_rebuilt_from_its_objects(
+    seed: int, steps: list[tuple[str, int]]
+) -> None:
     """Compare feasible nodes and rejection reasons only. Ties may differ because node order may differ."""
 
     def look(trial: Transaction) -> None:
         candidates = [random_pod(random.Random(number), f"c{number}") for number in range(8)]
-        found = [told(trial, data) for data in candidates]
-        with Transaction(session(trial.objects())) as anew:
-            assert [told(anew, data) for data in candidates] == found
+        result = [diagnosis_summary(trial, data) for data in candidates]
+        with Transaction(session(trial.objects())) as rebuilt:
+            assert [diagnosis_summary(rebuilt, data) for data in candidates] == result
 
     play(loaded(seed), steps, look)
 
 
-def told(trial: Transaction, data: Data) -> tuple[list[str], dict[str, list[tuple[str, str]]]]:
-    found = trial.diagnose(data)
-    why = {node: [(s.plugin, s.message) for s in statuses] for node, statuses in found.by_node.items()}
-    return sorted(found.fits), why
+def diagnosis_summary(trial: Transaction, data: Data) -> tuple[list[str], dict[str, list[tuple[str, str]]]]:
+    result = trial.diagnose(data)
+    why = {node: [(s.plugin, s.message) for s in statuses] for node, statuses in result.by_node.items()}
+    return sorted(result.fits), why

@@ -7,8 +7,8 @@ from builders import session
 
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.changes import Change, Cordon, DrainNodes, FailDomain
-from kschedctl.whatif.changes.utilization import Closed, ResourceUse, Utilization
-from kschedctl.whatif.scenarios.expectations import check_all
+from kschedctl.whatif.changes.utilization import ResourceUsage, UnschedulableReason, Utilization
+from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.scenario import Expectations
 
 from .builders import Data, node, replica, run
@@ -24,54 +24,60 @@ CLUSTER = [
 ]
 
 
-def cpu(usage: Mapping[str, ResourceUse]) -> tuple[int, int]:
+def cpu(usage: Mapping[str, ResourceUsage]) -> tuple[int, int]:
     return usage["cpu"].requested, usage["cpu"].allocatable
 
 
 @pytest.mark.parametrize(
     ("closed", "why"),
     [
-        (node("n4", "b", cordoned=True), Closed.CORDONED),
-        (node("n4", "b", taints=["node.kubernetes.io/unschedulable:NoSchedule"]), Closed.CORDONED),
-        (node("n4", "b", taints=[NOT_READY]), Closed.NOT_READY),
-        (node("n4", "b", taints=["node.kubernetes.io/unreachable:NoSchedule"]), Closed.NOT_READY),
-        (node("n4", "b", taints=[NOT_READY], cordoned=True), Closed.CORDONED),
+        (node("n4", "b", cordoned=True), UnschedulableReason.CORDONED),
+        (
+            node("n4", "b", taints=["node.kubernetes.io/unschedulable:NoSchedule"]),
+            UnschedulableReason.CORDONED,
+        ),
+        (node("n4", "b", taints=[NOT_READY]), UnschedulableReason.NOT_READY),
+        (
+            node("n4", "b", taints=["node.kubernetes.io/unreachable:NoSchedule"]),
+            UnschedulableReason.NOT_READY,
+        ),
+        (node("n4", "b", taints=[NOT_READY], cordoned=True), UnschedulableReason.CORDONED),
         (node("n4", "b", taints=["node.kubernetes.io/unreachable:PreferNoSchedule"]), None),
         (node("n4", "b", taints=["dedicated=gpu:NoSchedule"]), None),
     ],
 )
-def test_a_node_that_takes_no_pods_counts_neither_with_its_room_nor_with_its_pods(closed: Data, why: Closed):
-    found = Utilization.of(session(*CLUSTER, closed, replica("p4", "n4", cpu="3")).cluster)
+def test_cordoned_and_not_ready_nodes_are_excluded_from_totals(closed: Data, why: UnschedulableReason):
+    result = Utilization.from_cluster(session(*CLUSTER, closed, replica("p4", "n4", cpu="3")).cluster)
 
-    assert cpu(found.total()) == ((4000, 12000) if why else (7000, 16000))
-    assert cpu(found.by_label(["topology.kubernetes.io/zone"])["b"]) == (
+    assert cpu(result.total()) == ((4000, 12000) if why else (7000, 16000))
+    assert cpu(result.by_label(["topology.kubernetes.io/zone"])["b"]) == (
         (1000, 4000) if why else (4000, 8000)
     )
-    assert found.closed == ({"n4": why} if why else {})
-    assert found.shares("cpu")["n4"] == 0.75
+    assert result.unschedulable_nodes == ({"n4": why} if why else {})
+    assert result.requested_fractions("cpu")["n4"] == 0.75
 
 
 @pytest.mark.parametrize(
     ("change", "before", "after", "closed"),
     [
-        (Cordon("n3"), (4000, 12000), (3000, 8000), {"n3": Closed.CORDONED}),
-        (DrainNodes("n3"), (4000, 12000), (4000, 8000), {"n3": Closed.CORDONED}),
+        (Cordon("n3"), (4000, 12000), (3000, 8000), {"n3": UnschedulableReason.CORDONED}),
+        (DrainNodes("n3"), (4000, 12000), (4000, 8000), {"n3": UnschedulableReason.CORDONED}),
         (
             FailDomain("topology.kubernetes.io/zone", "b", FailMode.UNREACHABLE),
             (4000, 12000),
             (4000, 8000),
-            {"n3": Closed.NOT_READY},
+            {"n3": UnschedulableReason.NOT_READY},
         ),
-        (Cordon("*"), (4000, 12000), (0, 0), dict.fromkeys(("n1", "n2", "n3"), Closed.CORDONED)),
+        (Cordon("*"), (4000, 12000), (0, 0), dict.fromkeys(("n1", "n2", "n3"), UnschedulableReason.CORDONED)),
     ],
 )
-def test_after_a_change_the_rest_counts(
-    change: Change, before: tuple[int, int], after: tuple[int, int], closed: Mapping[str, Closed]
+def test_utilization_after_a_change_counts_only_schedulable_nodes(
+    change: Change, before: tuple[int, int], after: tuple[int, int], closed: Mapping[str, UnschedulableReason]
 ):
-    found = run(CLUSTER, change)
+    result = run(CLUSTER, change)
 
-    assert (cpu(found.before.total()), cpu(found.after.total())) == (before, after)
-    assert found.after.closed == closed
+    assert (cpu(result.utilization_before.total()), cpu(result.utilization_after.total())) == (before, after)
+    assert result.utilization_after.unschedulable_nodes == closed
 
 
 @pytest.mark.parametrize(
@@ -94,10 +100,10 @@ def test_after_a_change_the_rest_counts(
         ((Cordon("*"),), 0, "no schedulable node has any cpu"),
     ],
 )
-def test_headroom_is_that_of_nodes_that_take_pods(
+def test_headroom_counts_only_schedulable_nodes(
     changes: tuple[Change, ...], percent: int, finding: str | None
 ):
-    (check,) = check_all(Expectations(headroom={"cpu": percent}), run(CLUSTER, *changes))
+    (check,) = check_expectations(Expectations(headroom={"cpu": percent}), run(CLUSTER, *changes))
 
     assert [f.message for f in check.findings] == ([finding] if finding else [])
 
@@ -111,10 +117,10 @@ def test_headroom_is_that_of_nodes_that_take_pods(
     ],
 )
 @pytest.mark.parametrize("spread", [False, True], ids=["on one node", "on several nodes"])
-def test_sums_do_not_wrap(requests, shown, spread):
+def test_huge_totals_saturate_instead_of_overflowing(requests, shown, spread):
     nodes = [node(f"n{i}", memory="8Ei") for i in range(len(requests))]
     pods = [replica(f"p{i}", f"n{i if spread else 0}", memory=amount) for i, amount in enumerate(requests)]
-    used = Utilization.of(session(*nodes, *pods).cluster)
+    used = Utilization.from_cluster(session(*nodes, *pods).cluster)
     assert used.total()["memory"].requested == shown
     assert used.total()["memory"].allocatable == 2**63 - 1
-    assert all(share >= 0 for share in used.shares("memory").values())
+    assert all(share >= 0 for share in used.requested_fractions("memory").values())

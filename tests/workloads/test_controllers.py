@@ -6,7 +6,7 @@ A Node owner counts the same as the annotation.
 import pytest
 from builders import made, pod
 
-from kschedctl.workloads.controllers import MIRROR_ANNOTATION, is_daemon, is_recreated, is_static
+from kschedctl.workloads.controllers import MIRROR_ANNOTATION, is_daemon_set_pod, is_recreated, is_static_pod
 
 NODE = {"apiVersion": "v1", "kind": "Node", "name": "n1"}
 DAEMON_SET = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d"}
@@ -25,8 +25,12 @@ REPLICA_SET = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "r"}
     ],
     ids=["bare", "replica", "daemon", "owned by its node", "mirror", "mirror owned by its node"],
 )
-def test_what_becomes_of_a_pod(owner, annotations, static, daemon, recreated):
+def test_pod_is_classified_as_static_daemon_set_or_recreated(owner, annotations, static, daemon, recreated):
     data = pod("p", "n1", owner=owner)
     data["metadata"]["annotations"] = annotations
-    found = made(data)
-    assert (is_static(found), is_daemon(found), is_recreated(found)) == (static, daemon, recreated)
+    result = made(data)
+    assert (is_static_pod(result), is_daemon_set_pod(result), is_recreated(result)) == (
+        static,
+        daemon,
+        recreated,
+    )

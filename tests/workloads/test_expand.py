@@ -1,8 +1,8 @@
 import pytest
 
-from kschedctl.cluster.store import ObjectStore
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.resource import ResourceClaim
+from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.workloads import expand, with_generated_claims
 from kschedctl.workloads.daemon_set import pinned_node
@@ -64,7 +64,7 @@ def test_deployment_pods_belong_to_a_replica_set_with_the_template_hash():
         )
 
 
-def test_names_are_the_same_in_every_run_and_avoid_those_taken():
+def test_generated_pod_names_are_deterministic_and_avoid_collisions():
     deployment = from_yaml(DEPLOYMENT)
     first = expand(deployment).pods[0].name
 
@@ -72,7 +72,7 @@ def test_names_are_the_same_in_every_run_and_avoid_those_taken():
     assert first not in {pod.name for pod in expand(deployment, taken={first}).pods}
 
 
-def test_deployment_goes_on_with_the_replica_set_of_the_same_template():
+def test_deployment_reuses_the_replica_set_with_the_same_template():
     live = from_yaml("""
         apiVersion: apps/v1
         kind: ReplicaSet
@@ -117,13 +117,13 @@ def test_deployment_goes_on_with_the_replica_set_of_the_same_template():
         pytest.param("Job", "batch/v1", "{parallelism: 3, suspend: true}", 0, id="suspended job"),
     ],
 )
-def test_how_many_pods(kind, version, spec, count):
+def test_pod_count_follows_replicas_parallelism_and_completions(kind, version, spec, count):
     workload = from_yaml(f"{{apiVersion: {version}, kind: {kind}, metadata: {{name: w}}, spec: {spec}}}")
 
     assert len(expand(workload).pods) == count
 
 
-def test_job_counts_what_has_succeeded():
+def test_job_creates_pods_only_for_remaining_completions():
     job = from_yaml(
         "{apiVersion: batch/v1, kind: Job, metadata: {name: w}, spec: {completions: 5, parallelism: 4}, "
         "status: {succeeded: 3}}"
@@ -132,7 +132,7 @@ def test_job_counts_what_has_succeeded():
     assert len(expand(job).pods) == 2
 
 
-def test_indexed_job_takes_the_lowest_open_indexes():
+def test_indexed_job_uses_the_lowest_incomplete_indexes():
     job = from_yaml(
         "{apiVersion: batch/v1, kind: Job, metadata: {name: w}, spec: {completions: 6, parallelism: 3, "
         'completionMode: Indexed}, status: {succeeded: 3, completedIndexes: "0,2-3"}}'
@@ -148,7 +148,7 @@ def test_indexed_job_takes_the_lowest_open_indexes():
     assert [pod.name[:4] for pod in pods] == ["w-1-", "w-4-", "w-5-"]
 
 
-def test_indexed_job_does_not_try_again_what_has_failed_for_good():
+def test_indexed_job_skips_failed_indexes():
     job = from_yaml(
         "{apiVersion: batch/v1, kind: Job, metadata: {name: w}, spec: {completions: 6, parallelism: 3, "
         'completionMode: Indexed}, status: {succeeded: 1, completedIndexes: "0", failedIndexes: "1,3-4"}}'
@@ -169,7 +169,7 @@ def test_indexed_job_does_not_try_again_what_has_failed_for_good():
         pytest.param("9" * 30, ["w-0", "w-1", "w-2"], id="of more than 64 bits"),
     ],
 )
-def test_indexes_that_are_done_are_read_as_the_controller_does(done, expected):
+def test_malformed_completed_indexes_are_parsed_like_the_job_controller(done, expected):
     job = from_yaml(
         "{apiVersion: batch/v1, kind: Job, metadata: {name: w}, spec: {completions: 900, parallelism: 3, "
         f'completionMode: Indexed}}, status: {{completedIndexes: "{done}"}}}}'
@@ -178,7 +178,7 @@ def test_indexes_that_are_done_are_read_as_the_controller_does(done, expected):
     assert [pod.spec.hostname for pod in expand(job).pods] == expected
 
 
-def test_long_names_of_an_indexed_job_keep_the_index():
+def test_truncated_indexed_job_pod_name_keeps_the_index():
     job = from_yaml(
         f"{{apiVersion: batch/v1, kind: Job, metadata: {{name: {'j' * 63}}}, "
         "spec: {completions: 1, completionMode: Indexed}}"
@@ -189,7 +189,7 @@ def test_long_names_of_an_indexed_job_keep_the_index():
     assert "-0-" in pod.name
 
 
-def test_cron_job_runs_its_next_job():
+def test_cron_job_expands_to_one_job_and_its_pods():
     cron_job = from_yaml("""
         apiVersion: batch/v1
         kind: CronJob
@@ -228,7 +228,7 @@ spec:
 """
 
 
-def test_stateful_set_pods_have_numbers_and_claims():
+def test_stateful_set_pods_have_ordinals_and_their_own_pvcs():
     expansion = expand(from_yaml(STATEFUL_SET))
 
     assert [pod.name for pod in expansion.pods] == ["db-5", "db-6"]
@@ -278,7 +278,7 @@ def test_daemon_set_runs_on_eligible_nodes(spec, nodes):
     assert [pinned_node(pod) for pod in pods] == nodes
 
 
-def test_daemon_pods_are_pinned_and_tolerate_conditions():
+def test_daemon_set_pods_get_node_affinity_and_default_tolerations():
     (pod,) = expand(from_yaml(_daemon_set()), nodes=all_from_yaml(NODES)[:1]).pods
 
     assert pod.metadata.labels["pod-template-generation"] == "4"
@@ -295,7 +295,7 @@ def test_daemon_pods_are_pinned_and_tolerate_conditions():
     ]
 
 
-def test_daemon_tolerations_take_the_place_of_equal_ones():
+def test_daemon_set_default_tolerations_replace_matching_ones():
     text = _daemon_set(
         "tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, "
         "tolerationSeconds: 5}], hostNetwork: true"
@@ -307,7 +307,7 @@ def test_daemon_tolerations_take_the_place_of_equal_ones():
     assert pod.spec.tolerations[-1].key == "node.kubernetes.io/network-unavailable"
 
 
-def test_claims_of_ephemeral_volumes_and_templates_are_made():
+def test_ephemeral_pvcs_and_templated_resource_claims_are_created():
     pod = from_yaml("""
         apiVersion: v1
         kind: Pod

@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.workloads import Ownership, PodGroups, WorkloadKey
+from kschedctl.workloads import Ownership, PodsByWorkload, WorkloadKey
 
 from .builders import all_from_yaml, from_yaml
 
@@ -56,10 +56,10 @@ def _pod(owner: str = "", labels: str = "{}", namespace: str = "default"):
         pytest.param("{kind: ReplicaSet, name: web-abc}", "{}", ("Pod", "p"), id="owner without control"),
     ],
 )
-def test_root(owner, labels, root):
-    found = Ownership(all_from_yaml(OBJECTS)).root(_pod(owner, labels))
+def test_root_owner_is_found_by_following_controller_references(owner, labels, root):
+    result = Ownership(all_from_yaml(OBJECTS)).root_owner(_pod(owner, labels))
 
-    assert found == WorkloadKey(root[0], "default", root[1])
+    assert result == WorkloadKey(root[0], "default", root[1])
 
 
 def test_orphans_belong_to_the_workload_that_selects_them():
@@ -68,18 +68,18 @@ def test_orphans_belong_to_the_workload_that_selects_them():
     others = [_pod(labels="{app: db}"), _pod(labels="{app: web}", namespace="other")]
     foreign = _pod("{kind: StatefulSet, name: s, controller: true}", "{app: web}")
 
-    groups = PodGroups(Ownership(objects), [*others, foreign, mine])
+    groups = PodsByWorkload(Ownership(objects), [*others, foreign, mine])
 
-    assert groups.of(objects[0]) == [mine]
-    groups.drop(mine)
-    assert groups.of(objects[0]) == []
+    assert groups.pods_for(objects[0]) == [mine]
+    groups.remove(mine)
+    assert groups.pods_for(objects[0]) == []
 
 
 def test_owned_pods_are_found_through_the_replica_set():
     objects = all_from_yaml(OBJECTS)
     pod = _pod("{kind: ReplicaSet, name: web-abc, controller: true}")
 
-    assert PodGroups(Ownership(objects), [pod]).of(objects[0]) == [pod]
+    assert PodsByWorkload(Ownership(objects), [pod]).pods_for(objects[0]) == [pod]
 
 
 @pytest.mark.parametrize(
@@ -90,23 +90,23 @@ def test_owned_pods_are_found_through_the_replica_set():
         pytest.param("StatefulSet, name: prom", "StatefulSet", "prom", id="set of a custom resource"),
     ],
 )
-def test_a_workload_that_has_a_controller_keeps_its_pods(owner, kind, name):
+def test_workload_owned_by_another_controller_still_owns_its_pods(owner, kind, name):
     objects = all_from_yaml(f"{OBJECTS}---\n{OF_CUSTOM_RESOURCE}")
     mine = next(obj for obj in objects if (obj.kind, obj.name) == (kind, name))
     pod = _pod(f"{{kind: {owner}, controller: true}}")
-    groups = PodGroups(Ownership(objects), [pod])
+    groups = PodsByWorkload(Ownership(objects), [pod])
 
-    assert groups.of(mine) == [pod]
-    groups.drop(pod)
-    assert groups.of(mine) == []
+    assert groups.pods_for(mine) == [pod]
+    groups.remove(pod)
+    assert groups.pods_for(mine) == []
 
 
-def test_a_ring_of_owners_ends():
+def test_cyclic_owner_references_do_not_loop_forever():
     ring = """
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: a, ownerReferences: [{kind: StatefulSet, name: a, controller: true}]}
 """
-    chain = Ownership(all_from_yaml(ring)).chain(_pod("{kind: StatefulSet, name: a, controller: true}"))
+    chain = Ownership(all_from_yaml(ring)).owner_chain(_pod("{kind: StatefulSet, name: a, controller: true}"))
 
     assert set(chain) == {WorkloadKey("StatefulSet", "default", "a")}

@@ -3,28 +3,28 @@
 import pytest
 
 from kschedctl.reports.document import (
-    Concerned,
     Fact,
     FactList,
     Headline,
-    Reasons,
+    ReasonsForPods,
+    ReasonsTable,
     ReportDocument,
     Section,
     TextLines,
 )
 from kschedctl.reports.explain.model import ReasonGroup
-from kschedctl.reports.medium import Medium
-from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Share, Table
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.formats import Look
-from kschedctl.writers.markdown import escaped, markdown_pieces
+from kschedctl.writers.formats import DisplayOptions
+from kschedctl.writers.markdown import escape_markdown, markdown_pieces
 
 YES = Headline(Tone.YES, "it fits")
 
 
-def written(*blocks, **fields):
+def render(*blocks, **fields):
     document = ReportDocument(fields.pop("verdict", YES), blocks=blocks, **fields)
-    (text,) = markdown_pieces([document], Look())
+    (text,) = markdown_pieces([document], DisplayOptions())
     return text.split("\n\n")
 
 
@@ -46,12 +46,14 @@ def written(*blocks, **fields):
         pytest.param("a\u202eb", "a\\\\u{202e}b", id="no line is turned round"),
     ],
 )
-def test_text_is_shown_as_it_is(text, shown):
-    assert escaped(text) == shown
+def test_markdown_special_characters_are_escaped(text, shown):
+    assert escape_markdown(text) == shown
 
 
-def test_a_document_from_top_to_bottom():
-    assert written(lead=["41 points"], changes=["drain a", "cordon b"], head="kube-scheduler in my_file") == [
+def test_sections_are_written_in_order():
+    assert render(
+        lead_lines=["41 points"], changes=["drain a", "cordon b"], header_line="kube-scheduler in my_file"
+    ) == [
         "### ✅ it fits",
         "41 points",
         "After drain a; cordon b.",
@@ -62,20 +64,23 @@ def test_a_document_from_top_to_bottom():
 @pytest.mark.parametrize(
     ("tone", "mark"), [(Tone.YES, "✅ "), (Tone.NO, "❌ "), (Tone.MIXED, "⚠️ "), (Tone.PLAIN, "")]
 )
-def test_the_mark_of_a_verdict(tone, mark):
-    assert written(verdict=Headline(tone, "so")) == [f"### {mark}so\n"]
+def test_verdict_heading_has_emoji_for_its_outcome(tone, mark):
+    assert render(verdict=Headline(tone, "so")) == [f"### {mark}so\n"]
 
 
-def test_what_is_about_several_answers_stands_above_them_and_is_left_out_when_quiet():
-    above = ReportDocument(Headline(Tone.NO, "1 of 2"), about_all=True)
-    below = ReportDocument(Headline(Tone.PLAIN, "1 of 2 placed"), about_all=True)
+def test_multi_report_summary_is_written_unless_quiet():
+    above = ReportDocument(Headline(Tone.NO, "1 of 2"), is_summary=True)
+    below = ReportDocument(Headline(Tone.PLAIN, "1 of 2 placed"), is_summary=True)
     documents = [above, ReportDocument(YES), below]
 
-    assert "".join(markdown_pieces(documents, Look())) == "## ❌ 1 of 2\n\n### ✅ it fits\n\n1 of 2 placed\n"
-    assert "".join(markdown_pieces(documents, Look(quiet=True))) == "### ✅ it fits\n"
+    assert (
+        "".join(markdown_pieces(documents, DisplayOptions()))
+        == "## ❌ 1 of 2\n\n### ✅ it fits\n\n1 of 2 placed\n"
+    )
+    assert "".join(markdown_pieces(documents, DisplayOptions(quiet=True))) == "### ✅ it fits\n"
 
 
-def test_tables():
+def test_tables_are_aligned_escaped_and_truncated():
     columns = [
         Column("a_b"),
         Column("n", CellKind.NUMBER),
@@ -83,13 +88,15 @@ def test_tables():
         Column("used", CellKind.SHARE),
     ]
     rows = [
-        Row(["x|y", 1, NodeNames([("n1", ":2"), ("n2", "")]), Share(0.5, "50 %")], chosen=True),
-        Row(["z", 0, NodeNames.of([f"n{i}" for i in range(25)]), Share(None, "-")]),
-        Row(["left out", 0, NodeNames([]), Share(None, "-")]),
+        Row(
+            ["x|y", 1, NodeNames([("n1", ":2"), ("n2", "")]), FractionCell(0.5, "50 %")], is_highlighted=True
+        ),
+        Row(["z", 0, NodeNames.from_names([f"n{i}" for i in range(25)]), FractionCell(None, "-")]),
+        Row(["left out", 0, NodeNames([]), FractionCell(None, "-")]),
     ]
-    table = Table(columns, rows, limits={Medium.MARKDOWN: 2}, notes=["one_note"])
+    table = Table(columns, rows, limits={OutputMedium.MARKDOWN: 2}, notes=["one_note"])
 
-    assert written(table)[1:] == [
+    assert render(table)[1:] == [
         "| a\\_b | N | Nodes | Used |\n"
         "| --- | ---: | --- | --- |\n"
         "| **x\\|y** | 1 | n1:2, n2 | 50 % |\n"
@@ -99,23 +106,23 @@ def test_tables():
     ]
 
 
-def test_columns_of_zeros_that_may_go_are_left_out():
+def test_optional_all_zero_columns_are_omitted():
     columns = [
         Column("node"),
-        Column("Fit", CellKind.NUMBER, long="NodeResourcesFit", suffix=" x2", optional=True),
+        Column("Fit", CellKind.NUMBER, long_title="NodeResourcesFit", suffix=" x2", optional=True),
         Column("Image", CellKind.NUMBER, optional=True),
     ]
 
-    assert written(Table(columns, [Row(["n1", 3, 0])]))[1].splitlines()[0] == "| Node | NodeResourcesFit x2 |"
+    assert render(Table(columns, [Row(["n1", 3, 0])]))[1].splitlines()[0] == "| Node | NodeResourcesFit x2 |"
 
 
-def test_reasons_of_several():
+def test_reasons_are_grouped_under_bold_workload_rows():
     group = ReasonGroup(plugin="", text="cordoned", nodes=["n1", "n2"])
-    reasons = Reasons(
-        "stay pending", [Concerned("Job/a_b", "", [group]), Concerned("Pod/b", "", [], "gated")]
+    reasons = ReasonsTable(
+        "stay pending", [ReasonsForPods("Job/a_b", "", [group]), ReasonsForPods("Pod/b", "", [], "gated")]
     )
 
-    assert written(reasons)[1].splitlines()[2:] == [
+    assert render(reasons)[1].splitlines()[2:] == [
         "| **Job/a\\_b** |  |  |",
         "| cordoned | 2 | n1, n2 |",
         "| **Pod/b** |  |  |",
@@ -123,15 +130,17 @@ def test_reasons_of_several():
     ]
 
 
-def test_facts_go_on_below_themselves():
+def test_multi_line_facts_become_nested_lists():
     facts = FactList(
         [
             Fact("note", ["a_b", "c"]),
-            Fact("then", ["two"], [(0, "a moves"), (1, "b goes"), (0, "left out")], {Medium.MARKDOWN: 2}),
+            Fact(
+                "then", ["two"], [(0, "a moves"), (1, "b goes"), (0, "left out")], {OutputMedium.MARKDOWN: 2}
+            ),
         ]
     )
 
-    assert written(facts)[1].splitlines() == [
+    assert render(facts)[1].splitlines() == [
         "- **Note**:",
         "  - a\\_b",
         "  - c",
@@ -142,7 +151,8 @@ def test_facts_go_on_below_themselves():
     ]
 
 
-def test_sections_and_lines():
-    assert written(
-        TextLines(["no [x]"], head="a.yaml:"), Section("spread", [TextLines(["the minimum is 0"], dim=True)])
+def test_sections_and_text_lines_become_paragraphs_and_lists():
+    assert render(
+        TextLines(["no [x]"], heading="a.yaml:"),
+        Section("spread", [TextLines(["the minimum is 0"], dim=True)]),
     )[1:] == ["a.yaml:", r"- no \[x\]", "spread:", "the minimum is 0\n"]

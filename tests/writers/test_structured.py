@@ -8,10 +8,10 @@ import yaml
 from msgspec.structs import replace
 
 from kschedctl.reports.model import API_VERSION, ReportObject
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.structured import json_pieces, yaml_pieces
 
-LOOK = Look()
+LOOK = DisplayOptions()
 TEXTS = ["", "two\nlines", '"quoted": {', "- not: a list", "é ✓", " led by a space\n\nand a gap"]
 
 
@@ -32,7 +32,7 @@ def document(count):
 
 
 @pytest.mark.parametrize("count", [1, 2, len(REPORTS)])
-def test_the_pieces_are_one_document(count):
+def test_streamed_json_and_yaml_equal_a_single_dump(count):
     whole = document(count)
     written = "".join(json_pieces(REPORTS[:count], LOOK))
     assert written == json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
@@ -42,7 +42,7 @@ def test_the_pieces_are_one_document(count):
 
 
 @pytest.mark.parametrize("write", [json_pieces, yaml_pieces])
-def test_a_report_is_written_before_the_next_but_one_is_made(write):
+def test_streaming_reads_at_most_one_report_ahead(write):
     made = []
 
     def making():
@@ -57,5 +57,5 @@ def test_a_report_is_written_before_the_next_but_one_is_made(write):
 
 
 @pytest.mark.parametrize(("write", "read"), [(json_pieces, json.loads), (yaml_pieces, yaml.safe_load)])
-def test_a_quiet_report_is_brief(write, read):
-    assert read("".join(write(REPORTS[:1], Look(quiet=True)))) == {"text": "", "parts": []}
+def test_quiet_output_omits_report_details(write, read):
+    assert read("".join(write(REPORTS[:1], DisplayOptions(quiet=True)))) == {"text": "", "parts": []}

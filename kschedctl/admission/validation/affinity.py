@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.gates import AdmissionGates
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.labels import (
-    label_key,
-    label_value,
+    label_key_errors,
     validate_label_selector,
+    validate_label_value,
     validate_merged_keys,
     validate_value_count,
 )
-from kschedctl.admission.validation.syntax import dns_label, dns_subdomain
+from kschedctl.admission.validation.syntax import validate_dns_label, validate_dns_subdomain
 from kschedctl.objects.selectors import NODE_NAME_FIELD
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -41,9 +41,9 @@ def _validate_term(term: Field, gates: AdmissionGates, *, check_values: bool) ->
     """Validate a node selector term. Preferred terms may have invalid label values."""
     for expression in term["matchExpressions"].items:
         yield from validate_value_count(expression, ordered=True)
-        yield from label_key(expression["key"], gates)
+        yield from label_key_errors(expression["key"], gates)
         for value in expression["values"].items if check_values else ():
-            yield from label_value(value, gates)
+            yield from validate_label_value(value, gates)
     for field in term["matchFields"].items:
         yield from _validate_field(field)
 
@@ -51,16 +51,16 @@ def _validate_term(term: Field, gates: AdmissionGates, *, check_values: bool) ->
 def _validate_field(field: Field) -> Problems:
     operator, values = field["operator"], field["values"]
     if operator.text not in ("In", "NotIn"):
-        yield operator.invalid_as(operator.text, "not a valid selector operator")
+        yield operator.invalid_value(operator.text, "not a valid selector operator")
     elif len(values.items) != 1:
         yield values.required(
             "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
         )
     if field["key"].text != NODE_NAME_FIELD:
-        yield field["key"].invalid_as(field["key"].text, "not a valid field selector key")
+        yield field["key"].invalid_value(field["key"].text, "not a valid field selector key")
         return
     for name in values.items:
-        yield from dns_subdomain(name)
+        yield from validate_dns_subdomain(name)
 
 
 def _validate_pod_affinity(affinity: Field, gates: AdmissionGates) -> Problems:
@@ -74,15 +74,15 @@ def _validate_pod_affinity(affinity: Field, gates: AdmissionGates) -> Problems:
 def _validate_pod_term(term: Field, gates: AdmissionGates) -> Problems:
     yield from validate_label_selector(term["labelSelector"], gates)
     yield from validate_label_selector(term["namespaceSelector"], gates)
-    for namespace in term["namespaces"].texts:
+    for namespace in term["namespaces"].strings:
         # The API server names this field in the singular.
-        yield from dns_label(Field(f"{term.path}.namespace", namespace))
+        yield from validate_dns_label(Field(f"{term.path}.namespace", namespace))
     yield from validate_merged_keys(term, gates)
     if not term["topologyKey"].text:
         yield term["topologyKey"].required("can not be empty")
-    yield from label_key(term["topologyKey"], gates)
+    yield from label_key_errors(term["topologyKey"], gates)
 
 
 def _validate_weight(weight: Field) -> Problems:
     if not 1 <= weight.number <= 100:
-        yield weight.invalid_as(weight.number, "must be in the range 1-100")
+        yield weight.invalid_value(weight.number, "must be in the range 1-100")

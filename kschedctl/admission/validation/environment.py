@@ -6,22 +6,22 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from kschedctl.admission.gates import AdmissionGates
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.admission.validation.labels import label_key
+from kschedctl.admission.validation.labels import label_key_errors
 from kschedctl.admission.validation.syntax import (
-    config_key,
-    dns_label,
-    no_backsteps,
-    variable_name,
-    without_dash_at_end,
+    mask_trailing_dash,
+    validate_config_map_key,
+    validate_dns_label,
+    validate_env_var_name,
+    validate_path_no_backsteps,
 )
-from kschedctl.objects.names import dns_subdomain_problems
+from kschedctl.objects.name_validation import dns_subdomain_problems
 from kschedctl.objects.quantity import ZERO
 
 _SUBSCRIPTED = re.compile(r"(.+?)\['(.*)'\]", re.DOTALL)
 _LABEL_FIELDS = ("metadata.annotations", "metadata.labels")
-_FIELDS: Final = (
+_ENV_FIELD_PATHS: Final = (
     "metadata.name",
     "metadata.namespace",
     "metadata.uid",
@@ -33,7 +33,7 @@ _FIELDS: Final = (
     "status.podIPs",
 )
 """The pod fields that an environment variable can reference, sorted."""
-FILE_FIELDS: Final = (
+VOLUME_FIELD_PATHS: Final = (
     "metadata.annotations",
     "metadata.labels",
     "metadata.name",
@@ -41,7 +41,13 @@ FILE_FIELDS: Final = (
     "metadata.uid",
 )
 """The pod fields that a downward API volume can reference."""
-_KNOWN_FIELDS = {*_FIELDS, *_LABEL_FIELDS, "spec.restartPolicy", "spec.schedulerName", "status.phase"}
+_CONVERTIBLE_FIELD_PATHS = {
+    *_ENV_FIELD_PATHS,
+    *_LABEL_FIELDS,
+    "spec.restartPolicy",
+    "spec.schedulerName",
+    "status.phase",
+}
 
 _RESOURCES = tuple(
     f"{kind}.{resource}"
@@ -49,8 +55,8 @@ _RESOURCES = tuple(
     for resource in ("cpu", "ephemeral-storage", "memory")
 )
 _HUGEPAGES = ("limits.hugepages-", "requests.hugepages-")
-_SIZES = ("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei")
-_SIZES_TEXT = f"only divisor's values {', '.join(_SIZES)} are supported with the"
+_VALID_DIVISORS = ("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei")
+_DIVISOR_MESSAGE = f"only divisor's values {', '.join(_VALID_DIVISORS)} are supported with the"
 
 
 def validate_environment(container: Field, gates: AdmissionGates) -> Problems:
@@ -59,43 +65,45 @@ def validate_environment(container: Field, gates: AdmissionGates) -> Problems:
         if not variable["name"].text:
             yield variable["name"].required()
         else:
-            yield from variable_name(variable["name"])
+            yield from validate_env_var_name(variable["name"])
         if variable["valueFrom"].is_set:
-            yield from _validate_source(variable, gates)
+            yield from _validate_value_from(variable, gates)
     for source in container["envFrom"].items:
         if source["prefix"].text:
-            yield from variable_name(source["prefix"])
-        yield from _validate_whole_source(container["envFrom"], source)
+            yield from validate_env_var_name(source["prefix"])
+        yield from _validate_env_from_source(container["envFrom"], source)
 
 
-def _validate_source(variable: Field, gates: AdmissionGates) -> Problems:
+def _validate_value_from(variable: Field, gates: AdmissionGates) -> Problems:
     source = variable["valueFrom"]
     rules: dict[str, Callable[[Field, AdmissionGates], Problems]] = {
-        "fieldRef": validate_variable_field,
-        "resourceFieldRef": lambda field, _: validate_resource_field(field, of_file=False),
-        "configMapKeyRef": _validate_key,
-        "secretKeyRef": _validate_key,
+        "fieldRef": validate_env_field_ref,
+        "resourceFieldRef": lambda field, _: validate_resource_field(field, in_volume=False),
+        "configMapKeyRef": _validate_key_selector,
+        "secretKeyRef": _validate_key_selector,
         "fileKeyRef": _validate_file_key,
     }
-    given = [name for name in rules if source[name].is_set]
-    for name in given:
+    set_sources = [name for name in rules if source[name].is_set]
+    for name in set_sources:
         yield from rules[name](source[name], gates)
-    if not given:
+    if not set_sources:
         names = list(rules) if gates.env_files else list(rules)[:-1]
-        listed = ", ".join(f"`{name}`" for name in names[:-1])
-        yield source.invalid_as("", f"must specify one of: {listed} or `{names[-1]}`")
+        choices = ", ".join(f"`{name}`" for name in names[:-1])
+        yield source.invalid_value("", f"must specify one of: {choices} or `{names[-1]}`")
     elif variable["value"].text:
-        yield source.invalid_as("", "may not be specified when `value` is not empty")
-    elif len(given) > 1:
-        yield source.invalid_as("", "may not have more than one field specified at a time")
+        yield source.invalid_value("", "may not be specified when `value` is not empty")
+    elif len(set_sources) > 1:
+        yield source.invalid_value("", "may not have more than one field specified at a time")
 
 
-def validate_variable_field(selector: Field, gates: AdmissionGates) -> Problems:
+def validate_env_field_ref(selector: Field, gates: AdmissionGates) -> Problems:
     """Validate the `fieldRef` of an environment variable."""
-    yield from validate_object_field(selector, _FIELDS, gates)
+    yield from validate_object_field_selector(selector, _ENV_FIELD_PATHS, gates)
 
 
-def validate_object_field(selector: Field, supported: tuple[str, ...], gates: AdmissionGates) -> Problems:
+def validate_object_field_selector(
+    selector: Field, supported: tuple[str, ...], gates: AdmissionGates
+) -> Problems:
     """Validate a `fieldRef`, which must name a supported field or a single label or annotation."""
     version, field = selector["apiVersion"], selector["fieldPath"]
     if not field.text:
@@ -106,7 +114,7 @@ def validate_object_field(selector: Field, supported: tuple[str, ...], gates: Ad
         yield field.invalid(f"error converting fieldPath: {problem}")
     elif subscripted:
         key = subscripted[2].lower() if subscripted[1] == "metadata.annotations" else subscripted[2]
-        yield from label_key(Field(selector.path, key), gates)
+        yield from label_key_errors(Field(selector.path, key), gates)
     else:
         path = "spec.nodeName" if field.text == "spec.host" else field.text
         if path not in supported:
@@ -117,15 +125,19 @@ def _conversion_problem(version: str, path: str, subscripted: re.Match[str] | No
     if version != "v1":
         return f"unsupported pod version: {version}"
     if subscripted:
-        known = subscripted[1] in _LABEL_FIELDS
-        return "" if known else f"field label does not support subscript: {path}"
-    return "" if path in _KNOWN_FIELDS or path == "spec.host" else f"field label not supported: {path}"
+        is_supported = subscripted[1] in _LABEL_FIELDS
+        return "" if is_supported else f"field label does not support subscript: {path}"
+    return (
+        ""
+        if path in _CONVERTIBLE_FIELD_PATHS or path == "spec.host"
+        else f"field label not supported: {path}"
+    )
 
 
-def validate_resource_field(selector: Field, *, of_file: bool) -> Problems:
-    """Validate a `resourceFieldRef` and its divisor. In a volume (`of_file`), `containerName` is required."""
+def validate_resource_field(selector: Field, *, in_volume: bool) -> Problems:
+    """Validate a `resourceFieldRef` and its divisor. In a volume (`in_volume`), `containerName` is required."""
     resource = selector["resource"]
-    if of_file and not selector["containerName"].text:
+    if in_volume and not selector["containerName"].text:
         yield selector["containerName"].required()
     elif not resource.text:
         yield resource.required()
@@ -134,47 +146,59 @@ def validate_resource_field(selector: Field, *, of_file: bool) -> Problems:
     divisor = selector["divisor"]
     if divisor.quantity == ZERO:
         return
-    shown, name = str(divisor.quantity), resource.text
-    of = name.partition(".")[2]
-    if of == "cpu" and name in _RESOURCES and shown not in ("1m", "1"):
-        yield divisor.invalid_as(name, "only divisor's values 1m and 1 are supported with the cpu resource")
-    sizes = {"memory": "memory", "ephemeral-storage": "local ephemeral storage"}
-    kind = "hugepages" if name.startswith(_HUGEPAGES) else sizes.get(of) if name in _RESOURCES else None
-    if kind and shown not in _SIZES:
-        yield divisor.invalid_as(name, f"{_SIZES_TEXT} {kind} resource")
+    divisor_text, name = str(divisor.quantity), resource.text
+    resource_name = name.partition(".")[2]
+    if resource_name == "cpu" and name in _RESOURCES and divisor_text not in ("1m", "1"):
+        yield divisor.invalid_value(
+            name, "only divisor's values 1m and 1 are supported with the cpu resource"
+        )
+    resource_labels = {"memory": "memory", "ephemeral-storage": "local ephemeral storage"}
+    kind = (
+        "hugepages"
+        if name.startswith(_HUGEPAGES)
+        else resource_labels.get(resource_name)
+        if name in _RESOURCES
+        else None
+    )
+    if kind and divisor_text not in _VALID_DIVISORS:
+        yield divisor.invalid_value(name, f"{_DIVISOR_MESSAGE} {kind} resource")
 
 
-def _validate_key(selector: Field, _: AdmissionGates) -> Problems:
+def _validate_key_selector(selector: Field, _: AdmissionGates) -> Problems:
     yield from selector["name"].invalid_each(dns_subdomain_problems(selector["name"].text))
     if not selector["key"].text:
         yield selector["key"].required()
     else:
-        yield from config_key(selector["key"])
+        yield from validate_config_map_key(selector["key"])
 
 
 def _validate_file_key(selector: Field, _: AdmissionGates) -> Problems:
-    for name, rule in {"key": variable_name, "volumeName": dns_label, "path": no_backsteps}.items():
+    for name, rule in {
+        "key": validate_env_var_name,
+        "volumeName": validate_dns_label,
+        "path": validate_path_no_backsteps,
+    }.items():
         if not selector[name].text:
             yield selector[name].required()
         else:
             yield from rule(selector[name])
 
 
-def _validate_whole_source(sources: Field, source: Field) -> Problems:
-    given = [source[name] for name in ("configMapRef", "secretRef") if source[name].is_set]
-    for reference in given:
+def _validate_env_from_source(sources: Field, source: Field) -> Problems:
+    set_sources = [source[name] for name in ("configMapRef", "secretRef") if source[name].is_set]
+    for reference in set_sources:
         name = reference["name"]
         if not name.text:
             yield name.required()
         else:
-            yield from name.invalid_each(dns_subdomain_problems(without_dash_at_end(name.text)))
-    if not given:
-        yield sources.invalid_as("", "must specify one of: `configMapRef` or `secretRef`")
-    elif len(given) > 1:
-        yield sources.invalid_as("", "may not have more than one field specified at a time")
+            yield from name.invalid_each(dns_subdomain_problems(mask_trailing_dash(name.text)))
+    if not set_sources:
+        yield sources.invalid_value("", "must specify one of: `configMapRef` or `secretRef`")
+    elif len(set_sources) > 1:
+        yield sources.invalid_value("", "may not have more than one field specified at a time")
 
 
-def validate_file_volumes(spec: Field, containers: list[Field]) -> Problems:
+def validate_file_key_ref_volumes(spec: Field, containers: list[Field]) -> Problems:
     """Check that each `fileKeyRef` refers to an emptyDir volume."""
     volumes = {volume["name"].text: volume for volume in spec["volumes"].items}
     for container in containers:
@@ -186,4 +210,4 @@ def validate_file_volumes(spec: Field, containers: list[Field]) -> Problems:
             if name.text not in volumes:
                 yield name.not_found()
             elif not volumes[name.text]["emptyDir"].is_set:
-                yield name.invalid_as(name.text, "referenced volume must be of type emptyDir")
+                yield name.invalid_value(name.text, "referenced volume must be of type emptyDir")

@@ -7,9 +7,9 @@ from typing import Any
 
 from msgspec import Struct
 
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects import field_errors
-from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse
+from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quantity
 
 Problems = Iterator[FieldProblem]
 
@@ -28,19 +28,19 @@ class Field(Struct):
         inner = self.value.get(name) if isinstance(self.value, dict) else None
         return Field(f"{self.path}.{name}" if self.path else name, inner)
 
-    def at(self, index: int, value: Any = None) -> Field:
+    def at_index(self, index: int, value: Any = None) -> Field:
         """Return an entry of this list, by position."""
         return Field(f"{self.path}[{index}]", value)
 
-    def key(self, key: str, value: Any = None) -> Field:
+    def at_key(self, key: str, value: Any = None) -> Field:
         """Return an entry of this map, by key."""
         return Field(f"{self.path}[{key}]", value)
 
-    def replaced(self, other: Field) -> Field:
+    def with_value_of(self, other: Field) -> Field:
         """Return another field's value at this path, for errors that the API server reports at an odd path."""
         return Field(self.path, other.value)
 
-    def replaced_by(self, value: Any) -> Field:
+    def with_value(self, value: Any) -> Field:
         """Return a field with another value at this path."""
         return Field(self.path, value)
 
@@ -73,10 +73,10 @@ class Field(Struct):
     def items(self) -> list[Field]:
         """The entries of a list."""
         values = self.value if isinstance(self.value, list | tuple) else ()
-        return [self.at(i, value) for i, value in enumerate(values)]
+        return [self.at_index(i, value) for i, value in enumerate(values)]
 
     @property
-    def texts(self) -> list[str]:
+    def strings(self) -> list[str]:
         """The strings of a list."""
         return [item.text for item in self.items]
 
@@ -84,13 +84,13 @@ class Field(Struct):
     def entries(self) -> dict[str, Field]:
         """The entries of a map, in order of their keys."""
         values = self.value if isinstance(self.value, dict) else {}
-        return {str(key): self.key(str(key), value) for key, value in sorted(values.items())}
+        return {str(key): self.at_key(str(key), value) for key, value in sorted(values.items())}
 
     @property
     def quantity(self) -> Quantity:
         """The quantity, or 0 if it is absent or malformed."""
         try:
-            return parse(self.value) if isinstance(self.value, str | int | float) else ZERO
+            return parse_quantity(self.value) if isinstance(self.value, str | int | float) else ZERO
         except QuantityError:
             return ZERO
 
@@ -104,11 +104,11 @@ class Field(Struct):
 
     def invalid(self, detail: str) -> FieldProblem:
         """Return an `Invalid value` error."""
-        return self.invalid_as(self.value, detail)
+        return self.invalid_value(self.value, detail)
 
-    def invalid_as(self, shown: object, detail: str) -> FieldProblem:
-        """Return an `Invalid value` error that prints `shown` instead of the field's value."""
-        return FieldProblem(self.path, field_errors.invalid_value(shown, detail))
+    def invalid_value(self, bad_value: object, detail: str) -> FieldProblem:
+        """Return an `Invalid value` error that prints `bad_value` instead of the field's value."""
+        return FieldProblem(self.path, field_errors.invalid_value(bad_value, detail))
 
     def invalid_pointer(self, detail: str) -> FieldProblem:
         """Return an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
@@ -117,15 +117,17 @@ class Field(Struct):
     def invalid_each(self, details: Iterable[str]) -> Problems:
         """Yield an `Invalid value` error for each detail."""
         for detail in details:
-            yield self.invalid_as(self.text, detail)
+            yield self.invalid_value(self.text, detail)
 
     def unsupported(self, supported: Sequence[str]) -> FieldProblem:
         """Return an `Unsupported value` error."""
         return FieldProblem(self.path, field_errors.unsupported_value(self.text, supported))
 
-    def duplicate(self, shown: str | None = None) -> FieldProblem:
+    def duplicate(self, bad_value: str | None = None) -> FieldProblem:
         """Return a `Duplicate value` error."""
-        return FieldProblem(self.path, field_errors.duplicate_value(self.text if shown is None else shown))
+        return FieldProblem(
+            self.path, field_errors.duplicate_value(self.text if bad_value is None else bad_value)
+        )
 
     def not_found(self, detail: str = "") -> FieldProblem:
         """Return a `Not found` error."""
@@ -140,32 +142,32 @@ class Field(Struct):
         return FieldProblem(self.path, field_errors.too_many(len(self.items), limit))
 
 
-def one_of(field: Field, supported: Sequence[str]) -> Problems:
+def validate_enum(field: Field, supported: Sequence[str]) -> Problems:
     """Check that the field, if set, has a supported value. An empty string counts as set."""
     if field.is_set and field.text not in supported:
         yield field.unsupported(supported)
 
 
-def one_of_or_default(field: Field, supported: Sequence[str]) -> Problems:
+def validate_optional_enum(field: Field, supported: Sequence[str]) -> Problems:
     """Check that the field is empty, which selects its default, or has a supported value."""
     if field.text and field.text not in supported:
         yield field.unsupported(supported)
 
 
-def in_range(field: Field, low: int, high: int) -> Problems:
+def validate_in_range(field: Field, low: int, high: int) -> Problems:
     """Check that the field, if set, is within an inclusive range."""
     if field.is_set and not low <= field.number <= high:
         yield field.invalid(f"must be between {low} and {high}, inclusive")
 
 
-def not_negative(field: Field) -> Problems:
+def validate_nonnegative(field: Field) -> Problems:
     """Check that the field is not negative."""
     if field.number < 0:
         yield field.invalid("must be greater than or equal to 0")
 
 
-def required_text(owner: Field, *names: str) -> Problems:
+def validate_required_strings(parent: Field, *names: str) -> Problems:
     """Check that the named string fields are not empty."""
     for name in names:
-        if not owner[name].text:
-            yield owner[name].required()
+        if not parent[name].text:
+            yield parent[name].required()

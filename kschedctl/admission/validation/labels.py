@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.gates import AdmissionGates
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.objects.names import label_key_problems, label_value_problems
+from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 
-IN_BOTH_LISTS = "exists in both matchLabelKeys and mismatchLabelKeys"
-IN_SELECTOR = "exists in both matchLabelKeys and labelSelector"
-_NO_SELECTOR = "must not be specified when labelSelector is not set"
+IN_BOTH_LISTS_MESSAGE = "exists in both matchLabelKeys and mismatchLabelKeys"
+IN_SELECTOR_MESSAGE = "exists in both matchLabelKeys and labelSelector"
+_NO_SELECTOR_MESSAGE = "must not be specified when labelSelector is not set"
 
 
-def label_key(field: Field, gates: AdmissionGates) -> Problems:
+def label_key_errors(field: Field, gates: AdmissionGates) -> Problems:
     """Validate a label key, or anything with the same syntax."""
     yield from field.invalid_each(label_key_problems(field.text, in_bytes=gates.facts.label_limits_in_bytes))
 
 
-def label_value(field: Field, gates: AdmissionGates) -> Problems:
+def validate_label_value(field: Field, gates: AdmissionGates) -> Problems:
     """Validate a label value."""
     yield from field.invalid_each(
         label_value_problems(field.text, in_bytes=gates.facts.label_limits_in_bytes)
@@ -26,8 +26,8 @@ def label_value(field: Field, gates: AdmissionGates) -> Problems:
 def validate_labels(labels: Field, gates: AdmissionGates) -> Problems:
     """Validate the keys and values of a label map."""
     for key, value in labels.entries.items():
-        yield from label_key(Field(labels.path, key), gates)
-        yield from label_value(Field(labels.path, value.text), gates)
+        yield from label_key_errors(Field(labels.path, key), gates)
+        yield from validate_label_value(Field(labels.path, value.text), gates)
 
 
 def validate_label_selector(selector: Field, gates: AdmissionGates) -> Problems:
@@ -35,9 +35,9 @@ def validate_label_selector(selector: Field, gates: AdmissionGates) -> Problems:
     yield from validate_labels(selector["matchLabels"], gates)
     for expression in selector["matchExpressions"].items:
         yield from validate_value_count(expression)
-        yield from label_key(expression["key"], gates)
+        yield from label_key_errors(expression["key"], gates)
         for value in expression["values"].items:
-            yield from label_value(value, gates)
+            yield from validate_label_value(value, gates)
 
 
 def validate_value_count(requirement: Field, *, ordered: bool = False) -> Problems:
@@ -53,44 +53,44 @@ def validate_value_count(requirement: Field, *, ordered: bool = False) -> Proble
         if len(values.items) != 1:
             yield values.required("must be specified single value when `operator` is 'Lt' or 'Gt'")
     else:
-        yield requirement["operator"].invalid_as(operator, "not a valid selector operator")
+        yield requirement["operator"].invalid_value(operator, "not a valid selector operator")
 
 
-def validate_merged_keys(owner: Field, gates: AdmissionGates) -> Problems:
+def validate_merged_keys(term: Field, gates: AdmissionGates) -> Problems:
     """Validate `matchLabelKeys` and `mismatchLabelKeys` after they were merged into the selector."""
-    selector, keys = owner["labelSelector"], owner["matchLabelKeys"]
-    for field in (keys, owner["mismatchLabelKeys"]):
+    selector, keys = term["labelSelector"], term["matchLabelKeys"]
+    for field in (keys, term["mismatchLabelKeys"]):
         if field.items and not selector.is_set:
-            yield field.forbidden(_NO_SELECTOR)
+            yield field.forbidden(_NO_SELECTOR_MESSAGE)
             continue
         for key in field.items:
-            yield from label_key(key, gates)
+            yield from label_key_errors(key, gates)
     if selector.is_set:
-        yield from _validate_selected_once(owner, selector)
-    mismatched = set(owner["mismatchLabelKeys"].texts)
+        yield from _validate_keys_appear_once(term, selector)
+    mismatched = set(term["mismatchLabelKeys"].strings)
     for key in keys.items:
         if key.text in mismatched:
-            yield key.invalid(IN_BOTH_LISTS)
+            yield key.invalid(IN_BOTH_LISTS_MESSAGE)
 
 
-def _validate_selected_once(owner: Field, selector: Field) -> Problems:
+def _validate_keys_appear_once(term: Field, selector: Field) -> Problems:
     """Check that each merged key appears only once in the selector. Errors use the owner's path."""
-    positions = {key: i for i, key in enumerate(owner["matchLabelKeys"].texts)}
+    positions = {key: i for i, key in enumerate(term["matchLabelKeys"].strings)}
     selected = set(selector["matchLabels"].entries)
     for expression in selector["matchExpressions"].items:
         key = expression["key"].text
         if key in positions and key in selected:
-            yield owner.at(positions[key], key).invalid(IN_SELECTOR)
+            yield term.at_index(positions[key], key).invalid(IN_SELECTOR_MESSAGE)
         selected.add(key)
 
 
-def validate_unmerged_keys(owner: Field, gates: AdmissionGates) -> Problems:
+def validate_unmerged_keys(term: Field, gates: AdmissionGates) -> Problems:
     """Validate `matchLabelKeys` when the API server does not merge them. None may be in the selector."""
-    keys, selector = owner["matchLabelKeys"], owner["labelSelector"]
+    keys, selector = term["matchLabelKeys"], term["labelSelector"]
     if keys.items and not selector.is_set:
-        yield keys.forbidden(_NO_SELECTOR)
+        yield keys.forbidden(_NO_SELECTOR_MESSAGE)
     selected = {expression["key"].text for expression in selector["matchExpressions"].items}
     for key in keys.items:
-        yield from label_key(key, gates)
+        yield from label_key_errors(key, gates)
         if key.text in selected or key.text in selector["matchLabels"].entries:
-            yield key.invalid(IN_SELECTOR)
+            yield key.invalid(IN_SELECTOR_MESSAGE)

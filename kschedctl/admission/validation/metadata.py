@@ -5,32 +5,39 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.validation.field import Field, Problems, not_negative
-from kschedctl.admission.validation.labels import label_key, validate_labels
-from kschedctl.admission.validation.profiles import is_profile, validate_profile_annotations
-from kschedctl.admission.validation.syntax import dns_label, dns_subdomain, without_dash_at_end
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.validation.field import Field, Problems, validate_nonnegative
+from kschedctl.admission.validation.labels import label_key_errors, validate_labels
+from kschedctl.admission.validation.security_profiles import (
+    is_profile_annotation,
+    validate_profile_annotations,
+)
+from kschedctl.admission.validation.syntax import (
+    mask_trailing_dash,
+    validate_dns_label,
+    validate_dns_subdomain,
+)
 from kschedctl.admission.validation.tolerations import validate_tolerations
-from kschedctl.objects.go import parse_int, quote
-from kschedctl.objects.names import dns_subdomain_problems, label_key_problems
+from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.name_validation import dns_subdomain_problems, label_key_problems
 
-_MAX_ANNOTATIONS = 256 * 1024
-_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
-_MIRROR = "kubernetes.io/config.mirror"
+_MAX_ANNOTATION_BYTES = 256 * 1024
+_STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
+_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 _TOLERATIONS = "scheduler.alpha.kubernetes.io/tolerations"
-_DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
-_WITH_MEANING = (_MIRROR, _TOLERATIONS, _DELETION_COST)
+_DELETION_COST_ANNOTATION = "controller.kubernetes.io/pod-deletion-cost"
+_VALIDATED_ANNOTATIONS = (_MIRROR_ANNOTATION, _TOLERATIONS, _DELETION_COST_ANNOTATION)
 _OWNER_FIELDS = ("apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion")
 _OPTIONAL_OWNER_FIELDS = ("controller", "blockOwnerDeletion")
 
 
-def validate_own_name(metadata: Field) -> Problems:
+def validate_object_name(metadata: Field) -> Problems:
     """Validate `name` and `generateName`, the metadata that differs between replicas."""
     name, prefix = metadata["name"], metadata["generateName"]
     if prefix.text:
-        yield from prefix.invalid_each(dns_subdomain_problems(without_dash_at_end(prefix.text)))
+        yield from prefix.invalid_each(dns_subdomain_problems(mask_trailing_dash(prefix.text)))
     if name.text:
-        yield from dns_subdomain(name)
+        yield from validate_dns_subdomain(name)
     elif not prefix.text:
         yield name.required("name or generateName is required")
 
@@ -38,8 +45,8 @@ def validate_own_name(metadata: Field) -> Problems:
 def validate_shared_metadata(metadata: Field, gates: AdmissionGates) -> Problems:
     """Validate all of the metadata but the name. A missing namespace is `default`."""
     if metadata["namespace"].text:
-        yield from dns_label(metadata["namespace"])
-    yield from not_negative(metadata["generation"])
+        yield from validate_dns_label(metadata["namespace"])
+    yield from validate_nonnegative(metadata["generation"])
     yield from validate_labels(metadata["labels"], gates)
     yield from validate_annotations(metadata["annotations"], gates)
     yield from _validate_owners(metadata["ownerReferences"], gates)
@@ -53,30 +60,32 @@ def validate_annotations(annotations: Field, gates: AdmissionGates) -> Problems:
         problems = label_key_problems(key.lower(), in_bytes=gates.facts.label_limits_in_bytes)
         yield from Field(annotations.path, key).invalid_each(problems)
         size += len(key.encode()) + len(value.text.encode())
-    if size > _MAX_ANNOTATIONS:
-        yield annotations.too_long(_MAX_ANNOTATIONS)
+    if size > _MAX_ANNOTATION_BYTES:
+        yield annotations.too_long(_MAX_ANNOTATION_BYTES)
 
 
 def _validate_owners(owners: Field, gates: AdmissionGates) -> Problems:
     """Validate owner references. At most one may be the controller."""
-    first = ""
+    first_controller = ""
     for owner in owners.items:
-        if gates.facts.owners_are_told_by_position:
+        if gates.facts.owner_errors_have_index:
             yield from _validate_owner(owner)
         else:
-            yield from _validate_nameless_owner(owners, owner)
+            yield from _validate_unindexed_owner(owners, owner)
         if owner["apiVersion"].text == "v1" and owner["kind"].text == "Event":
-            at = owner if gates.facts.owners_are_told_by_position else owners
-            yield at.invalid_as(_shown(owner), "/v1, Kind=Event is disallowed from being an owner")
+            error_field = owner if gates.facts.owner_errors_have_index else owners
+            yield error_field.invalid_value(
+                _printed_owner(owner), "/v1, Kind=Event is disallowed from being an owner"
+            )
         if owner["controller"].is_true:
-            called = f"{owner['kind'].text}/{owner['name'].text}"
-            if first:
-                yield owners.invalid_as(
-                    [_shown(other) for other in owners.items],
+            owner_name = f"{owner['kind'].text}/{owner['name'].text}"
+            if first_controller:
+                yield owners.invalid_value(
+                    [_printed_owner(other) for other in owners.items],
                     "Only one reference can have Controller set to true. "
-                    f'Found "true" in references for {first} and {called}',
+                    f'Found "true" in references for {first_controller} and {owner_name}',
                 )
-            first = first or called
+            first_controller = first_controller or owner_name
 
 
 def _validate_owner(owner: Field) -> Problems:
@@ -88,17 +97,17 @@ def _validate_owner(owner: Field) -> Problems:
             yield owner[name].required("must not be empty")
 
 
-def _validate_nameless_owner(owners: Field, owner: Field) -> Problems:
+def _validate_unindexed_owner(owners: Field, owner: Field) -> Problems:
     """Validate an owner reference for versions that report errors without its list index."""
     version = owner["apiVersion"].text
     if not version or version.endswith("/") or version.count("/") > 1:
-        yield owners["apiVersion"].invalid_as(version, "version must not be empty")
+        yield owners["apiVersion"].invalid_value(version, "version must not be empty")
     for name in ("kind", "name", "uid"):
         if not owner[name].text:
-            yield owners[name].invalid_as("", "must not be empty")
+            yield owners[name].invalid_value("", "must not be empty")
 
 
-def _shown(owner: Field) -> dict[str, object]:
+def _printed_owner(owner: Field) -> dict[str, object]:
     fields = {name: owner[name].value for name in _OWNER_FIELDS}
     return {
         name: value if name in _OPTIONAL_OWNER_FIELDS else value or ""
@@ -108,19 +117,23 @@ def _shown(owner: Field) -> dict[str, object]:
 
 
 def _validate_finalizers(finalizers: Field, gates: AdmissionGates) -> Problems:
-    for name in finalizers.texts:
-        yield from label_key(Field(finalizers.path, name), gates)
-    if {"orphan", "foregroundDeletion"} <= set(finalizers.texts):
+    for name in finalizers.strings:
+        yield from label_key_errors(Field(finalizers.path, name), gates)
+    if {"orphan", "foregroundDeletion"} <= set(finalizers.strings):
         detail = "finalizer orphan and foregroundDeletion cannot be both set"
         yield finalizers.invalid(detail)
     for finalizer in finalizers.items:
-        if "/" not in finalizer.text and finalizer.text not in _FINALIZERS:
+        if "/" not in finalizer.text and finalizer.text not in _STANDARD_FINALIZERS:
             yield finalizer.invalid("name is neither a standard finalizer name nor is it fully qualified")
 
 
-def annotations_with_meaning(annotations: Mapping[str, str]) -> dict[str, str]:
+def spec_relevant_annotations(annotations: Mapping[str, str]) -> dict[str, str]:
     """Return the annotations that affect validation of the pod spec."""
-    return {key: value for key, value in annotations.items() if key in _WITH_MEANING or is_profile(key)}
+    return {
+        key: value
+        for key, value in annotations.items()
+        if key in _VALIDATED_ANNOTATIONS or is_profile_annotation(key)
+    }
 
 
 def validate_pod_annotations(
@@ -128,12 +141,12 @@ def validate_pod_annotations(
 ) -> Problems:
     """Validate the well-known pod annotations."""
     entries = annotations.entries
-    if _MIRROR in entries and not spec["nodeName"].text:
-        yield entries[_MIRROR].invalid("must set spec.nodeName if mirror pod annotation is set")
+    if _MIRROR_ANNOTATION in entries and not spec["nodeName"].text:
+        yield entries[_MIRROR_ANNOTATION].invalid("must set spec.nodeName if mirror pod annotation is set")
     if _TOLERATIONS in entries and entries[_TOLERATIONS].text:
         yield from _validate_tolerations(annotations, entries[_TOLERATIONS].text, gates)
-    if _DELETION_COST in entries and gates.pod_deletion_cost:
-        cost = entries[_DELETION_COST]
+    if _DELETION_COST_ANNOTATION in entries and gates.pod_deletion_cost:
+        cost = entries[_DELETION_COST_ANNOTATION]
         if not re.match(r"-|0$|[1-9]", cost.text) or parse_int(cost.text, 32) is None:
             yield cost.invalid("must be a 32bit integer")
     yield from validate_profile_annotations(annotations, {container["name"].text for container in containers})
@@ -141,12 +154,12 @@ def validate_pod_annotations(
 
 def _validate_tolerations(annotations: Field, text: str, gates: AdmissionGates) -> Problems:
     """Validate the JSON in the legacy tolerations annotation."""
-    from kschedctl.sources.foreign_json import json_value
+    from kschedctl.sources.untrusted_json import parse_json
 
     try:
-        tolerations = json_value(text)
+        tolerations = parse_json(text)
     except ValueError:
         detail = f"invalid character {quote(text.lstrip()[:1])} looking for beginning of value"
-        yield annotations.invalid_as(_TOLERATIONS, detail)
+        yield annotations.invalid_value(_TOLERATIONS, detail)
         return
-    yield from validate_tolerations(annotations[_TOLERATIONS].replaced_by(tolerations), gates)
+    yield from validate_tolerations(annotations[_TOLERATIONS].with_value(tolerations), gates)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from kschedctl.admission.validation.field import Field, Problems, one_of
-from kschedctl.admission.validation.syntax import descending_path
+from kschedctl.admission.validation.field import Field, Problems, validate_enum
+from kschedctl.admission.validation.syntax import validate_local_descending_path
 
 _PROPAGATIONS = ("Bidirectional", "HostToContainer", "None")
 _BIND_OPTIONS = ("nodev", "noexec", "nosuid")
-_RECURSIVE = ("Disabled", "Enabled", "IfPossible")
+_RECURSIVE_READ_ONLY_MODES = ("Disabled", "Enabled", "IfPossible")
 
 
 def validate_mounts(container: Field, volumes: Mapping[str, Field]) -> Problems:
@@ -36,25 +36,25 @@ def _validate_mount(
     if not path.text:
         yield path.required()
     if path.text in seen:
-        yield path.invalid_as(path.text, "must be unique")
+        yield path.invalid_value(path.text, "must be unique")
     seen.add(path.text)
     if name.text in device_paths:
-        yield name.invalid_as(name.text, "must not already exist in volumeDevices")
+        yield name.invalid_value(name.text, "must not already exist in volumeDevices")
     if path.text in device_paths.values():
-        yield path.invalid_as(path.text, "must not already exist as a path in volumeDevices")
+        yield path.invalid_value(path.text, "must not already exist as a path in volumeDevices")
 
 
 def _validate_mount_details(mounts: Field, mount: Field, *, privileged: bool) -> Problems:
     """Validate the mount fields that the API server reports without the list index."""
-    below, expression = mount["subPath"], mount["subPathExpr"]
-    if below.text:
-        yield from descending_path(Field(f"{mounts.path}.subPath", below.value))
-    if expression.text:
-        if below.text:
-            yield expression.invalid("subPathExpr and subPath are mutually exclusive")
-        yield from descending_path(Field(f"{mounts.path}.subPathExpr", expression.value))
+    sub_path, sub_path_expr = mount["subPath"], mount["subPathExpr"]
+    if sub_path.text:
+        yield from validate_local_descending_path(Field(f"{mounts.path}.subPath", sub_path.value))
+    if sub_path_expr.text:
+        if sub_path.text:
+            yield sub_path_expr.invalid("subPathExpr and subPath are mutually exclusive")
+        yield from validate_local_descending_path(Field(f"{mounts.path}.subPathExpr", sub_path_expr.value))
     propagation = Field(f"{mounts.path}.mountPropagation", mount["mountPropagation"].value)
-    yield from one_of(propagation, _PROPAGATIONS)
+    yield from validate_enum(propagation, _PROPAGATIONS)
     if propagation.text == "Bidirectional" and not privileged:
         yield propagation.forbidden(
             "Bidirectional mount propagation is available only to privileged containers"
@@ -65,7 +65,7 @@ def _validate_mount_details(mounts: Field, mount: Field, *, privileged: bool) ->
             yield recursive.forbidden("may only be specified when readOnly is true")
         if propagation.is_set and propagation.text != "None":
             yield recursive.forbidden("may only be specified when mountPropagation is None or not specified")
-    yield from one_of(recursive, _RECURSIVE)
+    yield from validate_enum(recursive, _RECURSIVE_READ_ONLY_MODES)
 
 
 def _validate_bind_options(mount: Field, volumes: Mapping[str, Field]) -> Problems:
@@ -74,7 +74,7 @@ def _validate_bind_options(mount: Field, volumes: Mapping[str, Field]) -> Proble
     for option in options.items:
         if option.text in seen:
             yield option.duplicate()
-        yield from one_of(option, _BIND_OPTIONS)
+        yield from validate_enum(option, _BIND_OPTIONS)
         seen.add(option.text)
     volume = volumes.get(mount["name"].text)
     if options.items and volume is not None and volume["image"].is_set:
@@ -91,7 +91,7 @@ def _validate_devices(devices: Field, mounts: Field, volumes: Mapping[str, Field
         if not name.text:
             yield name.required()
         if name.text in names:
-            yield name.invalid_as(name.text, "must be unique")
+            yield name.invalid_value(name.text, "must be unique")
         if volume is None:
             yield name.not_found()
         elif not volume["persistentVolumeClaim"].is_set and not volume["ephemeral"].is_set:
@@ -101,14 +101,14 @@ def _validate_devices(devices: Field, mounts: Field, volumes: Mapping[str, Field
         if not path.text:
             yield path.required()
         if path.text in paths:
-            yield path.invalid_as(path.text, "must be unique")
+            yield path.invalid_value(path.text, "must be unique")
         if ".." in path.text.split("/"):
             yield path.invalid("can not contain backsteps ('..')")
         else:
             paths.add(path.text)
         if name.text in mount_paths:
-            yield name.invalid_as(name.text, "must not already exist in volumeMounts")
+            yield name.invalid_value(name.text, "must not already exist in volumeMounts")
         if path.text in mount_paths.values():
-            yield path.invalid_as(path.text, "must not already exist as a path in volumeMounts")
+            yield path.invalid_value(path.text, "must not already exist as a path in volumeMounts")
         if name.text:
             names.add(name.text)

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.gates import AdmissionGates
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.admission.validation.syntax import dns_search, dns_subdomain, ip_address
+from kschedctl.admission.validation.syntax import (
+    validate_dns_search,
+    validate_dns_subdomain,
+    validate_ip_address,
+)
 
 _MAX_NAMESERVERS = 3
 _MAX_SEARCHES = 32
@@ -25,15 +29,15 @@ def validate_dns_config(config: Field, policy: str, gates: AdmissionGates) -> Pr
     if len(servers.items) > _MAX_NAMESERVERS:
         yield servers.invalid(f"must not have more than {_MAX_NAMESERVERS} nameservers")
     for server in servers.items:
-        yield from ip_address(server, strict=gates.strict_addresses)
+        yield from validate_ip_address(server, strict=gates.strict_addresses)
     if len(searches.items) > _MAX_SEARCHES:
         yield searches.invalid(f"must not have more than {_MAX_SEARCHES} search paths")
-    if len(" ".join(searches.texts).encode()) > _MAX_SEARCH_LIST:
+    if len(" ".join(searches.strings).encode()) > _MAX_SEARCH_LIST:
         yield searches.invalid(
             f"must not have more than {_MAX_SEARCH_LIST} characters (including spaces) in the search list"
         )
     for search in searches.items:
-        yield from dns_search(search)
+        yield from validate_dns_search(search)
     for option in config["options"].items:
         if not option["name"].text:
             yield option.required("must not be empty")
@@ -42,9 +46,9 @@ def validate_dns_config(config: Field, policy: str, gates: AdmissionGates) -> Pr
 def validate_host_aliases(aliases: Field, gates: AdmissionGates) -> Problems:
     """Validate the entries of the pod's hosts file."""
     for alias in aliases.items:
-        yield from ip_address(alias["ip"], strict=gates.strict_addresses)
+        yield from validate_ip_address(alias["ip"], strict=gates.strict_addresses)
         for name in alias["hostnames"].items:
-            yield from dns_subdomain(name)
+            yield from validate_dns_subdomain(name)
 
 
 def validate_hostname_override(spec: Field) -> Problems:
@@ -57,4 +61,4 @@ def validate_hostname_override(spec: Field) -> Problems:
             yield override.forbidden(f"may not be specified when {name} is true")
     if len(override.text.encode()) > _MAX_HOSTNAME:
         yield override.too_long(_MAX_HOSTNAME)
-    yield from dns_subdomain(override)
+    yield from validate_dns_subdomain(override)

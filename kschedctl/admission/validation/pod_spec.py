@@ -2,56 +2,56 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.gates import AdmissionGates
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.affinity import validate_affinity
 from kschedctl.admission.validation.containers import (
-    Surroundings,
+    PodValidationContext,
     validate_containers,
     validate_ephemeral_containers,
     validate_image,
     validate_init_containers,
 )
-from kschedctl.admission.validation.environment import validate_file_volumes
-from kschedctl.admission.validation.field import Field, Problems, one_of, one_of_or_default
-from kschedctl.admission.validation.labels import label_key, validate_labels
+from kschedctl.admission.validation.environment import validate_file_key_ref_volumes
+from kschedctl.admission.validation.field import Field, Problems, validate_enum, validate_optional_enum
+from kschedctl.admission.validation.labels import label_key_errors, validate_labels
 from kschedctl.admission.validation.metadata import validate_pod_annotations
 from kschedctl.admission.validation.pod_network import (
     validate_dns_config,
     validate_host_aliases,
     validate_hostname_override,
 )
-from kschedctl.admission.validation.pod_security import validate_own_users, validate_pod_security
-from kschedctl.admission.validation.ports import validate_network_ports
-from kschedctl.admission.validation.profiles import validate_annotations_match
+from kschedctl.admission.validation.pod_security import validate_host_users, validate_pod_security
+from kschedctl.admission.validation.ports import validate_host_network_ports
 from kschedctl.admission.validation.resource_claims import validate_resource_claims
 from kschedctl.admission.validation.resources import validate_overhead, validate_pod_resources
-from kschedctl.admission.validation.syntax import dns_label, dns_subdomain
+from kschedctl.admission.validation.security_profiles import validate_annotations_match
+from kschedctl.admission.validation.syntax import validate_dns_label, validate_dns_subdomain
 from kschedctl.admission.validation.tolerations import validate_tolerations
 from kschedctl.admission.validation.topology_spread import validate_spread_constraints
 from kschedctl.admission.validation.volumes import validate_volumes
-from kschedctl.admission.validation.windows import validate_host_processes, validate_system
-from kschedctl.objects.names import dns_label_problems, dns_subdomain_problems
+from kschedctl.admission.validation.windows import validate_host_processes, validate_os_fields
+from kschedctl.objects.name_validation import dns_label_problems, dns_subdomain_problems
 from kschedctl.objects.pod import PodSpec
 
 _RESTART_POLICIES = ("Always", "OnFailure", "Never")
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 _PREEMPTION_POLICIES = ("PreemptLowerPriority", "Never")
-_DEFAULT_GRACE = 30
+_DEFAULT_GRACE_SECONDS = 30
 _MAX_DEADLINE = 2**31 - 1
 
 
-def validate_pod(pod: Field, typed: PodSpec, gates: AdmissionGates) -> Problems:
+def validate_pod(pod: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Problems:
     """Validate a new pod, except for the rules that involve only its metadata.
 
     Args:
         pod: The pod's document after admission and label key merging.
-        typed: The same spec as typed objects.
+        typed_spec: The same spec as typed objects.
         gates: The API server's feature gates and version differences.
     """
     spec, metadata = pod["spec"], pod["metadata"]
-    containers = [c for of in _CONTAINER_LISTS for c in spec[of].items]
+    containers = [c for list_name in _CONTAINER_LISTS for c in spec[list_name].items]
     yield from validate_pod_annotations(metadata["annotations"], spec, containers, gates)
-    yield from _validate_spec(spec, metadata, containers, typed, gates)
+    yield from _validate_spec(spec, metadata, containers, typed_spec, gates)
     # Token volumes need no check for a service account: the ServiceAccount admission plugin has set `default`.
     for container in (*spec["containers"].items, *spec["initContainers"].items):
         yield from validate_image(container)
@@ -67,49 +67,49 @@ _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
 
 
 def _validate_spec(
-    spec: Field, metadata: Field, containers: list[Field], typed: PodSpec, gates: AdmissionGates
+    spec: Field, metadata: Field, containers: list[Field], typed_spec: PodSpec, gates: AdmissionGates
 ) -> Problems:
     grace = spec["terminationGracePeriodSeconds"]
-    seconds = grace.number if grace.is_set else _DEFAULT_GRACE
+    seconds = grace.number if grace.is_set else _DEFAULT_GRACE_SECONDS
     volumes: dict[str, Field] = {}
     claims = frozenset(claim["name"].text for claim in spec["resourceClaims"].items) - {""}
-    around = Surroundings(spec, volumes, claims, seconds if seconds >= 0 else 1, gates)
+    context = PodValidationContext(spec, volumes, claims, seconds if seconds >= 0 else 1, gates)
     yield from validate_volumes(spec, metadata["name"].text, gates, volumes)
     yield from validate_resource_claims(spec["resourceClaims"], metadata["annotations"])
-    yield from validate_containers(around)
-    yield from validate_init_containers(around)
-    yield from validate_ephemeral_containers(around)
-    yield from _validate_pod_resources(spec, typed, claims, gates)
+    yield from validate_containers(context)
+    yield from validate_init_containers(context)
+    yield from validate_ephemeral_containers(context)
+    yield from _validate_pod_resources(spec, typed_spec, claims, gates)
     if spec["hostNetwork"].is_true:
-        yield from validate_network_ports(spec["containers"])
-    yield from one_of_or_default(spec["restartPolicy"], _RESTART_POLICIES)
-    yield from one_of_or_default(spec["dnsPolicy"], _DNS_POLICIES)
+        yield from validate_host_network_ports(spec["containers"])
+    yield from validate_optional_enum(spec["restartPolicy"], _RESTART_POLICIES)
+    yield from validate_optional_enum(spec["dnsPolicy"], _DNS_POLICIES)
     yield from validate_labels(spec["nodeSelector"], gates)
     yield from validate_pod_security(spec, gates)
     yield from validate_affinity(spec["affinity"], gates)
     yield from validate_dns_config(spec["dnsConfig"], spec["dnsPolicy"].text, gates)
     for gate in spec["readinessGates"].items:
-        yield from label_key(gate["conditionType"], gates)
-    yield from _validate_gates(spec["schedulingGates"], gates)
+        yield from label_key_errors(gate["conditionType"], gates)
+    yield from _validate_scheduling_gates(spec["schedulingGates"], gates)
     yield from validate_spread_constraints(spec["topologySpreadConstraints"], gates)
     yield from validate_host_processes(spec, containers)
-    yield from validate_own_users(spec, containers, gates)
+    yield from validate_host_users(spec, containers, gates)
     yield from validate_hostname_override(spec)
     if gates.facts.pod_network_exists and not gates.isolated_pods and spec["podNetwork"].text == "Isolated":
         yield spec["podNetwork"].forbidden("the NetworkIsolatedPods feature gate is disabled")
     yield from _validate_names(spec)
     yield from validate_tolerations(spec["tolerations"], gates)
     yield from validate_host_aliases(spec["hostAliases"], gates)
-    yield from _validate_classes(spec)
+    yield from _validate_class_names(spec)
     yield from validate_overhead(spec["overhead"], gates)
     if spec["os"].is_set:
-        yield from validate_system(spec, containers)
-    yield from _validate_group(spec, gates)
-    yield from validate_file_volumes(spec, containers)
+        yield from validate_os_fields(spec, containers)
+    yield from _validate_group_reference(spec, gates)
+    yield from validate_file_key_ref_volumes(spec, containers)
 
 
 def _validate_pod_resources(
-    spec: Field, typed: PodSpec, claims: frozenset[str], gates: AdmissionGates
+    spec: Field, typed_spec: PodSpec, claims: frozenset[str], gates: AdmissionGates
 ) -> Problems:
     resources = spec["resources"]
     if not resources.is_set or not gates.pod_level_resources:
@@ -117,14 +117,14 @@ def _validate_pod_resources(
     if spec["os"]["name"].text == "windows":
         yield resources.forbidden("may not be set for a windows pod")
     else:
-        yield from validate_pod_resources(resources, typed, claims, gates)
+        yield from validate_pod_resources(resources, typed_spec, claims, gates)
 
 
-def _validate_gates(scheduling_gates: Field, gates: AdmissionGates) -> Problems:
+def _validate_scheduling_gates(scheduling_gates: Field, gates: AdmissionGates) -> Problems:
     names: set[str] = set()
     for gate in scheduling_gates.items:
         name = Field(gate.path, gate["name"].text)
-        yield from label_key(name, gates)
+        yield from label_key_errors(name, gates)
         if name.text in names:
             yield name.duplicate()
         names.add(name.text)
@@ -136,41 +136,41 @@ def _validate_names(spec: Field) -> Problems:
     # The deprecated `serviceAccount` applies if `serviceAccountName` is unset.
     name = account.text or spec["serviceAccount"].text
     if name:
-        yield from dns_subdomain(account.replaced_by(name))
+        yield from validate_dns_subdomain(account.with_value(name))
     if spec["nodeName"].text:
-        yield from dns_subdomain(spec["nodeName"])
+        yield from validate_dns_subdomain(spec["nodeName"])
     deadline = spec["activeDeadlineSeconds"]
     if deadline.is_set and not 1 <= deadline.number <= _MAX_DEADLINE:
         yield deadline.invalid(f"must be between 1 and {_MAX_DEADLINE}, inclusive")
     for field in (spec["hostname"], spec["subdomain"]):
         if field.text:
-            yield from dns_label(field)
+            yield from validate_dns_label(field)
 
 
-def _validate_classes(spec: Field) -> Problems:
+def _validate_class_names(spec: Field) -> Problems:
     if spec["priorityClassName"].text:
-        yield from dns_subdomain(spec["priorityClassName"])
+        yield from validate_dns_subdomain(spec["priorityClassName"])
     if spec["runtimeClassName"].is_set:
-        yield from dns_subdomain(spec["runtimeClassName"])
+        yield from validate_dns_subdomain(spec["runtimeClassName"])
     policy = spec["preemptionPolicy"]
     if policy.value == "":
         yield policy.required()
     else:
-        yield from one_of(policy, _PREEMPTION_POLICIES)
+        yield from validate_enum(policy, _PREEMPTION_POLICIES)
 
 
-def _validate_group(spec: Field, gates: AdmissionGates) -> Problems:
+def _validate_group_reference(spec: Field, gates: AdmissionGates) -> Problems:
     """Validate the reference to the group of a pod."""
-    if gates.facts.group_is_a_label:
+    if gates.facts.uses_workload_ref:
         reference = spec["workloadRef"]
         if reference.is_set:
             yield from reference["name"].invalid_each(dns_subdomain_problems(reference["name"].text))
             yield from reference["podGroup"].invalid_each(dns_label_problems(reference["podGroup"].text))
             if reference["podGroupReplicaKey"].text:
-                yield from dns_label(reference["podGroupReplicaKey"])
+                yield from validate_dns_label(reference["podGroupReplicaKey"])
         return
     group, name = spec["schedulingGroup"], spec["schedulingGroup"]["podGroupName"]
     if group.is_set and not name.is_set:
         yield name.invalid("must specify one of: `podGroupName`")
     elif group.is_set:
-        yield from dns_subdomain(name)
+        yield from validate_dns_subdomain(name)

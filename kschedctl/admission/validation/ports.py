@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.validation.field import Field, Problems, one_of_or_default
-from kschedctl.admission.validation.syntax import port_name_problems, port_number
+from kschedctl.admission.validation.field import Field, Problems, validate_optional_enum
+from kschedctl.admission.validation.syntax import port_name_problems, validate_port_number
 
 _PROTOCOLS = ("SCTP", "TCP", "UDP")
 
@@ -22,32 +22,32 @@ def validate_ports(ports: Field) -> Problems:
         if not port["containerPort"].number:
             yield port["containerPort"].required()
         else:
-            yield from port_number(port["containerPort"])
+            yield from validate_port_number(port["containerPort"])
         if port["hostPort"].number:
-            yield from port_number(port["hostPort"])
-        yield from one_of_or_default(port["protocol"], _PROTOCOLS)
+            yield from validate_port_number(port["hostPort"])
+        yield from validate_optional_enum(port["protocol"], _PROTOCOLS)
 
 
 def validate_host_ports(containers: Field, indexes: list[int]) -> Problems:
     """Check that concurrent containers use distinct host ports. Error paths index into `indexes`."""
-    taken: set[str] = set()
+    used_ports: set[str] = set()
     for i, index in enumerate(indexes):
         for port in containers.items[index]["ports"].items:
             number = port["hostPort"].number
             if not number:
                 continue
             key = f"{port['protocol'].text}/{port['hostIP'].text}/{number}"
-            if key in taken:
-                place = port["hostPort"].path.removeprefix(f"{containers.path}[{index}]")
-                yield Field(f"{containers.path}[{i}]{place}").duplicate(key)
-            taken.add(key)
+            if key in used_ports:
+                path_suffix = port["hostPort"].path.removeprefix(f"{containers.path}[{index}]")
+                yield Field(f"{containers.path}[{i}]{path_suffix}").duplicate(key)
+            used_ports.add(key)
 
 
-def validate_network_ports(containers: Field) -> Problems:
+def validate_host_network_ports(containers: Field) -> Problems:
     """Check that `hostPort` equals `containerPort`, as `hostNetwork` requires."""
     for container in containers.items:
         for port in container["ports"].items:
             host_port = port["hostPort"]
             if host_port.number != port["containerPort"].number:
                 detail = "must match `containerPort` when `hostNetwork` is true"
-                yield host_port.invalid_as(host_port.number, detail)
+                yield host_port.invalid_value(host_port.number, detail)

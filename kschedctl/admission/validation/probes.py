@@ -4,11 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kschedctl.admission.validation.field import Field, Problems, not_negative, one_of, one_of_or_default
-from kschedctl.admission.validation.syntax import header_name, port_number, port_number_or_name
+from kschedctl.admission.validation.field import (
+    Field,
+    Problems,
+    validate_enum,
+    validate_nonnegative,
+    validate_optional_enum,
+)
+from kschedctl.admission.validation.syntax import (
+    validate_header_name,
+    validate_port_num_or_name,
+    validate_port_number,
+)
 
 _SCHEMES = ("HTTP", "HTTPS")
-_COUNTS = ("initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold")
+_NONNEGATIVE_FIELDS = (
+    "initialDelaySeconds",
+    "timeoutSeconds",
+    "periodSeconds",
+    "successThreshold",
+    "failureThreshold",
+)
 
 _SIGNALS = tuple(
     sorted(
@@ -22,56 +38,56 @@ _SIGNALS = tuple(
         )
     )
 )
-_SIGNALS_OF = {"linux": _SIGNALS, "windows": ("SIGKILL", "SIGTERM")}
+_SIGNALS_BY_OS = {"linux": _SIGNALS, "windows": ("SIGKILL", "SIGTERM")}
 
 PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def validate_life(container: Field, grace: int, os: Field) -> Problems:
+def validate_lifecycle_and_probes(container: Field, grace_seconds: int, os: Field) -> Problems:
     """Validate the lifecycle and probes of an app container or sidecar.
 
-    `grace` is the pod's termination grace period in seconds, and `os` is `spec.os`.
+    `grace_seconds` is the pod's termination grace period in seconds, and `os` is `spec.os`.
     """
     lifecycle = container["lifecycle"]
     for hook in (lifecycle["postStart"], lifecycle["preStop"]):
         if hook.is_set:
-            yield from _validate_handler(hook, ("exec", "httpGet", "tcpSocket", "sleep"), grace)
+            yield from _validate_handler(hook, ("exec", "httpGet", "tcpSocket", "sleep"), grace_seconds)
     if lifecycle["stopSignal"].is_set:
         yield from _validate_signal(lifecycle["stopSignal"], os)
     for name in PROBES:
         if container[name].is_set:
-            yield from _validate_probe(name, container[name], grace)
+            yield from _validate_probe(name, container[name], grace_seconds)
 
 
-def _validate_probe(name: str, probe: Field, grace: int) -> Problems:
-    yield from _validate_handler(probe, ("exec", "httpGet", "tcpSocket", "grpc"), grace)
-    for count in _COUNTS:
-        yield from not_negative(probe[count])
-    own_grace, successes = probe["terminationGracePeriodSeconds"], probe["successThreshold"]
-    if own_grace.is_set and own_grace.number <= 0:
-        yield own_grace.invalid("must be greater than 0")
+def _validate_probe(name: str, probe: Field, grace_seconds: int) -> Problems:
+    yield from _validate_handler(probe, ("exec", "httpGet", "tcpSocket", "grpc"), grace_seconds)
+    for field_name in _NONNEGATIVE_FIELDS:
+        yield from validate_nonnegative(probe[field_name])
+    probe_grace, successes = probe["terminationGracePeriodSeconds"], probe["successThreshold"]
+    if probe_grace.is_set and probe_grace.number <= 0:
+        yield probe_grace.invalid("must be greater than 0")
     if name == "readinessProbe":
-        if own_grace.is_set:
-            yield own_grace.invalid("must not be set for readinessProbes")
+        if probe_grace.is_set:
+            yield probe_grace.invalid("must not be set for readinessProbes")
     elif successes.number not in (0, 1):
         yield successes.invalid("must be 1")
 
 
-def _validate_handler(owner: Field, names: tuple[str, ...], grace: int) -> Problems:
+def _validate_handler(handler: Field, names: tuple[str, ...], grace_seconds: int) -> Problems:
     rules: dict[str, Callable[[Field], Problems]] = {
         "exec": _validate_exec,
         "httpGet": _validate_http,
-        "tcpSocket": lambda action: port_number_or_name(action["port"]),
-        "grpc": lambda action: port_number(action["port"]),
-        "sleep": lambda action: _validate_sleep(action, grace),
+        "tcpSocket": lambda action: validate_port_num_or_name(action["port"]),
+        "grpc": lambda action: validate_port_number(action["port"]),
+        "sleep": lambda action: _validate_sleep(action, grace_seconds),
     }
-    given = [name for name in names if owner[name].is_set]
-    for name in given[:1]:
-        yield from rules[name](owner[name])
-    for name in given[1:]:
-        yield owner[name].forbidden("may not specify more than 1 handler type")
-    if not given:
-        yield owner.required("must specify a handler type")
+    set_handlers = [name for name in names if handler[name].is_set]
+    for name in set_handlers[:1]:
+        yield from rules[name](handler[name])
+    for name in set_handlers[1:]:
+        yield handler[name].forbidden("may not specify more than 1 handler type")
+    if not set_handlers:
+        yield handler.required("must specify a handler type")
 
 
 def _validate_exec(action: Field) -> Problems:
@@ -80,20 +96,20 @@ def _validate_exec(action: Field) -> Problems:
 
 
 def _validate_http(action: Field) -> Problems:
-    yield from port_number_or_name(action["port"])
-    yield from one_of_or_default(action["scheme"], _SCHEMES)
+    yield from validate_port_num_or_name(action["port"])
+    yield from validate_optional_enum(action["scheme"], _SCHEMES)
     for header in action["httpHeaders"].items:
-        yield from header_name(action["httpHeaders"], header["name"].text)
+        yield from validate_header_name(action["httpHeaders"], header["name"].text)
 
 
-def _validate_sleep(action: Field, grace: int) -> Problems:
-    if not 0 <= action["seconds"].number <= grace:
-        detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace})"
-        yield action.invalid_as(action["seconds"].number, detail)
+def _validate_sleep(action: Field, grace_seconds: int) -> Problems:
+    if not 0 <= action["seconds"].number <= grace_seconds:
+        detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_seconds})"
+        yield action.invalid_value(action["seconds"].number, detail)
 
 
 def _validate_signal(signal: Field, os: Field) -> Problems:
     if not os.is_set:
         yield signal.forbidden("may not be set for containers with empty `spec.os.name`")
-    elif os["name"].text in _SIGNALS_OF:
-        yield from one_of(signal, _SIGNALS_OF[os["name"].text])
+    elif os["name"].text in _SIGNALS_BY_OS:
+        yield from validate_enum(signal, _SIGNALS_BY_OS[os["name"].text])

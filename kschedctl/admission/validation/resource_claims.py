@@ -3,29 +3,29 @@
 from __future__ import annotations
 
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.admission.validation.syntax import dns_label, dns_subdomain
+from kschedctl.admission.validation.syntax import validate_dns_label, validate_dns_subdomain
 
-_MIRROR = "kubernetes.io/config.mirror"
+_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 def validate_resource_claims(claims: Field, annotations: Field) -> Problems:
     """Validate the entries. Names must be unique, and each sets either a ResourceClaim or a template."""
     names: set[str] = set()
     for claim in claims.items:
-        if _MIRROR in annotations.entries:
+        if _MIRROR_ANNOTATION in annotations.entries:
             yield Field("[]").forbidden("static pods do not support resource claims")
             continue
         yield from _validate_name(claim["name"], names)
-        direct, template = claim["resourceClaimName"], claim["resourceClaimTemplateName"]
-        if direct.is_set and template.is_set:
+        claim_name, template_name = claim["resourceClaimName"], claim["resourceClaimTemplateName"]
+        if claim_name.is_set and template_name.is_set:
             detail = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
-            yield claim.invalid_as(_shown(claim), detail)
-        if not direct.is_set and not template.is_set:
+            yield claim.invalid_value(_as_go_struct(claim), detail)
+        if not claim_name.is_set and not template_name.is_set:
             detail = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
-            yield claim.invalid_as(_shown(claim), detail)
-        for name in (direct, template):
+            yield claim.invalid_value(_as_go_struct(claim), detail)
+        for name in (claim_name, template_name):
             if name.is_set:
-                yield from dns_subdomain(name)
+                yield from validate_dns_subdomain(name)
 
 
 def _validate_name(name: Field, names: set[str]) -> Problems:
@@ -34,11 +34,11 @@ def _validate_name(name: Field, names: set[str]) -> Problems:
     elif name.text in names:
         yield name.duplicate()
     else:
-        yield from dns_label(name)
+        yield from validate_dns_label(name)
         names.add(name.text)
 
 
-def _shown(claim: Field) -> dict[str, object]:
+def _as_go_struct(claim: Field) -> dict[str, object]:
     """Return the claim with the internal field names, which is how the API server prints it."""
     return {
         "Name": claim["name"].text,

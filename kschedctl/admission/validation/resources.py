@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.invalid import FieldProblem
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.admission.validation.labels import label_key
-from kschedctl.admission.validation.syntax import dns_label
-from kschedctl.objects.names import label_key_problems
+from kschedctl.admission.validation.labels import label_key_errors
+from kschedctl.admission.validation.syntax import validate_dns_label
+from kschedctl.objects.name_validation import label_key_problems
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import (
     CPU,
@@ -19,12 +19,12 @@ from kschedctl.objects.pod_requests import (
     container_totals,
     is_extended_resource,
     is_pod_level_resource,
-    quantities,
+    parse_quantities,
 )
-from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse
+from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quantity
 
 _POD_LEVEL_NAMES = (CPU, HUGEPAGES_PREFIX, MEMORY)
-_COUNTED = frozenset(
+_OBJECT_COUNT_RESOURCES = frozenset(
     (
         "pods",
         "services",
@@ -38,7 +38,7 @@ _COUNTED = frozenset(
     )
 )
 """Names of the object count quota resources."""
-_QUOTA_NAMES = _COUNTED | {
+_QUOTA_NAMES = _OBJECT_COUNT_RESOURCES | {
     "storage",
     *(f"requests.{name}" for name in (CPU, MEMORY, EPHEMERAL_STORAGE, "storage")),
     *(f"limits.{name}" for name in (CPU, MEMORY, EPHEMERAL_STORAGE)),
@@ -54,14 +54,14 @@ def validate_container_resources(
     resources: Field, pod_claims: Collection[str], gates: AdmissionGates
 ) -> Problems:
     """Validate the requests, limits and claims of a container; `pod_claims` are the names in `spec.resourceClaims`."""
-    yield from _validate_requirements(resources, _validate_container_name, gates)
+    yield from _validate_requirements(resources, _validate_container_resource_name, gates)
     yield from _validate_claims(resources["claims"], pod_claims)
 
 
 def validate_overhead(overhead: Field, gates: AdmissionGates) -> Problems:
     """Validate `spec.overhead`, which the API server checks and reports as limits."""
     limits = Field(overhead.path, {"limits": overhead.value})
-    yield from _validate_requirements(limits, _validate_container_name, gates)
+    yield from _validate_requirements(limits, _validate_container_resource_name, gates)
 
 
 def validate_pod_resources(
@@ -81,31 +81,35 @@ def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
     limits = resources["limits"].entries
     containers = Field(resources.path.removesuffix("resources") + "initContainers", None)
     for i, container in enumerate(spec.init_containers):
-        for name, limit in sorted(quantities(container.resources.limits).items()):
+        for name, limit in sorted(parse_quantities(container.resources.limits).items()):
             if name in limits and limit > limits[name].quantity:
                 detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
-                yield containers.at(i)["resources"]["limits"].key(name).invalid_as(str(limit), detail)
+                yield (
+                    containers.at_index(i)["resources"]["limits"]
+                    .at_key(name)
+                    .invalid_value(str(limit), detail)
+                )
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
     requests, limits = resources["requests"].entries, resources["limits"].entries
-    together = container_totals(spec, lambda container: quantities(container.resources.requests))
-    for name, total in sorted(together.items()):
+    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
+    for name, total in sorted(container_sums.items()):
         if name in requests and requests[name].quantity < total:
             detail = f"must be greater than or equal to aggregate container requests of {total}"
-            yield _invalid(requests[name], detail)
-    together = container_totals(spec, lambda container: quantities(container.resources.limits))
-    for name, total in sorted(together.items()):
+            yield _invalid_quantity(requests[name], detail)
+    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+    for name, total in sorted(container_sums.items()):
         if name in limits and _is_hugepages(name) and limits[name].quantity < total:
             detail = f"must be greater than or equal to aggregate container limits of {total}"
-            yield _invalid(limits[name], detail)
+            yield _invalid_quantity(limits[name], detail)
     for i, container in enumerate(spec.containers):
-        for name, limit in sorted(quantities(container.resources.limits).items()):
+        for name, limit in sorted(parse_quantities(container.resources.limits).items()):
             if name in limits and limit > limits[name].quantity:
                 # The API server reports this path under the pod's resources, although no such field exists.
-                at = resources["containers"].at(i).key(name)["limits"]
+                error_field = resources["containers"].at_index(i).at_key(name)["limits"]
                 detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
-                yield at.invalid_as(str(limit), detail)
+                yield error_field.invalid_value(str(limit), detail)
 
 
 def _validate_requirements(resources: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
@@ -124,11 +128,11 @@ def _validate_entry(name: str, entry: Field, name_rule: NameRule, gates: Admissi
     yield from name_rule(Field(entry.path, name), gates)
     quantity = entry.quantity
     if quantity < ZERO:
-        yield _invalid(entry, _NOT_NEGATIVE)
-    if (name in _COUNTED or is_extended_resource(name)) and not _is_integer(quantity, gates):
-        yield _invalid(entry, "must be an integer")
+        yield _invalid_quantity(entry, _NOT_NEGATIVE)
+    if (name in _OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and not _is_integer(quantity, gates):
+        yield _invalid_quantity(entry, "must be an integer")
     if _is_hugepages(name) and not _is_whole_pages(name, quantity):
-        yield _invalid(entry, f"{quantity} is not positive integer multiple of {name}")
+        yield _invalid_quantity(entry, f"{quantity} is not positive integer multiple of {name}")
 
 
 def _validate_request(resources: Field, name: str, request: Quantity, limit: Field | None) -> Problems:
@@ -139,13 +143,13 @@ def _validate_request(resources: Field, name: str, request: Quantity, limit: Fie
             yield resources["limits"].required("Limit must be set for non overcommitable resources")
     elif request != limit.quantity and not overcommit:
         detail = f"must be equal to {name} limit of {limit.quantity}"
-        yield resources["requests"].invalid_as(str(request), detail)
+        yield resources["requests"].invalid_value(str(request), detail)
     elif request > limit.quantity:
         detail = f"must be less than or equal to {name} limit of {limit.quantity}"
-        yield resources["requests"].invalid_as(str(request), detail)
+        yield resources["requests"].invalid_value(str(request), detail)
 
 
-def _validate_container_name(entry: Field, gates: AdmissionGates) -> Problems:
+def _validate_container_resource_name(entry: Field, gates: AdmissionGates) -> Problems:
     name = entry.text
     problems = list(_validate_resource_name(entry, gates))
     yield from problems
@@ -165,7 +169,7 @@ def _validate_pod_level_name(entry: Field, gates: AdmissionGates) -> Problems:
 
 def _validate_resource_name(entry: Field, gates: AdmissionGates) -> Problems:
     name = entry.text
-    yield from label_key(entry, gates)
+    yield from label_key_errors(entry, gates)
     if label_key_problems(name) or "/" in name:
         return
     if name in (CPU, MEMORY, EPHEMERAL_STORAGE) or name in _QUOTA_NAMES:
@@ -185,7 +189,7 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
         if name in seen:
             yield claim.duplicate(name)
         elif request.text:
-            yield from dns_label(request)
+            yield from validate_dns_label(request)
             key = f"{name}/{request.text}"
             if key in seen:
                 yield claim.duplicate(key)
@@ -194,14 +198,14 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
             yield from (claim.duplicate(name) for other in seen if other.startswith(f"{name}/"))
             seen.add(name)
         if name not in pod_claims:
-            listed = f": {', '.join(sorted(pod_claims))}" if pod_claims else " which is empty"
-            detail = f"must be one of the names in pod.spec.resourceClaims{listed}"
+            suffix = f": {', '.join(sorted(pod_claims))}" if pod_claims else " which is empty"
+            detail = f"must be one of the names in pod.spec.resourceClaims{suffix}"
             yield Field(claim.path, name).not_found(detail)
 
 
-def _invalid(entry: Field, detail: str) -> FieldProblem:
+def _invalid_quantity(entry: Field, detail: str) -> FieldProblem:
     """Return an `Invalid value` error that prints the quantity in canonical form."""
-    return entry.invalid_as(str(entry.quantity), detail)
+    return entry.invalid_value(str(entry.quantity), detail)
 
 
 def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
@@ -220,7 +224,7 @@ def _is_hugepages(name: str) -> bool:
 
 def _is_whole_pages(name: str, quantity: Quantity) -> bool:
     try:
-        page = parse(name.removeprefix(HUGEPAGES_PREFIX))
+        page = parse_quantity(name.removeprefix(HUGEPAGES_PREFIX))
     except QuantityError:
         return False
     return page.value() > 0 and page.milli_value() % 1000 == 0 and quantity.value() % page.value() == 0

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.validation.field import Field, Problems, one_of
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.validation.field import Field, Problems, validate_enum
 
 _POLICIES = ("Always", "Never", "OnFailure")
 _ACTIONS = ("Restart", "RestartAllContainers")
 _EXIT_CODE_OPERATORS = ("In", "NotIn")
 _MAX_RULES = 20
 _MAX_EXIT_CODES = 255
-_RESIZED = ("cpu", "memory")
+_RESIZABLE_RESOURCES = ("cpu", "memory")
 _RESIZE_POLICIES = ("NotRequired", "RestartContainer")
 
 
@@ -39,14 +39,14 @@ def _validate_policy(container: Field, gates: AdmissionGates) -> Problems:
     policy, rules = container["restartPolicy"], container["restartPolicyRules"]
     if not policy.is_set and rules.items:
         yield policy.required("must specify restartPolicy when restart rules are used")
-    yield from one_of(policy, _POLICIES)
+    yield from validate_enum(policy, _POLICIES)
     yield from _validate_count(rules, _MAX_RULES, gates)
     actions = _ACTIONS if gates.restart_all_containers else _ACTIONS[:1]
-    told = actions if gates.facts.restart_actions_are_all_told else _ACTIONS[:1]
+    listed_actions = actions if gates.facts.lists_all_restart_actions else _ACTIONS[:1]
     for rule in rules.items:
         action, codes = rule["action"], rule["exitCodes"]
         if action.text not in actions:
-            yield action.unsupported(told)
+            yield action.unsupported(listed_actions)
         if not codes.is_set:
             yield codes.required("must be specified")
             continue
@@ -57,8 +57,8 @@ def _validate_policy(container: Field, gates: AdmissionGates) -> Problems:
 
 def _validate_count(entries: Field, limit: int, gates: AdmissionGates) -> Problems:
     if len(entries.items) > limit:
-        told = gates.facts.restart_actions_are_all_told
-        yield entries.too_many(limit) if told else entries.too_long(limit)
+        reports_count = gates.facts.lists_all_restart_actions
+        yield entries.too_many(limit) if reports_count else entries.too_long(limit)
 
 
 def validate_resize_policies(container: Field, pod_policy: str, gates: AdmissionGates) -> Problems:
@@ -70,20 +70,20 @@ def validate_resize_policies(container: Field, pod_policy: str, gates: Admission
         if resource in resources:
             yield policy.duplicate(resource)
         resources.add(resource)
-        for value, supported in ((resource, _RESIZED), (restart, _RESIZE_POLICIES)):
+        for value, supported in ((resource, _RESIZABLE_RESOURCES), (restart, _RESIZE_POLICIES)):
             if not value:
                 yield policies.required()
             elif value not in supported:
                 yield Field(policies.path, value).unsupported(supported)
         if pod_policy == "Never" and restart != "NotRequired":
-            of = "pod " if gates.facts.restart_policy_is_of_the_pod else ""
-            detail = f"must be 'NotRequired' when {of}`restartPolicy` is 'Never'"
-            yield policies.invalid_as(restart, detail)
+            prefix = "pod " if gates.facts.resize_error_says_pod else ""
+            detail = f"must be 'NotRequired' when {prefix}`restartPolicy` is 'Never'"
+            yield policies.invalid_value(restart, detail)
 
 
 def validate_init_container_resizes(container: Field, gates: AdmissionGates) -> Problems:
     """Check that a non-sidecar init container does not use the RestartContainer resize policy."""
-    if container["restartPolicy"].text == "Always" or not gates.facts.plain_init_containers_resize_in_place:
+    if container["restartPolicy"].text == "Always" or not gates.facts.forbids_init_restart_on_resize:
         return
     for policy in container["resizePolicy"].items:
         if policy["restartPolicy"].text == "RestartContainer":

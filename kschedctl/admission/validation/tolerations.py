@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import re
 
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.validation.field import Field, Problems, one_of_or_default
-from kschedctl.admission.validation.labels import label_key
-from kschedctl.objects.go import parse_int, quote
-from kschedctl.objects.names import label_value_problems
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.validation.field import Field, Problems, validate_optional_enum
+from kschedctl.admission.validation.labels import label_key_errors
+from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.name_validation import label_value_problems
 
 _EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _OPERATORS = ("Equal", "Exists")
-_ORDERED = ("Lt", "Gt")
-_EXISTS_ALONE = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
+_COMPARISON_OPERATORS = ("Lt", "Gt")
+_EMPTY_KEY_MESSAGE = (
+    'operator must be Exists when `key` is empty, which means "match all values and all keys"'
+)
 
 
 def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
@@ -21,28 +23,30 @@ def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
     for toleration in tolerations.items:
         key, operator, effect = toleration["key"], toleration["operator"], toleration["effect"]
         if key.text:
-            yield from label_key(key, gates)
+            yield from label_key_errors(key, gates)
         elif operator.text != "Exists":
-            yield operator.invalid_as(operator.text, _EXISTS_ALONE)
+            yield operator.invalid_value(operator.text, _EMPTY_KEY_MESSAGE)
         if toleration["tolerationSeconds"].is_set and effect.text != "NoExecute":
-            yield effect.invalid_as(effect.text, "effect must be 'NoExecute' when `tolerationSeconds` is set")
+            yield effect.invalid_value(
+                effect.text, "effect must be 'NoExecute' when `tolerationSeconds` is set"
+            )
         yield from _validate_operator(operator, toleration["value"], gates)
-        yield from one_of_or_default(effect, _EFFECTS)
+        yield from validate_optional_enum(effect, _EFFECTS)
 
 
 def _validate_operator(operator: Field, value: Field, gates: AdmissionGates) -> Problems:
     """Validate operator and value. The API server reports most value errors at the operator's path."""
     if operator.text in ("", "Equal"):
         if problems := label_value_problems(value.text, in_bytes=gates.facts.label_limits_in_bytes):
-            yield operator.invalid_as(value.text, ";".join(problems))
+            yield operator.invalid_value(value.text, ";".join(problems))
     elif operator.text == "Exists":
         if value.text:
-            yield operator.invalid_as(value.text, "value must be empty when `operator` is 'Exists'")
-    elif operator.text in _ORDERED and gates.facts.ordered_operators_exist:
+            yield operator.invalid_value(value.text, "value must be empty when `operator` is 'Exists'")
+    elif operator.text in _COMPARISON_OPERATORS and gates.facts.has_comparison_operators:
         if gates.toleration_comparison_operators:
             yield from _validate_integer(value)
         else:
-            yield operator.unsupported((*_OPERATORS, *_ORDERED))
+            yield operator.unsupported((*_OPERATORS, *_COMPARISON_OPERATORS))
     else:
         yield operator.unsupported(_OPERATORS)
 
@@ -50,10 +54,10 @@ def _validate_operator(operator: Field, value: Field, gates: AdmissionGates) -> 
 def _validate_integer(value: Field) -> Problems:
     text = value.text
     if not text:
-        yield value.invalid_as(text, "must be non-empty")
+        yield value.invalid_value(text, "must be non-empty")
     elif not re.fullmatch(r"0|-?[1-9][0-9]*", text):
-        yield value.invalid_as(text, "must be a valid decimal integer in canonical form")
+        yield value.invalid_value(text, "must be a valid decimal integer in canonical form")
     if not re.fullmatch(r"[+-]?[0-9]+", text):
-        yield value.invalid_as(text, f"strconv.ParseInt: parsing {quote(text)}: invalid syntax")
+        yield value.invalid_value(text, f"strconv.ParseInt: parsing {quote(text)}: invalid syntax")
     elif parse_int(text) is None:
-        yield value.invalid_as(text, f"strconv.ParseInt: parsing {quote(text)}: value out of range")
+        yield value.invalid_value(text, f"strconv.ParseInt: parsing {quote(text)}: value out of range")

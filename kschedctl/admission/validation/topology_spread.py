@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kschedctl.admission.gates import AdmissionGates
-from kschedctl.admission.validation.field import Field, Problems, one_of
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.validation.field import Field, Problems, validate_enum
 from kschedctl.admission.validation.labels import (
     validate_label_selector,
     validate_merged_keys,
@@ -17,21 +17,21 @@ _NOT_POSITIVE = "must be greater than zero"
 
 def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Problems:
     """Validate the constraints. Each `(topologyKey, whenUnsatisfiable)` pair must be unique."""
-    kinds = [(c["topologyKey"].text, c["whenUnsatisfiable"].text) for c in constraints.items]
+    key_action_pairs = [(c["topologyKey"].text, c["whenUnsatisfiable"].text) for c in constraints.items]
     for i, constraint in enumerate(constraints.items):
         if constraint["maxSkew"].number <= 0:
-            yield constraint["maxSkew"].invalid_as(constraint["maxSkew"].number, _NOT_POSITIVE)
+            yield constraint["maxSkew"].invalid_value(constraint["maxSkew"].number, _NOT_POSITIVE)
         if not constraint["topologyKey"].text:
             yield constraint["topologyKey"].required("can not be empty")
         if constraint["whenUnsatisfiable"].text not in _ACTIONS:
             yield constraint["whenUnsatisfiable"].unsupported(_ACTIONS)
-        if kinds[i] in kinds[i + 1 :]:
+        if key_action_pairs[i] in key_action_pairs[i + 1 :]:
             yield constraint["{topologyKey, whenUnsatisfiable}"].duplicate(
-                f"{{{kinds[i][0]}, {kinds[i][1]}}}"
+                f"{{{key_action_pairs[i][0]}, {key_action_pairs[i][1]}}}"
             )
-        yield from _validate_min_domains(constraint["minDomains"], kinds[i][1])
-        yield from one_of(constraint["nodeAffinityPolicy"], _POLICIES)
-        yield from one_of(constraint["nodeTaintsPolicy"], _POLICIES)
+        yield from _validate_min_domains(constraint["minDomains"], key_action_pairs[i][1])
+        yield from validate_enum(constraint["nodeAffinityPolicy"], _POLICIES)
+        yield from validate_enum(constraint["nodeTaintsPolicy"], _POLICIES)
         validate_keys = validate_merged_keys if gates.merge_spread_selectors else validate_unmerged_keys
         yield from validate_keys(constraint, gates)
         yield from validate_label_selector(constraint["labelSelector"], gates)

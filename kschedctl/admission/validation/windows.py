@@ -5,24 +5,24 @@ from __future__ import annotations
 import re
 
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.objects.names import dns_subdomain_problems
+from kschedctl.objects.name_validation import dns_subdomain_problems
 
 _MAX_GMSA_KIB = 64
-_MAX_DOMAIN = 256
-_MAX_USER = 104
+_MAX_DOMAIN_LENGTH = 256
+_MAX_USER_LENGTH = 104
 _NET_BIOS = r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}'
 _DOMAIN_LABEL = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
 _DOMAIN = rf"{_DOMAIN_LABEL}(?:\.{_DOMAIN_LABEL})*"
-_CONTROL = r"[\x00-\x1f\x7f]"
-_NOT_OF_A_USER = r'["/\\:;|=,+*?<>@\[\]]'
+_CONTROL_CHARS = r"[\x00-\x1f\x7f]"
+_INVALID_USER_CHARS = r'["/\\:;|=,+*?<>@\[\]]'
 
-_SYSTEMS = ("linux", "windows")
-_POD_FIELDS_OF_LINUX = (
+_OPERATING_SYSTEMS = ("linux", "windows")
+_LINUX_ONLY_POD_FIELDS = (
     *("appArmorProfile", "seLinuxOptions"),
     *("seccompProfile", "fsGroup", "fsGroupChangePolicy", "sysctls"),
     *("runAsUser", "runAsGroup", "supplementalGroups", "supplementalGroupsPolicy", "seLinuxChangePolicy"),
 )
-_CONTAINER_FIELDS_OF_LINUX = (
+_LINUX_ONLY_CONTAINER_FIELDS = (
     *("appArmorProfile", "seLinuxOptions", "seccompProfile", "capabilities", "readOnlyRootFilesystem"),
     *("privileged", "allowPrivilegeEscalation", "procMount", "runAsUser", "runAsGroup"),
 )
@@ -54,71 +54,73 @@ def _user_problems(text: str) -> list[str]:
     """Return the errors for a `runAsUserName`: a user, optionally preceded by a domain and a backslash."""
     if not text:
         return [" cannot be an empty string"]
-    if re.search(_CONTROL, text):
+    if re.search(_CONTROL_CHARS, text):
         return [" cannot contain control characters"]
     if text.count("\\") > 1:
         return [" cannot contain more than one backslash"]
     domain, backslash, user = text.rpartition("\\")
     problems = []
-    if len(domain.encode()) >= _MAX_DOMAIN:
-        problems.append(f"'s Domain length must be under {_MAX_DOMAIN} characters")
+    if len(domain.encode()) >= _MAX_DOMAIN_LENGTH:
+        problems.append(f"'s Domain length must be under {_MAX_DOMAIN_LENGTH} characters")
     if backslash and not (re.fullmatch(_NET_BIOS, domain) or re.fullmatch(_DOMAIN, domain)):
         problems.append("'s Domain doesn't match the NetBios nor the DNS format")
     if not user:
         problems.append("'s User cannot be empty")
-    elif len(user.encode()) > _MAX_USER:
-        problems.append(f"'s User length must not be longer than {_MAX_USER} characters")
+    elif len(user.encode()) > _MAX_USER_LENGTH:
+        problems.append(f"'s User length must not be longer than {_MAX_USER_LENGTH} characters")
     if user and not user.strip(". "):
         problems.append("'s User cannot contain only periods or spaces")
-    if re.search(_NOT_OF_A_USER, user):
+    if re.search(_INVALID_USER_CHARS, user):
         problems.append("""'s User cannot contain the following characters: "/\\:;|=,+*?<>@[]""")
     return problems
 
 
 def validate_host_processes(spec: Field, containers: list[Field]) -> Problems:
     """Check that either all containers or none are HostProcess containers, which require `hostNetwork`."""
-    of_pod = spec["securityContext"]["windowsOptions"]["hostProcess"]
+    pod_value = spec["securityContext"]["windowsOptions"]["hostProcess"]
     count = 0
     for container in containers:
-        own = container["securityContext"]["windowsOptions"]["hostProcess"]
-        if of_pod.is_set and own.is_set and of_pod.value != own.value:
-            stated = str(of_pod.is_true).lower()
-            yield own.invalid(f"pod hostProcess value must be identical if both are specified, was {stated}")
-        count += own.is_true if own.is_set else of_pod.is_true
+        container_value = container["securityContext"]["windowsOptions"]["hostProcess"]
+        if pod_value.is_set and container_value.is_set and pod_value.value != container_value.value:
+            pod_value_text = str(pod_value.is_true).lower()
+            yield container_value.invalid(
+                f"pod hostProcess value must be identical if both are specified, was {pod_value_text}"
+            )
+        count += container_value.is_true if container_value.is_set else pod_value.is_true
     if not count:
         return
     if count != len(containers):
-        yield spec.invalid_as(
+        yield spec.invalid_value(
             "",
             "If pod contains any hostProcess containers then all containers must be HostProcess containers",
         )
     if not spec["hostNetwork"].is_true:
-        yield spec["hostNetwork"].invalid_as(
+        yield spec["hostNetwork"].invalid_value(
             False, "hostNetwork must be true if pod contains any hostProcess containers"
         )
 
 
-def validate_system(spec: Field, containers: list[Field]) -> Problems:
+def validate_os_fields(spec: Field, containers: list[Field]) -> Problems:
     """Validate `spec.os` and reject fields that the operating system does not support."""
-    system = spec["os"]["name"]
-    if not system.text:
-        yield system.required()
-    elif system.text not in _SYSTEMS:
-        yield Field(spec["os"].path, system.text).unsupported(_SYSTEMS)
-    elif system.text == "linux":
+    os_name = spec["os"]["name"]
+    if not os_name.text:
+        yield os_name.required()
+    elif os_name.text not in _OPERATING_SYSTEMS:
+        yield Field(spec["os"].path, os_name.text).unsupported(_OPERATING_SYSTEMS)
+    elif os_name.text == "linux":
         for owner in (spec, *containers):
             options = owner["securityContext"]["windowsOptions"]
             if options.is_set:
                 yield options.forbidden("windows options cannot be set for a linux pod")
     else:
-        yield from _validate_nothing_of_linux(spec, containers)
+        yield from _validate_no_linux_fields(spec, containers)
 
 
-def _validate_nothing_of_linux(spec: Field, containers: list[Field]) -> Problems:
-    given = [spec["securityContext"][name] for name in _POD_FIELDS_OF_LINUX]
-    given += [spec["hostUsers"], spec["shareProcessNamespace"]]
-    given += [spec[name] for name in ("hostPID", "hostIPC") if spec[name].is_true]
-    given += [c["securityContext"][name] for c in containers for name in _CONTAINER_FIELDS_OF_LINUX]
-    for field in given:
+def _validate_no_linux_fields(spec: Field, containers: list[Field]) -> Problems:
+    linux_fields = [spec["securityContext"][name] for name in _LINUX_ONLY_POD_FIELDS]
+    linux_fields += [spec["hostUsers"], spec["shareProcessNamespace"]]
+    linux_fields += [spec[name] for name in ("hostPID", "hostIPC") if spec[name].is_true]
+    linux_fields += [c["securityContext"][name] for c in containers for name in _LINUX_ONLY_CONTAINER_FIELDS]
+    for field in linux_fields:
         if field.is_set and field.value != []:
             yield field.forbidden("cannot be set for a windows pod")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from kschedctl.admission.invalid import FieldProblem
-from kschedctl.admission.validation.field import Field, Problems, not_negative
+from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.validation.field import Field, Problems, validate_nonnegative
 from kschedctl.objects.apps import (
     CronJob,
     DaemonSet,
@@ -30,21 +30,23 @@ def workload_problems(workload: Workload) -> Problems:
     """
     match workload:
         case Job():
-            yield from _job_numbers(workload.spec, "spec")
+            yield from _validate_job_counts(workload.spec, "spec")
         case CronJob():
-            yield from _job_numbers(workload.spec.job_template.spec, "spec.jobTemplate.spec")
+            yield from _validate_job_counts(workload.spec.job_template.spec, "spec.jobTemplate.spec")
         case ReplicationController():
-            yield from not_negative(Field("spec.replicas", workload.spec.replicas))
+            yield from validate_nonnegative(Field("spec.replicas", workload.spec.replicas))
             labels = workload.spec.template.metadata.labels
-            selected = workload.spec.selector or labels  # the API default
-            if not selected:
+            selector_labels = workload.spec.selector or labels  # the API default
+            if not selector_labels:
                 yield Field("spec.selector").required()
             else:
-                wanted = Selector(tuple(Requirement(key, "In", (value,)) for key, value in selected.items()))
-                yield from _not_selected(wanted, labels)
+                selector = Selector(
+                    tuple(Requirement(key, "In", (value,)) for key, value in selector_labels.items())
+                )
+                yield from _validate_selector_matches(selector, labels)
         case _:
             if not isinstance(workload, DaemonSet):
-                yield from not_negative(Field("spec.replicas", workload.spec.replicas))
+                yield from validate_nonnegative(Field("spec.replicas", workload.spec.replicas))
             labels = workload.spec.template.metadata.labels
             yield from _selector_problems(workload.spec.selector, labels, workload.kind.lower())
             if isinstance(workload, Deployment):
@@ -59,9 +61,9 @@ def _rollout_problems(strategy: DeploymentStrategy | None) -> Problems:
         yield field.invalid("may not be 0 when `maxSurge` is 0")
 
 
-def _job_numbers(spec: JobSpec, path: str) -> Problems:
-    yield from not_negative(Field(f"{path}.parallelism", spec.parallelism))
-    yield from not_negative(Field(f"{path}.completions", spec.completions))
+def _validate_job_counts(spec: JobSpec, path: str) -> Problems:
+    yield from validate_nonnegative(Field(f"{path}.parallelism", spec.parallelism))
+    yield from validate_nonnegative(Field(f"{path}.completions", spec.completions))
 
 
 def _selector_problems(selector: LabelSelector | None, labels: Mapping[str, str], kind: str) -> Problems:
@@ -69,17 +71,17 @@ def _selector_problems(selector: LabelSelector | None, labels: Mapping[str, str]
     if selector is None:
         yield field.required()
     elif selector.empty:
-        yield field.invalid_as({}, f"empty selector is invalid for {kind}")
+        yield field.invalid_value({}, f"empty selector is invalid for {kind}")
     else:
         try:
             parsed = parse_label_selector(selector)
         except SelectorError as error:
-            yield field.invalid_as("", str(error))
+            yield field.invalid_value("", str(error))
         else:
-            yield from _not_selected(parsed, labels)
+            yield from _validate_selector_matches(parsed, labels)
 
 
-def _not_selected(selector: Selector, labels: Mapping[str, str]) -> Iterator[FieldProblem]:
+def _validate_selector_matches(selector: Selector, labels: Mapping[str, str]) -> Iterator[FieldProblem]:
     if not selector.matches(labels):
         field = Field("spec.template.metadata.labels", dict(sorted(labels.items())))
         yield field.invalid("`selector` does not match template `labels`")

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of, capacity_of
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable, node_capacity
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_group_members import AKS_POOL
@@ -37,7 +37,7 @@ class GroupSize(Struct, frozen=True):
     maximum: int
 
 
-class EmptyNode(Struct, frozen=True):
+class TemplateNodeInfo(Struct, frozen=True):
     """A template node, and the resources that its DaemonSet pods leave free."""
 
     node: Node
@@ -49,33 +49,35 @@ def headroom(groups: Iterable[GroupSize]) -> int:
     return sum(max(group.maximum - group.size, 0) for group in groups)
 
 
-def distribute(count: int, groups: Sequence[GroupSize]) -> list[int]:
+def balance_scale_up(count: int, groups: Sequence[GroupSize]) -> list[int]:
     """Give each node to the smallest group below its maximum, and return the groups' indexes in that order."""
-    sizes, chosen = [group.size for group in groups], []
+    sizes, group_indexes = [group.size for group in groups], []
     for _ in range(min(count, headroom(groups))):
         index = min((i for i, group in enumerate(groups) if sizes[i] < group.maximum), key=sizes.__getitem__)
         sizes[index] += 1
-        chosen.append(index)
-    return chosen
+        group_indexes.append(index)
+    return group_indexes
 
 
-def are_similar(first: EmptyNode, second: EmptyNode, flags: AutoscalerFlags) -> bool:
+def are_nodes_similar(first: TemplateNodeInfo, second: TemplateNodeInfo, flags: AutoscalerFlags) -> bool:
     """Return whether two groups are balanced against each other (upstream IsCloudProviderNodeInfoSimilar)."""
     a, b = first.node, second.node
-    differing = {key for key, _ in a.metadata.labels.items() ^ b.metadata.labels.items()}
-    shared = a.metadata.labels.keys() - differing
+    differing_keys = {key for key, _ in a.metadata.labels.items() ^ b.metadata.labels.items()}
+    equal_keys = a.metadata.labels.keys() - differing_keys
     if flags.balancing_label:
-        return shared.issuperset(flags.balancing_label)
-    if not shared.isdisjoint(AKS_POOL):
+        return equal_keys.issuperset(flags.balancing_label)
+    if not equal_keys.isdisjoint(AKS_POOL):
         return True
     return (
-        differing <= _IGNORED_LABELS.union(flags.balancing_ignore_label)
-        and capacity_of(a) | {"memory": 0} == capacity_of(b) | {"memory": 0}
-        and _are_close(capacity_of(a), capacity_of(b), flags.memory_difference_ratio)
-        and _are_close(allocatable_of(a), allocatable_of(b), flags.max_allocatable_difference_ratio)
-        and _are_close(first.free, second.free, flags.max_free_difference_ratio)
+        differing_keys <= _IGNORED_LABELS.union(flags.balancing_ignore_label)
+        and node_capacity(a) | {"memory": 0} == node_capacity(b) | {"memory": 0}
+        and _within_tolerance(node_capacity(a), node_capacity(b), flags.memory_difference_ratio)
+        and _within_tolerance(
+            node_allocatable(a), node_allocatable(b), flags.max_allocatable_difference_ratio
+        )
+        and _within_tolerance(first.free, second.free, flags.max_free_difference_ratio)
     )
 
 
-def _are_close(a: Mapping[str, int], b: Mapping[str, int], ratio: float) -> bool:
+def _within_tolerance(a: Mapping[str, int], b: Mapping[str, int], ratio: float) -> bool:
     return a.keys() == b.keys() and all(abs(a[key] - b[key]) <= max(a[key], b[key]) * ratio for key in a)

@@ -10,32 +10,32 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.cluster_autoscaler.balancing import EmptyNode, GroupSize
+from kschedctl.autoscaling.cluster_autoscaler.balancing import GroupSize, TemplateNodeInfo
+from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.discovery import NOT_READY
 from kschedctl.autoscaling.cluster_autoscaler.estimator import spread_keys
-from kschedctl.autoscaling.cluster_autoscaler.groups import AutoscaledGroup, ClusterAutoscaler, zone_of
 from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, too_many_unready
-from kschedctl.autoscaling.cluster_autoscaler.trial import TrialCluster
-from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoNodeCode, NoNodeReason, PoolLimit
-from kschedctl.autoscaling.settings import Autoscaling
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, ClusterAutoscaler, node_zone
+from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, PoolLimit
+from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.status import Status
-from kschedctl.objects.units import amount_text
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 
-_NOT_TRIGGERED: Final = "pod didn't trigger scale-up: "
-_NODE_LIMIT: Final = "max total nodes in cluster reached"
+_NOT_TRIGGERED_PREFIX: Final = "pod didn't trigger scale-up: "
+_MAX_NODES_MESSAGE: Final = "max total nodes in cluster reached"
 
 
 class TemplateFit(Struct, frozen=True, dict=True):
     """A template, and its filter result for each class of pending pods."""
 
     template: NewNode
-    empty: EmptyNode
+    node_info: TemplateNodeInfo
     rejections: Sequence[Status | None]
 
     @cached_property
-    def accepted(self) -> frozenset[int]:
+    def schedulable_classes(self) -> frozenset[int]:
         """The indexes of the classes that fit."""
         return frozenset(index for index, status in enumerate(self.rejections) if status is None)
 
@@ -46,131 +46,156 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
     Attributes:
         group: The group.
         size: Its current and maximum size.
-        zones: Its number of nodes in each zone.
-        fits: The result for each of its zones that has not failed.
-        skipped: Why it cannot grow.
+        nodes_per_zone: Its number of nodes in each zone.
+        zone_fits: The result for each of its zones that has not failed.
+        skip_reason: Why it cannot grow.
     """
 
     group: AutoscaledGroup
     size: GroupSize
-    zones: Counter[str]
-    fits: Sequence[TemplateFit]
-    skipped: NoNodeReason | None
+    nodes_per_zone: Counter[str]
+    zone_fits: Sequence[TemplateFit]
+    skip_reason: NoScaleUpReason | None
 
     @cached_property
-    def best(self) -> TemplateFit:
+    def best_fit(self) -> TemplateFit:
         """The zone that accepts the most classes, and among those the one with the fewest nodes."""
-        return min(self.fits, key=lambda fit: (-len(fit.accepted), self.zones[fit.template.zone]))
+        return min(
+            self.zone_fits,
+            key=lambda fit: (-len(fit.schedulable_classes), self.nodes_per_zone[fit.template.zone]),
+        )
 
     @property
-    def upcoming(self) -> int:
+    def upcoming_nodes(self) -> int:
         """The nodes that the real autoscaler has requested and the simulation has not added yet."""
-        return max(self.group.upcoming - max(self.size.size - self.group.loaded_size, 0), 0)
+        return max(self.group.upcoming_nodes - max(self.size.size - self.group.loaded_size, 0), 0)
 
     def filter_reasons(self, pod_class: int) -> list[str]:
         """Return the filter messages for a class that fits in none of the zones."""
-        statuses = [status for fit in self.fits if (status := fit.rejections[pod_class]) is not None]
+        statuses = [status for fit in self.zone_fits if (status := fit.rejections[pod_class]) is not None]
         reasons = dict.fromkeys(reason for status in statuses for reason in status.reasons)
-        return list(reasons) if len(statuses) == len(self.fits) else []
+        return list(reasons) if len(statuses) == len(self.zone_fits) else []
 
-    def reason(self, pod_class: int) -> NoNodeReason:
+    def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
-        if self.skipped is not None and not self.filter_reasons(pod_class):
-            return self.skipped
+        if self.skip_reason is not None and not self.filter_reasons(pod_class):
+            return self.skip_reason
         message = ", ".join(self.filter_reasons(pod_class))
-        return no_node(self.group.name, NoNodeCode.INCOMPATIBLE, message and f"{message}, even on a new node")
+        return no_scale_up_reason(
+            self.group.name, NoScaleUpCode.INCOMPATIBLE, message and f"{message}, even on a new node"
+        )
 
 
-def no_node(group: str, code: NoNodeCode, message: str, *limits: PoolLimit) -> NoNodeReason:
+def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: PoolLimit) -> NoScaleUpReason:
     """Return one of Cluster Autoscaler's reasons."""
-    return NoNodeReason(AutoscalerName.CLUSTER_AUTOSCALER, group, code, message, limits)
+    return NoScaleUpReason(AutoscalerName.CLUSTER_AUTOSCALER, group, code, message, limits)
 
 
-def reasons_for(candidates: Sequence[GroupCandidate], pod_class: int) -> tuple[NoNodeReason, ...]:
+def no_scale_up_reasons(candidates: Sequence[GroupCandidate], pod_class: int) -> tuple[NoScaleUpReason, ...]:
     """Return why each group adds no node for a class, with the event if all reasons are known."""
-    skipped = [candidate.skipped for candidate in candidates if candidate.skipped]
-    if any(reason.message == _NODE_LIMIT for reason in skipped):
-        event = _NOT_TRIGGERED + _NODE_LIMIT
-    elif all(candidate.fits for candidate in candidates):
-        rejected = [c.filter_reasons(pod_class) for c in candidates if not c.skipped]
+    skipped = [candidate.skip_reason for candidate in candidates if candidate.skip_reason]
+    if any(reason.message == _MAX_NODES_MESSAGE for reason in skipped):
+        event = _NOT_TRIGGERED_PREFIX + _MAX_NODES_MESSAGE
+    elif all(candidate.zone_fits for candidate in candidates):
+        rejected = [c.filter_reasons(pod_class) for c in candidates if not c.skip_reason]
         event = not_triggered_message([*rejected, *([reason.message] for reason in skipped)])
     else:
         event = ""
-    return tuple(replace(candidate.reason(pod_class), event=event) for candidate in candidates)
+    return tuple(replace(candidate.no_scale_up_reason(pod_class), event=event) for candidate in candidates)
 
 
 def not_triggered_message(reasons_by_group: Iterable[Sequence[str]]) -> str:
     """Return the message of the NotTriggerScaleUp event, whose numbers count groups."""
     counts = Counter(reason for reasons in reasons_by_group for reason in reasons)
-    return _NOT_TRIGGERED + ", ".join(f"{n} {text}" for text, n in sorted(counts.items()))
+    return _NOT_TRIGGERED_PREFIX + ", ".join(f"{n} {text}" for text, n in sorted(counts.items()))
 
 
 def group_candidates(
     autoscaler: ClusterAutoscaler,
-    settings: Autoscaling,
-    trial: TrialCluster,
-    samples: Sequence[PodRecord],
+    settings: AutoscalingSettings,
+    snapshot: ClusterSnapshot,
+    sample_pods: Sequence[PodRecord],
     limits: Sequence[ClusterLimit],
 ) -> list[GroupCandidate]:
     """Try one pod of each class on an empty node of each group."""
-    members = autoscaler.membership.members(trial.cluster.nodes_by_addition())
+    nodes_by_group = autoscaler.membership.nodes_by_group(snapshot.cluster.nodes_by_addition())
     templates = [
         template
         for group in autoscaler.groups.values()
         for template in group.templates
-        if not settings.has_failed(template.node.metadata.labels)
+        if not settings.is_in_failed_domain(template.node.metadata.labels)
     ]
     # An empty node affects another only by adding a spread domain, so those in the same domains are tried together.
-    keys = sorted({key for pod in samples for key in spread_keys(pod)} - {HOSTNAME})
+    keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
     batches: dict[tuple[str | None, ...], list[NewNode]] = {}
     for template in templates:
         batches.setdefault(tuple(map(template.node.metadata.labels.get, keys)), []).append(template)
-    fits = [fit for batch in batches.values() for fit in _fits(trial, batch, samples)]
+    fits = [fit for batch in batches.values() for fit in _template_fits(snapshot, batch, sample_pods)]
     candidates = []
     for name, group in autoscaler.groups.items():
-        size = GroupSize(len(members[name]) + group.unseen, settings.max_sizes.get(name, group.max_size))
-        own = [fit for fit in fits if fit.template.pool == name]
-        unhealthy = NOT_READY if too_many_unready(autoscaler.flags, members[name]) else ""
-        skipped = _why_skipped(group, size, own, limits, group.unavailable or unhealthy)
-        candidates.append(GroupCandidate(group, size, Counter(map(zone_of, members[name])), own, skipped))
+        size = GroupSize(
+            len(nodes_by_group[name]) + group.instances_without_node,
+            settings.max_sizes.get(name, group.max_size),
+        )
+        group_fits = [fit for fit in fits if fit.template.pool == name]
+        unhealthy = NOT_READY if too_many_unready(autoscaler.flags, nodes_by_group[name]) else ""
+        skip_reason = _skip_reason(group, size, group_fits, limits, group.unavailable_reason or unhealthy)
+        candidates.append(
+            GroupCandidate(
+                group, size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason
+            )
+        )
     return candidates
 
 
-def _fits(
-    trial: TrialCluster, templates: Sequence[NewNode], samples: Sequence[PodRecord]
+def _template_fits(
+    snapshot: ClusterSnapshot, templates: Sequence[NewNode], sample_pods: Sequence[PodRecord]
 ) -> list[TemplateFit]:
-    with trial.fork():
-        names = trial.add_nodes(templates)
-        by_node = zip(*(trial.rejections(pod, names) for pod in samples), strict=True)
+    with snapshot.fork():
+        names = snapshot.add_nodes(templates)
+        by_node = zip(*(snapshot.filter_statuses(pod, names) for pod in sample_pods), strict=True)
         return [
-            TemplateFit(template, EmptyNode(template.node, trial.free(name)), rejections)
+            TemplateFit(template, TemplateNodeInfo(template.node, snapshot.free_resources(name)), rejections)
             for template, name, rejections in zip(templates, names, by_node, strict=True)
         ]
 
 
-def _why_skipped(
+def _skip_reason(
     group: AutoscaledGroup,
     size: GroupSize,
     fits: Sequence[TemplateFit],
     limits: Sequence[ClusterLimit],
     unavailable: str,
-) -> NoNodeReason | None:
+) -> NoScaleUpReason | None:
     if group.templates and not fits:
-        return no_node(group.name, NoNodeCode.UNAVAILABLE, "its nodes would be in a failed zone or domain")
+        return no_scale_up_reason(
+            group.name, NoScaleUpCode.UNAVAILABLE, "its nodes would be in a failed zone or domain"
+        )
     if unavailable:
-        return no_node(group.name, NoNodeCode.UNAVAILABLE, unavailable)
+        return no_scale_up_reason(group.name, NoScaleUpCode.UNAVAILABLE, unavailable)
     if size.size >= size.maximum:
-        code = NoNodeCode.LIMIT if fits else NoNodeCode.UNAVAILABLE
-        own = PoolLimit("nodes", str(size.maximum), str(size.size))
-        return no_node(group.name, code, "max node group size reached", own)
+        code = NoScaleUpCode.LIMIT if fits else NoScaleUpCode.UNAVAILABLE
+        size_limit = PoolLimit("nodes", str(size.maximum), str(size.size))
+        return no_scale_up_reason(group.name, code, "max node group size reached", size_limit)
     if not fits:
-        return no_node(group.name, NoNodeCode.UNKNOWN, "no node to copy; describe one with --node-groups")
-    reached = [
-        PoolLimit(r := limit.resource, amount_text(r, limit.maximum), amount_text(r, limit.used), True)
+        return no_scale_up_reason(
+            group.name, NoScaleUpCode.UNKNOWN, "no node to copy; describe one with --node-groups"
+        )
+    reached_limits = [
+        PoolLimit(
+            r := limit.resource,
+            format_resource_amount(r, limit.maximum),
+            format_resource_amount(r, limit.used),
+            True,
+        )
         for limit in limits
-        if not all(limit.cap(1, fit.template.node) for fit in fits)
+        if not all(limit.cap_node_count(1, fit.template.node) for fit in fits)
     ]
-    resources = [limit.resource for limit in reached]
+    resources = [limit.resource for limit in reached_limits]
     message = f'exceeded quota: "cluster-wide", resources: {", ".join(resources)}'
-    message = _NODE_LIMIT if "nodes" in resources else message
-    return no_node(group.name, NoNodeCode.LIMIT, message, *reached) if reached else None
+    message = _MAX_NODES_MESSAGE if "nodes" in resources else message
+    return (
+        no_scale_up_reason(group.name, NoScaleUpCode.LIMIT, message, *reached_limits)
+        if reached_limits
+        else None
+    )

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.settings import Autoscaling
+from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, AutoscalerConfigMap
 from kschedctl.objects.meta import TopLevel
@@ -20,17 +20,19 @@ class AutoscalerObjects(Struct, frozen=True):
     is_running: bool
 
 
-def autoscaler_objects(autoscaling: Autoscaling) -> AutoscalerObjects:
+def autoscaler_objects(autoscaling: AutoscalingSettings) -> AutoscalerObjects:
     """Return what the loaded cluster shows of Cluster Autoscaler."""
-    return autoscaling.loaded.cached(AutoscalerObjects, lambda: _collect(autoscaling.loaded.objects))
+    return autoscaling.loaded.cached(
+        AutoscalerObjects, lambda: _collect_autoscaler_objects(autoscaling.loaded.objects)
+    )
 
 
-def has_cluster_autoscaler(autoscaling: Autoscaling) -> bool:
+def has_cluster_autoscaler(autoscaling: AutoscalingSettings) -> bool:
     """Return whether the cluster runs Cluster Autoscaler, or `--node-groups` says that it does."""
     return autoscaling.node_groups is not None or autoscaler_objects(autoscaling).is_running
 
 
-def _collect(objects: Iterable[TopLevel]) -> AutoscalerObjects:
+def _collect_autoscaler_objects(objects: Iterable[TopLevel]) -> AutoscalerObjects:
     config_maps, commands, is_stopped = [], [], False
     for obj in objects:
         if type(obj) is AutoscalerConfigMap:

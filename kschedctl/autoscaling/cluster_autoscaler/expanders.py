@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.cluster_autoscaler.groups import AutoscaledGroup, capacity_of
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, node_capacity
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.node import Node
 
 
@@ -21,9 +21,9 @@ class ExpansionOption(Struct, frozen=True, eq=False):
     nodes: Sequence[Sequence[PodRecord]]
 
 
-def waste(option: ExpansionOption) -> float:
+def wasted_fraction(option: ExpansionOption) -> float:
     """Return the unrequested fraction of the new nodes' cpu, plus that of their memory."""
-    capacity, total = capacity_of(option.template), 0.0
+    capacity, total = node_capacity(option.template), 0.0
     for resource in ("cpu", "memory"):
         if available := len(option.nodes) * capacity.get(resource, 0):
             requested = sum(pod.pod_class.requests.get(resource, 0) for pods in option.nodes for pod in pods)
@@ -33,11 +33,12 @@ def waste(option: ExpansionOption) -> float:
 
 def _priority_cost(option: ExpansionOption) -> float:
     priority = option.group.priority
+    # Upstream starts its search for the highest priority at -1, so lower ones never match.
     return inf if priority is None or priority < -1 else -priority
 
 
-_COSTS: Final[Mapping[str, Callable[[ExpansionOption], float]]] = {
-    "least-waste": waste,
+_COST_BY_EXPANDER: Final[Mapping[str, Callable[[ExpansionOption], float]]] = {
+    "least-waste": wasted_fraction,
     "most-pods": lambda option: -sum(map(len, option.nodes)),
     "least-nodes": lambda option: len(option.nodes),
     "priority": _priority_cost,
@@ -47,8 +48,8 @@ _COSTS: Final[Mapping[str, Callable[[ExpansionOption], float]]] = {
 def best_options(options: Sequence[ExpansionOption], expanders: str) -> list[ExpansionOption]:
     """Return every option that a chain of expanders may choose, the least wasteful first."""
     for name in expanders.split(","):
-        if name not in _COSTS:  # its choice is random, or depends on an outside service
+        if name not in _COST_BY_EXPANDER:  # its choice is random, or depends on an outside service
             break
-        costs = list(map(_COSTS[name], options))
+        costs = list(map(_COST_BY_EXPANDER[name], options))
         options = [option for option, cost in zip(options, costs, strict=True) if cost == min(costs)]
-    return sorted(options, key=waste)
+    return sorted(options, key=wasted_fraction)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.cluster_autoscaler.groups import capacity_of, is_unready
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_capacity
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node import Node
 
@@ -20,19 +20,19 @@ class ClusterLimit(Struct, frozen=True):
     maximum: int
     used: int
 
-    def amount(self, node: Node) -> int:
+    def node_amount(self, node: Node) -> int:
         """Return how much of the resource a node counts for."""
-        return 1 if self.resource == "nodes" else capacity_of(node).get(self.resource, 0)
+        return 1 if self.resource == "nodes" else node_capacity(node).get(self.resource, 0)
 
-    def cap(self, count: int, template: Node) -> int:
+    def cap_node_count(self, count: int, template: Node) -> int:
         """Reduce a number of new nodes to what the limit allows."""
-        amount = self.amount(template)
+        amount = self.node_amount(template)
         return min(count, max(self.maximum - self.used, 0) // amount) if amount > 0 else count
 
 
 def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[ClusterLimit]:
     """Return the limits with their current usage."""
-    capacities, limits = [capacity_of(node) for node in nodes], []
+    capacities, limits = [node_capacity(node) for node in nodes], []
     if flags.max_nodes_total > 0:
         limits.append(ClusterLimit("--max-nodes-total", "nodes", 0, flags.max_nodes_total, len(nodes)))
     for flag, resource, bounds, unit in (

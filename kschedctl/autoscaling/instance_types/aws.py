@@ -13,7 +13,7 @@ from kschedctl.autoscaling.instance_types.ec2 import Ec2InstanceType
 from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
 from kschedctl.errors import InputError
 from kschedctl.objects.meta import NodeSelectorRequirement, RawQuantity, ResourceList
-from kschedctl.objects.quantity import Quantity, parse
+from kschedctl.objects.quantity import Quantity, parse_quantity
 
 UNLISTED_RESOURCES: Final = ("vpc.amazonaws.com/pod-eni", "vpc.amazonaws.com/PrivateIPv4Address")
 """The provider takes these from its own tables rather than from the EC2 API."""
@@ -59,12 +59,12 @@ class AwsNodeClass(Struct, frozen=True):
     block_devices: int = 0
 
     @property
-    def windows(self) -> bool:
+    def is_windows(self) -> bool:
         """Whether its nodes run Windows."""
         return self.ami_family.lower().startswith("windows")
 
     @property
-    def bottlerocket(self) -> bool:
+    def is_bottlerocket(self) -> bool:
         """Whether its nodes run Bottlerocket."""
         return self.ami_family.lower() == "bottlerocket"
 
@@ -79,9 +79,10 @@ def aws_instance_type(
     Raises:
         InputError: A kubelet setting is neither a quantity nor a percentage.
     """
-    labels = {ARCH: info.arch, OS: "windows" if node_class.windows else "linux"} | aws_labels.of_ec2_type(
-        info
-    )
+    labels = {
+        ARCH: info.arch,
+        OS: "windows" if node_class.is_windows else "linux",
+    } | aws_labels.labels_from_ec2_type(info)
     if build := _WINDOWS_BUILDS.get(node_class.ami_family.lower()):
         labels["node.kubernetes.io/windows-build"] = build
     capacity = _capacity(info, node_class)
@@ -97,7 +98,7 @@ def aws_instance_type(
     return InstanceType(
         name=info.instance_type,
         labels=labels,
-        requirements=(_TENANCY, *aws_labels.absent(labels)),
+        requirements=(_TENANCY, *aws_labels.absent_label_requirements(labels)),
         capacity=capacity,
         overhead=overhead,
         volume_limits=_volume_limits(info, node_class),
@@ -111,8 +112,9 @@ def aws_instance_type(
 
 
 def _capacity(info: Ec2InstanceType, node_class: AwsNodeClass) -> ResourceList:
+    # The provider subtracts 64 MiB that Graviton instances reserve.
     mib = info.memory_info.mib - (64 if info.arch == "arm64" else 0)
-    storage = node_class.root_volume_size or ("50Gi" if node_class.windows else "20Gi")
+    storage = node_class.root_volume_size or ("50Gi" if node_class.is_windows else "20Gi")
     if node_class.raid0 and info.instance_storage_info.gb:
         storage = f"{info.instance_storage_info.gb}G"
     devices = Counter({"vpc.amazonaws.com/efa": info.network_info.efa_info.maximum_efa_interfaces})
@@ -135,7 +137,7 @@ def _volume_limits(info: Ec2InstanceType, node_class: AwsNodeClass) -> dict[str,
     """Estimate the EBS attachments that remain for pods. Output of older AWS CLIs has no maximum."""
     if not (maximum := info.ebs_info.maximum_ebs_attachments):
         return {}
-    disks = max(node_class.block_devices, 2 if node_class.bottlerocket else 1)
+    disks = max(node_class.block_devices, 2 if node_class.is_bottlerocket else 1)
     spare_interfaces = int(info.ebs_info.attachment_limit_type == "shared")  # the VPC CNI keeps one attached
     return {"ebs.csi.aws.com": max(maximum - disks - spare_interfaces, 0)}
 
@@ -147,30 +149,41 @@ def _eni_limit(info: Ec2InstanceType) -> int:
 def _max_pods(info: Ec2InstanceType, node_class: AwsNodeClass) -> int:
     pods = node_class.max_pods
     if pods is None:
-        pods = 110 if node_class.windows else _eni_limit(info)
-    if node_class.pods_per_core and not node_class.bottlerocket:
+        pods = 110 if node_class.is_windows else _eni_limit(info)
+    if node_class.pods_per_core and not node_class.is_bottlerocket:
         return min(pods, node_class.pods_per_core * info.v_cpu_info.default_v_cpus)
     return pods
 
 
 def _overhead(info: Ec2InstanceType, node_class: AwsNodeClass, capacity: ResourceList) -> ResourceList:
     cpus = info.v_cpu_info.default_v_cpus
-    pods = _max_pods(info, node_class) if node_class.windows or node_class.bottlerocket else _eni_limit(info)
+    pods = (
+        _max_pods(info, node_class)
+        if node_class.is_windows or node_class.is_bottlerocket
+        else _eni_limit(info)
+    )
     kube_reserved: ResourceList = {
         "cpu": f"{sum((60, 10, 5, 5)[:cpus]) + max(cpus - 4, 0) * 5 // 2}m",
         "memory": f"{255 + 11 * pods}Mi",
         _STORAGE: "1Gi",
     }
     eviction = {
-        "memory": _threshold(node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]),
-        _STORAGE: _threshold(node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]),
+        "memory": _eviction_threshold(
+            node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]
+        ),
+        _STORAGE: _eviction_threshold(
+            node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]
+        ),
     }
     parts = (kube_reserved | node_class.kube_reserved, node_class.system_reserved, eviction)
-    return {name: str(sum((parse(part.get(name, 0)) for part in parts), parse(0))) for name in kube_reserved}
+    return {
+        name: str(sum((parse_quantity(part.get(name, 0)) for part in parts), parse_quantity(0)))
+        for name in kube_reserved
+    }
 
 
-def _threshold(signal: str, capacity: RawQuantity) -> RawQuantity:
+def _eviction_threshold(signal: str, capacity: RawQuantity) -> RawQuantity:
     """Return an eviction threshold as an amount. `100%` disables it."""
     if not signal.endswith("%"):
         return signal
-    return 0 if signal == "100%" else ceil(parse(capacity).value() / 100 * float(signal[:-1]))
+    return 0 if signal == "100%" else ceil(parse_quantity(capacity).value() / 100 * float(signal[:-1]))

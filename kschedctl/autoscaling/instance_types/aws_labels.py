@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 PREFIX: Final = "karpenter.k8s.aws/instance-"
 NITRO_SANDBOX: Final = "karpenter.k8s.aws/nitro-sandbox"
-_NAME: Final = re.compile(
+_INSTANCE_NAME_PATTERN: Final = re.compile(
     r"(?P<family>(?P<category>[a-z]+)(-[0-9]+tb)?(?P<generation>[0-9]+)[-a-z0-9]*)\.(?P<size>[-a-z0-9]+)"
 )
-_OPTIONAL: Final = tuple(
+_OPTIONAL_LABELS: Final = tuple(
     NodeSelectorRequirement(key=key, operator="DoesNotExist")
     for key in (
         "node.kubernetes.io/windows-build",
@@ -27,18 +27,18 @@ _OPTIONAL: Final = tuple(
 )
 
 
-def of_name(name: str) -> dict[str, str]:
+def labels_from_name(name: str) -> dict[str, str]:
     """Return the labels that follow from a name such as `m5.large`. Other names give none."""
-    parts = _NAME.fullmatch(name)
+    parts = _INSTANCE_NAME_PATTERN.fullmatch(name)
     return {PREFIX + key: value for key, value in parts.groupdict().items()} if parts else {}
 
 
-def absent(labels: Container[str]) -> tuple[NodeSelectorRequirement, ...]:
+def absent_label_requirements(labels: Container[str]) -> tuple[NodeSelectorRequirement, ...]:
     """Return a `DoesNotExist` requirement for each optional label that a type lacks."""
-    return tuple(requirement for requirement in _OPTIONAL if requirement.key not in labels)
+    return tuple(requirement for requirement in _OPTIONAL_LABELS if requirement.key not in labels)
 
 
-def of_ec2_type(info: Ec2InstanceType) -> dict[str, str]:
+def labels_from_ec2_type(info: Ec2InstanceType) -> dict[str, str]:
     """Return the provider's own labels for an instance type."""
     network, store, ebs = info.network_info, info.instance_storage_info, info.ebs_info
     values: dict[str, object] = {
@@ -69,7 +69,7 @@ def of_ec2_type(info: Ec2InstanceType) -> dict[str, str]:
             if kind == "gpu":
                 values["gpu-memory"] = devices[0].memory_info.mib
     return {
-        **of_name(info.instance_type),
+        **labels_from_name(info.instance_type),
         **{PREFIX + key: str(value).lower().replace(" ", "-") for key, value in values.items()},
         NITRO_SANDBOX: str(info.nitro_enclaves_support == "supported").lower(),
     }

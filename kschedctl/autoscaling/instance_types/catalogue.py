@@ -11,33 +11,33 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.from_nodes import TYPE_KEYS
+from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
 from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.node import Node
 from kschedctl.sources.document import Document, raise_all
 from kschedctl.sources.load import load
-from kschedctl.sources.own_files import packaged_schema, problems_of
+from kschedctl.sources.node_templates import load_node_templates
+from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.sources.unknown_fields import unknown_field_text
-from kschedctl.sources.written_nodes import written_nodes
 
 _HINT: Final = (
     "A catalogue begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Catalogue. "
     "The output of aws ec2 describe-instance-types --output json also works."
 )
-_SOURCES: Final = ("like", "file", "node")
+_NODE_SOURCE_FIELDS: Final = ("like", "file", "node")
 
 
 class CatalogueEntry(Struct, frozen=True):
-    """One entry of `shapes`. `place` locates its `like`, `file` or `node` field."""
+    """One entry of `shapes`. `location` locates its `like_node`, `file` or `node` field."""
 
     name: str
-    like: str
+    like_node: str
     template: Node | None
     price: float | None
     limit: int | None
     zones: tuple[str, ...]
-    place: Place
+    location: Place
 
 
 def catalogue_schema() -> dict[str, Any]:
@@ -52,61 +52,65 @@ def read_catalogue(document: Document, directory: Path) -> tuple[CatalogueEntry,
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    raise_all(list(problems_of(document, "Catalogue", catalogue_schema(), _HINT)))
-    shapes: Sequence[Mapping[str, Any]] = document.data["shapes"]
-    priced = any("pricePerHour" in shape for shape in shapes)
+    raise_all(list(schema_errors(document, "Catalogue", catalogue_schema(), _HINT)))
+    node_types: Sequence[Mapping[str, Any]] = document.data["shapes"]
+    has_prices = any("pricePerHour" in node_type for node_type in node_types)
     problems: list[KschedError] = []
     entries: dict[str, CatalogueEntry] = {}
-    for index, shape in enumerate(shapes):
-        if shape["name"] in entries:
-            place = document.place("shapes", index, "name")
-            problems.append(InputError(f"duplicate shape name {shape['name']}", place=place))
-        if priced and "pricePerHour" not in shape:
-            place = document.place("shapes", index, "pricePerHour")
-            problems.append(InputError("required because other shapes have a price", place=place))
+    for index, node_type in enumerate(node_types):
+        if node_type["name"] in entries:
+            location = document.place("shapes", index, "name")
+            problems.append(InputError(f"duplicate shape name {node_type['name']}", place=location))
+        if has_prices and "pricePerHour" not in node_type:
+            location = document.place("shapes", index, "pricePerHour")
+            problems.append(InputError("required because other shapes have a price", place=location))
         try:
-            entries[shape["name"]] = _entry(document, index, shape, directory)
+            entries[node_type["name"]] = _parse_entry(document, index, node_type, directory)
         except KschedError as error:
             problems.append(error)
     raise_all(problems)
     return tuple(entries.values())
 
 
-def _entry(document: Document, index: int, shape: Mapping[str, Any], directory: Path) -> CatalogueEntry:
-    sources = [name for name in _SOURCES if name in shape]
+def _parse_entry(
+    document: Document, index: int, node_type: Mapping[str, Any], directory: Path
+) -> CatalogueEntry:
+    sources = [name for name in _NODE_SOURCE_FIELDS if name in node_type]
     if len(sources) != 1:
         raise InputError("expected exactly one of like, file or node", place=document.place("shapes", index))
     path, template = ("shapes", index, sources[0]), None
-    if "like" not in shape:
+    if "like" not in node_type:
         nodes = (
-            written_nodes(str(directory / shape["file"]))
-            if "file" in shape
-            else _inline(document, index, shape)
+            load_node_templates(str(directory / node_type["file"]))
+            if "file" in node_type
+            else _inline_nodes(document, index, node_type)
         )
         if len(nodes) != 1:
             raise InputError(f"expected one Node, found {len(nodes)}", place=document.place(*path))
         metadata = nodes[0].metadata
-        labels = metadata.labels | {INSTANCE_TYPE: metadata.first_label(TYPE_KEYS) or shape["name"]}
+        labels = metadata.labels | {
+            INSTANCE_TYPE: metadata.first_label(INSTANCE_TYPE_LABELS) or node_type["name"]
+        }
         template = replace(nodes[0], metadata=replace(metadata, labels=labels))
     return CatalogueEntry(
-        name=shape["name"],
-        like=shape.get("like", ""),
+        name=node_type["name"],
+        like_node=node_type.get("like", ""),
         template=template,
-        price=float(shape["pricePerHour"]) if "pricePerHour" in shape else None,
-        limit=shape.get("limit"),
-        zones=tuple(dict.fromkeys(shape.get("zones") or ())),
-        # Finding lines parses the file again, and only `like` can still fail.
-        place=document.position.place(path, find_line="like" in shape),
+        price=float(node_type["pricePerHour"]) if "pricePerHour" in node_type else None,
+        limit=node_type.get("limit"),
+        zones=tuple(dict.fromkeys(node_type.get("zones") or ())),
+        # Finding lines parses the file again, and only `like_node` can still fail.
+        location=document.position.place(path, find_line="like" in node_type),
     )
 
 
-def _inline(document: Document, index: int, shape: Mapping[str, Any]) -> list[Node]:
-    node = shape["node"]
+def _inline_nodes(document: Document, index: int, node_type: Mapping[str, Any]) -> list[Node]:
+    node = node_type["node"]
     if (unknown := unknown_field_text(node, Node)) is not None:
         raise InputError(unknown, place=document.place("shapes", index, "node"))
     metadata = node.get("metadata") or {}
     if isinstance(metadata, Mapping):
-        metadata = {"name": shape["name"], **metadata}
+        metadata = {"name": node_type["name"], **metadata}
     manifest = json.dumps({"apiVersion": "v1", "kind": "Node", **node, "metadata": metadata})
     try:
         return [obj for obj in load(["-"], stdin=BytesIO(manifest.encode())).objects if isinstance(obj, Node)]

@@ -8,7 +8,7 @@ from msgspec import Meta, Struct, field
 
 from kschedctl.errors import InputError, KschedError
 from kschedctl.sources.document import Document, raise_all
-from kschedctl.sources.shape import ShapeError, decode
+from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
 _Count = Annotated[int, Meta(ge=0, le=2**31 - 1)]
 _Rate = Annotated[float, Meta(ge=0, le=2**31 - 1)]
@@ -136,7 +136,7 @@ def read_ec2_types(document: Document) -> tuple[Ec2InstanceType, ...]:
     entries: tuple[Ec2InstanceType, ...] = ()
     try:
         entries = decode(document.data, _Ec2Response).instance_types
-    except ShapeError as error:
+    except SchemaMismatchError as error:
         raise_all([InputError(m.message, place=document.place(*m.path)) for m in error.mismatches])
     for index, entry in enumerate(entries):
         required = {

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types import aws_labels
-from kschedctl.autoscaling.instance_types.labels import zone_of
+from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.instance_types.model import (
     ARCH,
     CAPACITY_TYPE,
@@ -22,11 +22,11 @@ from kschedctl.autoscaling.instance_types.model import (
 )
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import REGION
 
-TYPE_KEYS: Final = (INSTANCE_TYPE, "beta.kubernetes.io/instance-type")
+INSTANCE_TYPE_LABELS: Final = (INSTANCE_TYPE, "beta.kubernetes.io/instance-type")
 _MACHINE_KEYS: Final = (OS, ARCH, REGION, "node.kubernetes.io/windows-build", aws_labels.NITRO_SANDBOX)
 _MACHINE_PREFIXES: Final = (aws_labels.PREFIX, "eks.amazonaws.com/instance-", "karpenter.azure.com/sku-")
 _SPOT_LABELS: Final = (
@@ -37,33 +37,33 @@ _SPOT_LABELS: Final = (
 )
 
 
-def instance_types_of(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode] = ()) -> InstanceTypes:
+def instance_types_from_nodes(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode] = ()) -> InstanceTypes:
     """Return the instance types and offerings that some nodes reveal, one per name and node class.
 
     The first node of a type supplies its figures, unless a later one has more kinds of resources: a node
     reports its GPUs only after the device plugin starts.
     """
-    csi_node_of = {csi_node.name: csi_node for csi_node in csi_nodes}
-    models: dict[tuple[str, str], Node] = {}
+    csi_nodes_by_name = {csi_node.name: csi_node for csi_node in csi_nodes}
+    sample_nodes: dict[tuple[str, str], Node] = {}
     offerings: dict[str, set[Offering]] = {}
     for node in nodes:
-        if (name := node.metadata.first_label(TYPE_KEYS)) and _resource_count(node):
+        if (name := node.metadata.first_label(INSTANCE_TYPE_LABELS)) and _resource_count(node):
             key = name, next((v for k, v in node.metadata.labels.items() if k.endswith("nodeclass")), "")
-            models[key] = max(models.get(key, node), node, key=_resource_count)
+            sample_nodes[key] = max(sample_nodes.get(key, node), node, key=_resource_count)
             offerings.setdefault(name, set()).add(_offering(node))
     types = (
         replace(
-            instance_type_of(name, node, csi_node_of.get(node.name)),
+            instance_type_from_node(name, node, csi_nodes_by_name.get(node.name)),
             offerings=tuple(sorted(offerings[name], key=lambda o: (o.zone, o.capacity_type))),
             node_class=node_class,
             like=node.name,
         )
-        for (name, node_class), node in sorted(models.items())
+        for (name, node_class), node in sorted(sample_nodes.items())
     )
     return InstanceTypes(tuple(types), partial=True)
 
 
-def instance_type_of(name: str, node: Node, csi_node: CsiNode | None = None) -> InstanceType:
+def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = None) -> InstanceType:
     """Return the machine of one node, without the labels and taints of its pool."""
     labels = {
         key: value
@@ -73,9 +73,11 @@ def instance_type_of(name: str, node: Node, csi_node: CsiNode | None = None) -> 
     capacity, overhead = _capacity_and_overhead(node)
     return InstanceType(
         name=name,
-        labels=aws_labels.of_name(node.metadata.first_label(TYPE_KEYS) or name) | labels,
+        labels=aws_labels.labels_from_name(node.metadata.first_label(INSTANCE_TYPE_LABELS) or name) | labels,
         # Only a node that Karpenter labeled shows which labels its type lacks.
-        requirements=aws_labels.absent(labels) if f"{aws_labels.PREFIX}family" in labels else (),
+        requirements=aws_labels.absent_label_requirements(labels)
+        if f"{aws_labels.PREFIX}family" in labels
+        else (),
         capacity=capacity,
         overhead=overhead,
         offerings=(_offering(node),),
@@ -89,11 +91,13 @@ def instance_type_of(name: str, node: Node, csi_node: CsiNode | None = None) -> 
 
 def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
     """Return the figures for which `InstanceType.allocatable` equals the node's."""
-    usable = {name: parse(raw) for name, raw in (node.status.allocatable or node.status.capacity).items()}
+    usable = {
+        name: parse_quantity(raw) for name, raw in (node.status.allocatable or node.status.capacity).items()
+    }
     for name in usable:
         if name.startswith("hugepages-") and "memory" in usable:
-            usable["memory"] += max(parse(node.status.capacity.get(name, 0)), usable[name])
-    capacity = {name: max(parse(node.status.capacity.get(name, 0)), usable[name]) for name in usable}
+            usable["memory"] += max(parse_quantity(node.status.capacity.get(name, 0)), usable[name])
+    capacity = {name: max(parse_quantity(node.status.capacity.get(name, 0)), usable[name]) for name in usable}
     return (
         {name: str(amount) for name, amount in capacity.items()},
         {name: str(amount - usable[name]) for name, amount in capacity.items() if amount != usable[name]},
@@ -102,8 +106,12 @@ def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
 
 def _offering(node: Node) -> Offering:
     labels = node.metadata.labels
-    return Offering(zone_of(labels), SPOT if any(labels.get(k) == v for k, v in _SPOT_LABELS) else ON_DEMAND)
+    return Offering(
+        zone_from_labels(labels), SPOT if any(labels.get(k) == v for k, v in _SPOT_LABELS) else ON_DEMAND
+    )
 
 
 def _resource_count(node: Node) -> int:
-    return sum(not parse(raw).is_zero for raw in (node.status.allocatable or node.status.capacity).values())
+    return sum(
+        not parse_quantity(raw).is_zero for raw in (node.status.allocatable or node.status.capacity).values()
+    )

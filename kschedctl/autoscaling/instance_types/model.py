@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kschedctl.objects.meta import NodeSelectorRequirement, ResourceList
 from kschedctl.objects.node import Node
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 CAPACITY_TYPE: Final = "karpenter.sh/capacity-type"
@@ -66,11 +66,12 @@ class InstanceType(Struct, frozen=True, rename="camel"):
     def allocatable(self) -> ResourceList:
         """Return capacity minus overhead, with huge pages also taken from memory. No amount is negative."""
         amounts = {
-            name: parse(raw) - parse(self.overhead.get(name, 0)) for name, raw in self.capacity.items()
+            name: parse_quantity(raw) - parse_quantity(self.overhead.get(name, 0))
+            for name, raw in self.capacity.items()
         }
         for name, raw in self.capacity.items():
             if name.startswith("hugepages-") and "memory" in amounts:
-                amounts["memory"] -= parse(raw)
+                amounts["memory"] -= parse_quantity(raw)
         return {name: str(amount) if amount.nano > 0 else "0" for name, amount in amounts.items()}
 
 
@@ -88,7 +89,7 @@ class InstanceTypes(Struct, frozen=True):
     source: str = ""
 
     @property
-    def priced(self) -> bool:
+    def has_prices(self) -> bool:
         """Whether every offering has a price."""
         return bool(self.types) and all(o.price is not None for t in self.types for o in t.offerings)
 

@@ -51,7 +51,7 @@ def build_node(
         **template.metadata.labels,
         HOSTNAME: name,
     }
-    merged = cluster.in_zone(cluster.with_kubelet_labels(merged), offering.zone)
+    merged = cluster.labels_in_zone(cluster.with_kubelet_labels(merged), offering.zone)
     return replace(
         template,
         metadata=replace(template.metadata, name=name, labels=merged),

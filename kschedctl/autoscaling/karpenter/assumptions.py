@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from kschedctl.autoscaling.instance_types.model import SPOT
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
-from kschedctl.autoscaling.karpenter.constraints import untolerated
+from kschedctl.autoscaling.karpenter.constraints import first_untolerated_taint
 from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
 from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes, unmodeled_settings
 from kschedctl.autoscaling.results import NewNode
@@ -33,47 +33,59 @@ def cluster_caveats(api: ApiReader) -> Iterator[str]:
                 yield f"EC2NodeClass {reference.name}: {setting} are not simulated"
 
 
-def launch_caveats(api: ApiReader, claim: PlannedClaim, known: NodeClassTypes, new: NewNode) -> Iterator[str]:
+def launch_caveats(
+    api: ApiReader, claim: PlannedClaim, class_types: NodeClassTypes, new_node: NewNode
+) -> Iterator[str]:
     """Describe what must hold for a new node to come up."""
     pool = claim.template.pool
     spec = pool.spec.template.spec
     kubelet = (api.find(Ec2NodeClass, spec.node_class_ref.name) or Ec2NodeClass()).spec.kubelet
-    is_tuned = (
+    has_kubelet_overrides = (
         kubelet.kube_reserved or kubelet.system_reserved or kubelet.eviction_hard or kubelet.pods_per_core
     )
-    if new.instance_type in known.borrowed and (is_tuned or EPHEMERAL_STORAGE in claim.requested):
-        yield f"the disk size and reserved resources of {new.instance_type} come from another node class"
-    for resource in sorted(filter(is_extended_resource, claim.requested.keys() - known.advertised)):
-        if not any(_is_device_plugin(daemon_set, new) for daemon_set in api.all(DaemonSet)):
+    if new_node.instance_type in class_types.borrowed_types and (
+        has_kubelet_overrides or EPHEMERAL_STORAGE in claim.requested
+    ):
+        yield f"the disk size and reserved resources of {new_node.instance_type} come from another node class"
+    for resource in sorted(
+        filter(is_extended_resource, claim.requested.keys() - class_types.advertised_resources)
+    ):
+        if not any(_is_device_plugin(daemon_set, new_node) for daemon_set in api.all(DaemonSet)):
             yield f"found no device plugin for NodePool {pool.name}; assuming that its nodes advertise {resource}"
-    if (new.instance_type, new.zone) in known.unverified:
-        yield f"assuming that {new.instance_type} is offered in {new.zone}, where the cluster has no such node"
-    if known.is_partial and any(requirement.min_values for requirement in spec.requirements):
+    if (new_node.instance_type, new_node.zone) in class_types.unverified_offerings:
+        yield (
+            f"assuming that {new_node.instance_type} is offered in {new_node.zone}, "
+            "where the cluster has no such node"
+        )
+    if class_types.is_partial and any(requirement.min_values for requirement in spec.requirements):
         yield f"NodePool {pool.name}: minValues cannot be checked without a full list of instance types"
-    if known.lacks_daemon_sets and not new.like:
+    if class_types.lacks_daemon_sets and not new_node.like_node:
         yield "no DaemonSets in the input (kubectl get daemonsets -A), so new nodes lack their pods"
-    if known.assumes_defaults:
+    if class_types.assumes_defaults:
         yield f"node class {spec.node_class_ref.name} is not in the input; assuming default kubelet settings"
-    agents = [*(d.spec.template.spec for d in api.all(DaemonSet)), *(pod.spec for pod in known.model_daemons)]
+    daemon_specs = [
+        *(d.spec.template.spec for d in api.all(DaemonSet)),
+        *(pod.spec for pod in class_types.sample_daemon_pods),
+    ]
     for taint in spec.startup_taints:
-        if all(untolerated(agent.tolerations, [taint]) for agent in agents):
+        if all(first_untolerated_taint(agent.tolerations, [taint]) for agent in daemon_specs):
             yield f"NodePool {pool.name}: no DaemonSet tolerates startup taint {taint}; assuming it is removed"
 
 
-def _is_device_plugin(daemon_set: DaemonSet, new: NewNode) -> bool:
+def _is_device_plugin(daemon_set: DaemonSet, new_node: NewNode) -> bool:
     """Ignore node selectors, because feature discovery adds the labels that device plugins select later."""
     spec = daemon_set.spec.template.spec
     names = (daemon_set.name, *(container.image for container in spec.containers))
-    return any("device-plugin" in name for name in names) and not untolerated(
-        spec.tolerations, new.node.spec.taints
+    return any("device-plugin" in name for name in names) and not first_untolerated_taint(
+        spec.tolerations, new_node.node.spec.taints
     )
 
 
-def launch_notes(known: NodeClassTypes, new: NewNode) -> Iterator[str]:
+def launch_notes(class_types: NodeClassTypes, new_node: NewNode) -> Iterator[str]:
     """Describe why the real node may differ."""
-    if known.is_partial:
+    if class_types.is_partial:
         yield "only some instance types are known, so the number and size of nodes may differ"
-    elif new.price is None:
+    elif new_node.price is None:
         yield "prices are unknown, so each node has the smallest instance type that fits"
-    elif new.capacity_type == SPOT:
+    elif new_node.capacity_type == SPOT:
         yield "the cloud provider may choose another spot offering than the cheapest"

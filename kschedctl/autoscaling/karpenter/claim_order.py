@@ -10,7 +10,7 @@ from kschedctl.objects.go_sort import INSERTION_LIMIT, go_sort
 
 T = TypeVar("T")
 
-_MIN_REPAIRED: Final = 50
+_MIN_PARTIAL_INSERTION_LENGTH: Final = 50
 """From this length, Go repairs a nearly sorted list by insertion, provided that its pivot samples are in order."""
 
 
@@ -19,39 +19,40 @@ class ClaimOrder(Generic[T]):
 
     def __init__(self) -> None:
         self.items: list[T] = []
-        self._counts: list[int] = []
+        self._pod_counts: list[int] = []
 
     def append(self, item: T) -> None:
         """Add an item that has one pod."""
-        target = bisect_right(self._counts, 1)
+        target = bisect_right(self._pod_counts, 1)
         self.items.append(item)
-        self._counts.append(1)
+        self._pod_counts.append(1)
         self._sort(len(self.items) - 1, target)
 
     def increment(self, item: T) -> None:
         """Count another pod for an item."""
         index = self.items.index(item)
-        self._counts[index] += 1
-        self._sort(index, bisect_left(self._counts, self._counts[index], index + 1) - 1)
+        self._pod_counts[index] += 1
+        self._sort(index, bisect_left(self._pod_counts, self._pod_counts[index], index + 1) - 1)
 
     def _sort(self, index: int, target: int) -> None:
         """Sort the list, given that a stable sort would move the entry at `index` to `target`."""
         if index == target:
             return
-        items, counts = self.items, self._counts
+        items, counts = self.items, self._pod_counts
         quarter = len(items) // 4
         if len(items) <= INSERTION_LIMIT or (
-            len(items) >= _MIN_REPAIRED and all(abs(index - quarter * n) > 1 for n in (1, 2, 3))
+            len(items) >= _MIN_PARTIAL_INSERTION_LENGTH
+            and all(abs(index - quarter * n) > 1 for n in (1, 2, 3))
         ):
             items.insert(target, items.pop(index))
         else:
             ranks = {count: rank for rank, count in enumerate(sorted(set(counts)))}
-            items[:] = map(items.__getitem__, _permutation(tuple(map(ranks.__getitem__, counts))))
+            items[:] = map(items.__getitem__, _go_sort_permutation(tuple(map(ranks.__getitem__, counts))))
         counts.insert(target, counts.pop(index))
 
 
 @lru_cache(maxsize=256)
-def _permutation(ranks: tuple[int, ...]) -> tuple[int, ...]:
+def _go_sort_permutation(ranks: tuple[int, ...]) -> tuple[int, ...]:
     order = list(range(len(ranks)))
     go_sort(order, lambda a, b: ranks[a] < ranks[b])
     return tuple(order)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from functools import cached_property
 from typing import Final, Protocol, TypeVar
 
-from kschedctl.autoscaling.karpenter.usage import Amounts, amounts_of
+from kschedctl.autoscaling.karpenter.resources import Amounts, parse_amounts
 from kschedctl.objects.karpenter import NodeClaim
 from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
 from kschedctl.objects.meta import ResourceList, TopLevel
@@ -78,21 +78,21 @@ class StateNode:
     def capacity(self) -> Amounts:
         """Its total resources."""
         reported = (self.node.status.capacity or self.node.status.allocatable) if self.node else {}
-        return self._expected(reported, self.claim.status.capacity if self.claim else {})
+        return self._with_expected_resources(reported, self.claim.status.capacity if self.claim else {})
 
     @cached_property
     def allocatable(self) -> Amounts:
         """The resources for its pods."""
         reported = (self.node.status.allocatable or self.node.status.capacity) if self.node else {}
-        return self._expected(reported, self.claim.status.allocatable if self.claim else {})
+        return self._with_expected_resources(reported, self.claim.status.allocatable if self.claim else {})
 
-    def _expected(self, reported: ResourceList, estimated: ResourceList) -> Amounts:
+    def _with_expected_resources(self, reported: ResourceList, estimated: ResourceList) -> Amounts:
         """Fill in resources that a starting node does not report yet, such as GPUs."""
-        amounts = amounts_of(reported)
+        amounts = parse_amounts(reported)
         if self.is_initialized:
             return amounts
         return amounts | {
-            name: amount for name, amount in amounts_of(estimated).items() if not amounts.get(name)
+            name: amount for name, amount in parse_amounts(estimated).items() if not amounts.get(name)
         }
 
 
@@ -101,5 +101,7 @@ def state_nodes(nodes: Iterable[Node], claims: Sequence[NodeClaim]) -> list[Stat
     by_id = {claim.status.provider_id: claim for claim in claims if claim.status.provider_id}
     by_node = {claim.status.node_name: claim for claim in claims}
     paired = [StateNode(node, by_id.get(node.spec.provider_id) or by_node.get(node.name)) for node in nodes]
-    taken = {state.claim.name for state in paired if state.claim}
-    return paired + [StateNode(None, claim) for claim in by_id.values() if claim.name not in taken]
+    paired_claim_names = {state.claim.name for state in paired if state.claim}
+    return paired + [
+        StateNode(None, claim) for claim in by_id.values() if claim.name not in paired_claim_names
+    ]

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.karpenter.requirements import Terms, terms_of
+from kschedctl.autoscaling.karpenter.requirements import RequirementTerms, build_terms
 from kschedctl.objects.constraints import (
     Affinity,
     NodeAffinity,
@@ -23,7 +23,7 @@ from kschedctl.objects.node import Taint
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 
-SOFT_TOLERATION: Final = Toleration(operator="Exists", effect="PreferNoSchedule")
+PREFER_NO_SCHEDULE_TOLERATION: Final = Toleration(operator="Exists", effect="PreferNoSchedule")
 _WEIGHT: Final = attrgetter("weight")
 
 
@@ -41,34 +41,41 @@ class PodConstraints(Struct, frozen=True):
     tolerations: tuple[Toleration, ...]
 
     @classmethod
-    def of(cls, spec: PodSpec) -> PodConstraints:
+    def from_spec(cls, spec: PodSpec) -> PodConstraints:
         """Return the constraints of a pod before any relaxation."""
         affinity = spec.affinity or Affinity()
-        node = affinity.node_affinity or NodeAffinity()
-        near, apart = affinity.pod_affinity or PodAffinity(), affinity.pod_anti_affinity or PodAffinity()
+        node_affinity = affinity.node_affinity or NodeAffinity()
+        pod_affinity, anti_affinity = (
+            affinity.pod_affinity or PodAffinity(),
+            affinity.pod_anti_affinity or PodAffinity(),
+        )
         return cls(
             spec.node_selector,
-            node.required.node_selector_terms if node.required else (),
-            tuple(term.preference for term in sorted(node.preferred, key=_WEIGHT, reverse=True)),
-            near.required,
-            tuple(term.pod_affinity_term for term in sorted(near.preferred, key=_WEIGHT, reverse=True)),
-            apart.required,
-            tuple(term.pod_affinity_term for term in sorted(apart.preferred, key=_WEIGHT, reverse=True)),
+            node_affinity.required.node_selector_terms if node_affinity.required else (),
+            tuple(term.preference for term in sorted(node_affinity.preferred, key=_WEIGHT, reverse=True)),
+            pod_affinity.required,
+            tuple(
+                term.pod_affinity_term for term in sorted(pod_affinity.preferred, key=_WEIGHT, reverse=True)
+            ),
+            anti_affinity.required,
+            tuple(
+                term.pod_affinity_term for term in sorted(anti_affinity.preferred, key=_WEIGHT, reverse=True)
+            ),
             spec.topology_spread_constraints,
             spec.tolerations,
         )
 
-    def alternatives(self) -> list[Terms]:
+    def node_term_alternatives(self) -> list[RequirementTerms]:
         """Return the node selector combined with each required node affinity term. Only the first is in force."""
         return [
-            terms_of(self.node_selector, t.match_expressions)
+            build_terms(self.node_selector, t.match_expressions)
             for t in self.node_terms or (NodeSelectorTerm(),)
         ]
 
-    def terms(self) -> Terms:
+    def active_terms(self) -> RequirementTerms:
         """Return the node requirements in force, including the heaviest preference."""
-        in_force = (*self.node_terms[:1], *self.preferred_node_terms[:1])
-        return terms_of(self.node_selector, (e for term in in_force for e in term.match_expressions))
+        active = (*self.node_terms[:1], *self.preferred_node_terms[:1])
+        return build_terms(self.node_selector, (e for term in active for e in term.match_expressions))
 
     def without_preferences(self) -> PodConstraints:
         """Return the constraints under `PREFERENCE_POLICY=Ignore`."""
@@ -78,7 +85,7 @@ class PodConstraints(Struct, frozen=True):
         )
 
     def relaxed(self, *, soft_taints: bool) -> PodConstraints | None:
-        """Drop one constraint, or return None (upstream `Preferences.Relax`).
+        """Drop one constraint, or return None (upstream `ScoringPreferences.Relax`).
 
         `soft_taints` tells whether any NodePool has a PreferNoSchedule taint.
         """
@@ -92,14 +99,14 @@ class PodConstraints(Struct, frozen=True):
                 spread = list(self.spread)
                 spread[index] = spread[-1]
                 return replace(self, spread=tuple(spread[:-1]))
-        if soft_taints and SOFT_TOLERATION not in self.tolerations:
-            return replace(self, tolerations=(*self.tolerations, SOFT_TOLERATION))
+        if soft_taints and PREFER_NO_SCHEDULE_TOLERATION not in self.tolerations:
+            return replace(self, tolerations=(*self.tolerations, PREFER_NO_SCHEDULE_TOLERATION))
         return None
 
 
-def untolerated(tolerations: Sequence[Toleration], taints: Iterable[Taint]) -> Taint | None:
+def first_untolerated_taint(tolerations: Sequence[Toleration], taints: Iterable[Taint]) -> Taint | None:
     """Return the first taint that is not tolerated. Unlike in kube-scheduler, PreferNoSchedule counts."""
     for taint in taints:
-        if not is_tolerated(tolerations, taint, comparison=True):
+        if not is_tolerated(tolerations, taint, allow_comparison=True):
             return taint
     return None

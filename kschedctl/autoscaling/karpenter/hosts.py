@@ -8,12 +8,19 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 
 from kschedctl.autoscaling.instance_types.model import Offering
-from kschedctl.autoscaling.karpenter.batch import PodShape, is_owned_by_kind
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader, StateNode
-from kschedctl.autoscaling.karpenter.daemons import ExpectedDaemon
-from kschedctl.autoscaling.karpenter.requirements import PossibleLabels, terms_of
-from kschedctl.autoscaling.karpenter.templates import PoolTemplate
-from kschedctl.autoscaling.karpenter.usage import Amounts, Ports, ports_conflict, ports_of, requests_of, total
+from kschedctl.autoscaling.karpenter.daemon_set_pods import ExpectedDaemonPod
+from kschedctl.autoscaling.karpenter.node_claim_template import NodePoolTemplate
+from kschedctl.autoscaling.karpenter.pod_batch import PodData, is_owned_by_kind
+from kschedctl.autoscaling.karpenter.requirements import PossibleLabels, build_terms
+from kschedctl.autoscaling.karpenter.resources import (
+    Amounts,
+    Ports,
+    host_ports,
+    pod_request_amounts,
+    ports_conflict,
+    sum_amounts,
+)
 from kschedctl.autoscaling.karpenter.volumes import DriverClaims, driver_claims
 from kschedctl.objects.node import Taint
 from kschedctl.objects.pod import Pod
@@ -28,7 +35,7 @@ class PlannedHost(ABC):
         labels: Its requirements. Those of an existing node are empty until a pod fits its resources.
         options: The instance types that it can still be, as a mask. An existing node has one bit.
         requested: The total requests of the planned pods.
-        rejected_in: The sets that list it as unsuitable because of its current requirements.
+        rejection_sets: The sets that list it as unsuitable because of its current requirements.
     """
 
     def __init__(self, hostname: str, taints: Sequence[Taint], options: int) -> None:
@@ -36,47 +43,47 @@ class PlannedHost(ABC):
         self.labels = PossibleLabels({})
         self.pods: list[Pod] = []
         self.requested: Amounts = {}
-        self.rejected_in: list[set[PlannedHost]] = []
+        self.rejection_sets: list[set[PlannedHost]] = []
         self._ports: Ports = ()
         self.volumes: DriverClaims = frozenset()
 
     @abstractmethod
-    def fitting(self, pod: PodShape) -> int:
+    def options_fitting(self, pod: PodData) -> int:
         """Return the options that have the resources and host ports for another pod."""
 
     @abstractmethod
-    def attaching(self, volumes: DriverClaims) -> int:
+    def options_attaching(self, volumes: DriverClaims) -> int:
         """Return the options that can attach more volumes."""
 
-    def add(self, pod: Pod, shape: PodShape, labels: PossibleLabels, options: int) -> None:
+    def add(self, pod: Pod, pod_data: PodData, labels: PossibleLabels, options: int) -> None:
         """Plan a pod here, with the requirements and options that this leaves."""
         self.pods.append(pod)
         self.options = options
-        for name, amount in shape.requests.items():
+        for name, amount in pod_data.requests.items():
             self.requested[name] = self.requested.get(name, 0) + amount
-        self._ports += shape.ports
-        if shape.volumes:
-            self.volumes |= shape.volumes
+        self._ports += pod_data.ports
+        if pod_data.volumes:
+            self.volumes |= pod_data.volumes
         if labels is not self.labels:
             # One pod's NotIn defines a custom label, and another pod may then select a value for it.
             self.labels = labels
-            while self.rejected_in:
-                self.rejected_in.pop().discard(self)
+            while self.rejection_sets:
+                self.rejection_sets.pop().discard(self)
 
 
 class PlannedClaim(PlannedHost):
     """A NodeClaim that this pass creates."""
 
-    def __init__(self, template: PoolTemplate, number: int, options: int) -> None:
+    def __init__(self, template: NodePoolTemplate, number: int, options: int) -> None:
         super().__init__(f"<new node {number}>", template.taints, options)
         self.template, self.labels = template, template.labels
 
-    def fitting(self, pod: PodShape) -> int:
+    def options_fitting(self, pod: PodData) -> int:
         """Return the options that have the resources and host ports for another pod."""
         template, requested = self.template, self.requested
-        options = self.options & template.fitting_daemons
+        options = self.options & template.types_fitting_daemons
         for name, amount in pod.requests.items():
-            options &= template.free(name).at_least(requested.get(name, 0) + amount)
+            options &= template.available(name).at_least(requested.get(name, 0) + amount)
             if not options:
                 return 0
         if pod.ports:
@@ -85,16 +92,16 @@ class PlannedClaim(PlannedHost):
             )
         return options
 
-    def attaching(self, volumes: DriverClaims) -> int:
+    def options_attaching(self, volumes: DriverClaims) -> int:
         """Return the options that can attach more volumes."""
         options = self.options
-        for driver, count in _per_driver(self.volumes | volumes).items():
+        for driver, count in _counts_by_driver(self.volumes | volumes).items():
             options &= self.template.table.volume_limit(driver).at_least(count)
         return options
 
     def cheapest_offerings(self) -> list[tuple[int, Offering]]:
         """Return each option's index and its cheapest allowed offering, cheapest first."""
-        return self.template.table.cheapest(self.options, self.labels.requirements)
+        return self.template.table.cheapest_offerings(self.options, self.labels.requirements)
 
 
 class ExistingHost(PlannedHost):
@@ -104,7 +111,7 @@ class ExistingHost(PlannedHost):
         self,
         state: StateNode,
         api: ApiReader,
-        daemons: Sequence[ExpectedDaemon],
+        daemons: Sequence[ExpectedDaemonPod],
         volume_limits: Mapping[str, int],
     ) -> None:
         super().__init__(state.labels.get(HOSTNAME) or state.name, state.taints, 1)
@@ -112,42 +119,48 @@ class ExistingHost(PlannedHost):
         self._volume_limits = dict(volume_limits)
         self._is_loaded = False
 
-    def fitting(self, pod: PodShape) -> int:
+    def options_fitting(self, pod: PodData) -> int:
         """Return 1 if the node has the resources and host ports for another pod."""
-        free, requested = self._free, self.requested
+        free, requested = self._available, self.requested
         for name, amount in pod.requests.items():
             if requested.get(name, 0) + amount > free.get(name, 0):
                 return 0
         if not self._is_loaded:
-            self._load()
-            return self.fitting(pod)
+            self._load_details()
+            return self.options_fitting(pod)
         return 0 if pod.ports and ports_conflict(pod.ports, self._ports) else self.options
 
-    def attaching(self, volumes: DriverClaims) -> int:
+    def options_attaching(self, volumes: DriverClaims) -> int:
         """Return 1 if the node can attach more volumes."""
-        counts = _per_driver(self.volumes | volumes)
+        counts = _counts_by_driver(self.volumes | volumes)
         return all(counts[driver] <= limit for driver, limit in self._volume_limits.items())
 
     @cached_property
-    def _running(self) -> list[Pod]:
+    def _running_pods(self) -> list[Pod]:
         return self._api.pods_on([self.state.node.name]) if self.state.node else []
 
     @cached_property
-    def _free(self) -> Amounts:
-        used = self.state.requested or total(map(requests_of, self._running))
+    def _available(self) -> Amounts:
+        used = self.state.requested or sum_amounts(map(pod_request_amounts, self._running_pods))
         return {name: amount - used.get(name, 0) for name, amount in self.state.allocatable.items()}
 
-    def _load(self) -> None:
+    def _load_details(self) -> None:
         """Read labels, ports and volumes, and reserve resources for DaemonSet pods that have not arrived."""
         self._is_loaded = True
-        labels = dict(terms_of(self.state.labels | {HOSTNAME: self.hostname}))
+        labels = dict(build_terms(self.state.labels | {HOSTNAME: self.hostname}))
         self.labels = PossibleLabels(labels)
-        expected = total(daemon.requests for daemon in self._daemons if daemon.runs_on(self.taints, labels))
-        arrived = total(requests_of(pod) for pod in self._running if is_owned_by_kind(pod, "DaemonSet"))
-        for name in self._free:
-            self._free[name] -= max(expected.get(name, 0) - arrived.get(name, 0), 0)
-        for pod in self._running:
-            self._ports += ports_of(pod.spec)
+        expected_daemon_requests = sum_amounts(
+            daemon.requests for daemon in self._daemons if daemon.runs_on(self.taints, labels)
+        )
+        running_daemon_requests = sum_amounts(
+            pod_request_amounts(pod) for pod in self._running_pods if is_owned_by_kind(pod, "DaemonSet")
+        )
+        for name in self._available:
+            self._available[name] -= max(
+                expected_daemon_requests.get(name, 0) - running_daemon_requests.get(name, 0), 0
+            )
+        for pod in self._running_pods:
+            self._ports += host_ports(pod.spec)
             if pod.spec.volumes:
                 self.volumes |= driver_claims(pod, self._api)
         csi_node = self._api.find(CsiNode, self.state.node.name) if self.state.node else None
@@ -156,9 +169,9 @@ class ExistingHost(PlannedHost):
             if driver.allocatable is not None and driver.allocatable.count is not None:
                 self._volume_limits[driver.name] = driver.allocatable.count
         # An overcommitted node takes no pods, even those that do not need the scarce resource.
-        if min(self._free.values(), default=0) < 0 or not self.attaching(frozenset()):
+        if min(self._available.values(), default=0) < 0 or not self.options_attaching(frozenset()):
             self.options = 0
 
 
-def _per_driver(volumes: DriverClaims) -> Counter[str]:
+def _counts_by_driver(volumes: DriverClaims) -> Counter[str]:
     return Counter(driver for driver, _ in volumes)

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE, InstanceType, Offering
 from kschedctl.autoscaling.instance_types.new_node import build_csi_node, build_node
 from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
-from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes, node_of_claim
-from kschedctl.autoscaling.karpenter.requirements import ANY, Requirements, exactly, intersect
+from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes, node_from_claim
+from kschedctl.autoscaling.karpenter.requirements import ANY_VALUE, Requirements, intersect, single_value
 from kschedctl.autoscaling.results import AutoscalerName, NewNode
 from kschedctl.objects.karpenter import NodeClaim
 from kschedctl.objects.karpenter_labels import (
@@ -29,13 +29,13 @@ _ACCELERATORS: Final = ("nvidia.com/gpu", "amd.com/gpu", "habana.ai/gaudi", "aws
 _EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
 
 
-def launch_claim(claim: PlannedClaim, known: NodeClassTypes) -> NewNode:
+def launch_claim(claim: PlannedClaim, class_types: NodeClassTypes) -> NewNode:
     """Return the node of a new NodeClaim, after its startup taints are removed. `pods` is left empty."""
     pool, requirements = claim.template.pool, claim.labels.requirements
-    instance_type, offering = _choose(claim)
+    instance_type, offering = _choose_offering(claim)
     labels = {
         **dict(_chosen_labels(requirements, instance_type)),
-        **known.table.offering_labels(offering.zone, offering.capacity_type),
+        **class_types.table.offering_labels(offering.zone, offering.capacity_type),
         NODE_POOL: pool.name,
     }
     if offering.zone and pool.spec.template.spec.node_class_ref.is_ec2:
@@ -44,23 +44,25 @@ def launch_claim(claim: PlannedClaim, known: NodeClassTypes) -> NewNode:
     return NewNode(
         autoscaler=AutoscalerName.KARPENTER,
         pool=pool.name,
-        node=build_node(instance_type, offering, known.cluster, pool.name, labels, claim.taints),
+        node=build_node(instance_type, offering, class_types.cluster, pool.name, labels, claim.taints),
         pods=(),
         instance_type=instance_type.name,
         zone=offering.zone,
         capacity_type=offering.capacity_type,
         price=offering.price,
-        like=instance_type.like,
+        like_node=instance_type.like,
         objects=(csi_node,) if csi_node else (),
     )
 
 
-def finish_launch(claim: NodeClaim, known: NodeClassTypes) -> NewNode:
+def node_from_launched_claim(claim: NodeClaim, class_types: NodeClassTypes) -> NewNode:
     """Return the node of a NodeClaim that was launched before the input was taken."""
-    node, zone = node_of_claim(claim), claim.metadata.labels.get(ZONE, "")
-    labels = known.cluster.in_zone(known.cluster.with_kubelet_labels(claim.metadata.labels), zone)
+    node, zone = node_from_claim(claim), claim.metadata.labels.get(ZONE, "")
+    labels = class_types.cluster.labels_in_zone(
+        class_types.cluster.with_kubelet_labels(claim.metadata.labels), zone
+    )
     labels |= {REGISTERED: "true", INITIALIZED: "true"}
-    instance_type = known.table.by_name.get(labels.get(INSTANCE_TYPE, ""))
+    instance_type = class_types.table.by_name.get(labels.get(INSTANCE_TYPE, ""))
     return NewNode(
         autoscaler=AutoscalerName.KARPENTER,
         pool=labels.get(NODE_POOL, ""),
@@ -69,11 +71,11 @@ def finish_launch(claim: NodeClaim, known: NodeClassTypes) -> NewNode:
         instance_type=labels.get(INSTANCE_TYPE, ""),
         zone=zone,
         capacity_type=labels.get(CAPACITY_TYPE, ""),
-        like=instance_type.like if instance_type else "",
+        like_node=instance_type.like if instance_type else "",
     )
 
 
-def _choose(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
+def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
     """Take the cheapest offering of the preferred capacity type.
 
     Unless the NodePool has `minValues`, the provider first drops metal and accelerated types if others remain, and
@@ -81,31 +83,36 @@ def _choose(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
     """
     table, options, is_filtered = claim.template.table, claim.options, not claim.template.min_values_keys
     if is_filtered:
-        ordinary = options & ~_metal(table.types)
+        non_exotic = options & ~_metal_type_mask(table.types)
         for resource in _ACCELERATORS:
-            ordinary &= ~table.capacity(resource).at_least(1)
-        options = ordinary or options
+            non_exotic &= ~table.capacity(resource).at_least(1)
+        options = non_exotic or options
     candidates = []
     for capacity_type in CAPACITY_TYPES:
-        requirements = intersect(claim.labels.requirements, [(CAPACITY_TYPE, exactly(capacity_type))])
-        candidates += table.cheapest(options, requirements)[:1]
+        requirements = intersect(claim.labels.requirements, [(CAPACITY_TYPE, single_value(capacity_type))])
+        candidates += table.cheapest_offerings(options, requirements)[:1]
     index, offering = min(candidates, key=lambda entry: entry[1].price or 0) if is_filtered else candidates[0]
     return table.types[index], offering
 
 
-def _metal(types: Sequence[InstanceType]) -> int:
+def _metal_type_mask(types: Sequence[InstanceType]) -> int:
     return sum(1 << index for index, instance_type in enumerate(types) if ".metal" in instance_type.name)
 
 
 def _chosen_labels(requirements: Requirements, instance_type: InstanceType) -> Iterator[tuple[str, str]]:
     """Pick a value for each label that has several. For an open set, Karpenter picks a number."""
-    for stated in instance_type.requirements:
-        if stated.operator == "In":
-            yield stated.key, next((v for v in stated.values if v in requirements.get(stated.key, ANY)), "")
+    for requirement in instance_type.requirements:
+        if requirement.operator == "In":
+            yield (
+                requirement.key,
+                next(
+                    (v for v in requirement.values if v in requirements.get(requirement.key, ANY_VALUE)), ""
+                ),
+            )
     for key, allowed in requirements.items():
         if is_well_known(key):
             continue
-        if allowed.is_open:
+        if allowed.is_complement:
             yield key, next(v for v in map(str, count(allowed.gte or 0)) if v not in allowed.values)
         elif allowed.values:
             yield key, min(allowed.values)

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types import aws_labels
 from kschedctl.autoscaling.instance_types.aws import UNLISTED_RESOURCES, AwsNodeClass
-from kschedctl.autoscaling.instance_types.from_nodes import instance_types_of
+from kschedctl.autoscaling.instance_types.from_nodes import instance_types_from_nodes
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
-from kschedctl.autoscaling.karpenter.type_table import TypeTable
+from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import Ec2NodeClass, Ec2NodeClassSpec, NodeClaim, NodeClassReference
 from kschedctl.objects.karpenter_labels import ZONE_ID
@@ -21,13 +21,13 @@ from kschedctl.objects.meta import ObjectMeta, RawQuantity, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, PODS
-from kschedctl.objects.quantity import Quantity, is_quantity, parse
+from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import REGION
-from kschedctl.workloads.controllers import is_daemon
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 if TYPE_CHECKING:
-    from kschedctl.autoscaling.instance_types.files import InstanceTypeFile
+    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 
 _CONTROL_PLANE: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
@@ -48,12 +48,12 @@ class NodeClassTypes:
         assumes_defaults: Whether allocatable resources were computed without knowing the kubelet settings.
         cluster: The labels of existing nodes.
         subnet_zones: The zones of its subnets. Empty if they are unknown.
-        borrowed: The types whose figures come from nodes with other node class settings.
-        unverified: The pairs of instance type and zone that are only assumed to be on offer.
+        borrowed_types: The types whose figures come from nodes with other node class settings.
+        unverified_offerings: The pairs of instance type and zone that are only assumed to be on offer.
         lacks_daemon_sets: Whether the input has DaemonSet pods but no DaemonSets.
-        model_daemons: The DaemonSet pods of the nodes that the types are modeled on.
+        sample_daemon_pods: The DaemonSet pods of the nodes that the types are modeled on.
         unlisted_resources: The resources that the provider knows, but the file does not state.
-        advertised: The resources that existing nodes or the node image advertise.
+        advertised_resources: The resources that existing nodes or the node image advertise.
     """
 
     def __init__(
@@ -73,55 +73,70 @@ class NodeClassTypes:
         self.subnet_zones = tuple(zone_ids)
         settings = _aws_settings(node_class.spec, sorted(zone_ids or {*self.cluster.zones, *pool_zones}))
         if file is None:
-            known = instance_types_of([*nodes, *map(node_of_claim, api.all(NodeClaim))], csi_nodes)
+            instance_types = instance_types_from_nodes(
+                [*nodes, *map(node_from_claim, api.all(NodeClaim))], csi_nodes
+            )
         else:
-            known = file.resolve(nodes, csi_nodes, settings)
-        self.is_partial = known.partial
+            instance_types = file.resolve(nodes, csi_nodes, settings)
+        self.is_partial = instance_types.partial
         self.unlisted_resources = UNLISTED_RESOURCES if file is not None and file.ec2_types else ()
-        self.advertised = {name for node in nodes for name in node.status.allocatable}
-        if settings.bottlerocket:
-            self.advertised.add("nvidia.com/gpu")
-        self.unverified: set[tuple[str, str]] = set()
-        types = [self._completed(t, api, reference) for t in known.for_node_class(reference.name)]
-        self.borrowed: set[str] = set()
+        self.advertised_resources = {name for node in nodes for name in node.status.allocatable}
+        if settings.is_bottlerocket:
+            self.advertised_resources.add("nvidia.com/gpu")
+        self.unverified_offerings: set[tuple[str, str]] = set()
+        types = [
+            self._with_derived_labels(t, api, reference)
+            for t in instance_types.for_node_class(reference.name)
+        ]
+        self.borrowed_types: set[str] = set()
         if settings.ami_family.lower() not in ("", "custom"):
-            types = [t for t in types if (t.labels[OS] == "windows") == settings.windows]
+            types = [t for t in types if (t.labels[OS] == "windows") == settings.is_windows]
         if file is None:
-            self.borrowed.update(t.name for t in types if is_edited or t.node_class != reference.name)
-            types = [self._generalized(t, settings) for t in types]
+            self.borrowed_types.update(t.name for t in types if is_edited or t.node_class != reference.name)
+            types = [self._with_all_offerings(t, settings) for t in types]
         elif zone_ids:
             types = [replace(t, offerings=tuple(o for o in t.offerings if o.zone in zone_ids)) for t in types]
-        types.sort(key=self._size)
+        types.sort(key=self._size_sort_key)
         zones = {offering.zone for t in types for offering in t.offerings}
-        self.table = TypeTable(types, {zone: self._location(zone, zone_ids) for zone in zones})
-        self.lacks_daemon_sets = not api.all(DaemonSet) and any(map(is_daemon, api.all(Pod)))
-        self.model_daemons = [pod for pod in api.pods_on(t.like for t in types if t.like) if is_daemon(pod)]
+        self.table = InstanceTypeTable(types, {zone: self._location_labels(zone, zone_ids) for zone in zones})
+        self.lacks_daemon_sets = not api.all(DaemonSet) and any(map(is_daemon_set_pod, api.all(Pod)))
+        self.sample_daemon_pods = [
+            pod for pod in api.pods_on(t.like for t in types if t.like) if is_daemon_set_pod(pod)
+        ]
 
-    def _completed(
+    def _with_derived_labels(
         self, instance_type: InstanceType, api: ApiReader, reference: NodeClassReference
     ) -> InstanceType:
         """Add the labels that follow from a type's other data, and do not model it on a control plane node."""
-        kubelet = self.cluster.with_kubelet_labels(instance_type.labels)
-        labels = {OS: kubelet[OS], ARCH: kubelet[ARCH]}
+        kubelet_labels = self.cluster.with_kubelet_labels(instance_type.labels)
+        labels = {OS: kubelet_labels[OS], ARCH: kubelet_labels[ARCH]}
         if reference.is_ec2:
-            labels[f"{aws_labels.PREFIX}cpu"] = str(parse(instance_type.capacity.get(CPU, 0)).value())
-        model = api.find(Node, instance_type.like)
-        like = model.name if model and model.metadata.first_label(_CONTROL_PLANE) is None else ""
-        return replace(instance_type, labels=labels | instance_type.labels, like=like)
+            labels[f"{aws_labels.PREFIX}cpu"] = str(
+                parse_quantity(instance_type.capacity.get(CPU, 0)).value()
+            )
+        sample_node = api.find(Node, instance_type.like)
+        like_node = (
+            sample_node.name
+            if sample_node and sample_node.metadata.first_label(_CONTROL_PLANE) is None
+            else ""
+        )
+        return replace(instance_type, labels=labels | instance_type.labels, like=like_node)
 
-    def _generalized(self, instance_type: InstanceType, settings: AwsNodeClass) -> InstanceType:
+    def _with_all_offerings(self, instance_type: InstanceType, settings: AwsNodeClass) -> InstanceType:
         """Offer an observed type in every zone and capacity type, with the pod limit of the node class."""
-        seen = {offering.zone for offering in instance_type.offerings}
-        zones = sorted(settings.zones or seen, key=lambda zone: (zone not in seen, zone))
-        self.unverified.update((instance_type.name, zone) for zone in zones if zone not in seen)
+        observed_zones = {offering.zone for offering in instance_type.offerings}
+        zones = sorted(settings.zones or observed_zones, key=lambda zone: (zone not in observed_zones, zone))
+        self.unverified_offerings.update(
+            (instance_type.name, zone) for zone in zones if zone not in observed_zones
+        )
         offerings = tuple(Offering(zone, kind) for zone in zones for kind in (ON_DEMAND, SPOT))
         capacity = dict(instance_type.capacity)
         if settings.max_pods is not None:
             capacity[PODS] = settings.max_pods
         return replace(instance_type, offerings=offerings, capacity=capacity)
 
-    def _size(self, instance_type: InstanceType) -> tuple[Quantity, bool, Quantity, str]:
-        cpu, memory = (parse(instance_type.capacity.get(name, 0)) for name in (CPU, MEMORY))
+    def _size_sort_key(self, instance_type: InstanceType) -> tuple[Quantity, bool, Quantity, str]:
+        cpu, memory = (parse_quantity(instance_type.capacity.get(name, 0)) for name in (CPU, MEMORY))
         return (
             cpu,
             instance_type.labels[ARCH] not in self.cluster.architectures[:1],
@@ -129,13 +144,13 @@ class NodeClassTypes:
             instance_type.name,
         )
 
-    def _location(self, zone: str, zone_ids: Mapping[str, str]) -> dict[str, str]:
-        labels = self.cluster.in_zone({}, zone)
+    def _location_labels(self, zone: str, zone_ids: Mapping[str, str]) -> dict[str, str]:
+        labels = self.cluster.labels_in_zone({}, zone)
         location = {REGION: labels.get(REGION), ZONE_ID: zone_ids.get(zone) or labels.get(ZONE_ID)}
         return {key: value for key, value in location.items() if value}
 
 
-def node_of_claim(claim: NodeClaim) -> Node:
+def node_from_claim(claim: NodeClaim) -> Node:
     """Return the node that a launched NodeClaim is expected to become."""
     return Node(
         api_version="v1",

@@ -8,22 +8,22 @@ from itertools import chain
 from typing import Final
 
 from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
-from kschedctl.autoscaling.karpenter.attempt import ClaimFailure, ClaimStep, HostFit, PodAttempt
-from kschedctl.autoscaling.karpenter.batch import PodBatch, PodShape
 from kschedctl.autoscaling.karpenter.claim_order import ClaimOrder
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader, StateNode
 from kschedctl.autoscaling.karpenter.constraints import PodConstraints
-from kschedctl.autoscaling.karpenter.daemons import ExpectedDaemon
+from kschedctl.autoscaling.karpenter.daemon_set_pods import ExpectedDaemonPod
 from kschedctl.autoscaling.karpenter.hosts import ExistingHost, PlannedClaim, PlannedHost
+from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
+from kschedctl.autoscaling.karpenter.node_claim_template import NodePoolTemplate
+from kschedctl.autoscaling.karpenter.pod_attempt import ClaimFailure, ClaimStep, HostFit, PodAttempt
+from kschedctl.autoscaling.karpenter.pod_batch import PodBatch, PodData
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
-from kschedctl.autoscaling.karpenter.templates import PoolTemplate
 from kschedctl.autoscaling.karpenter.topology import TopologyTracker
-from kschedctl.autoscaling.karpenter.type_table import TypeTable
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
 
-_MAX_OPTIONS: Final = 600
+_MAX_INSTANCE_TYPES: Final = 600
 
 
 class Provisioner:
@@ -40,8 +40,8 @@ class Provisioner:
     Attributes:
         batch: The pods that it considers, and those that it ignores.
         templates: The NodePools, in the order in which they are tried.
-        existing: The nodes that can take pods.
-        claims: The new NodeClaims, in order of creation.
+        existing_nodes: The nodes that can take pods.
+        new_claims: The new NodeClaims, in order of creation.
         errors: For each pod without a place, by `namespace/name`, the step that failed for each NodePool.
     """
 
@@ -49,7 +49,7 @@ class Provisioner:
         self,
         api: ApiReader,
         *,
-        pools: Iterable[tuple[NodePool, TypeTable]],
+        pools: Iterable[tuple[NodePool, InstanceTypeTable]],
         nodes: Sequence[StateNode],
         daemon_pods: Iterable[Pod],
         pending: Iterable[Pod],
@@ -60,108 +60,122 @@ class Provisioner:
             api, pending, [n.node.name for n in nodes if n.is_deleting and n.node], settings
         )
         active = sorted((n for n in nodes if not n.is_deleting), key=lambda n: (not n.is_initialized, n.name))
-        daemons = [ExpectedDaemon(pod) for pod in daemon_pods]
+        daemons = [ExpectedDaemonPod(pod) for pod in daemon_pods]
         self.templates = [
-            PoolTemplate(pool, table, active, daemons, relax_min_values=settings.relax_min_values)
+            NodePoolTemplate(pool, table, active, daemons, relax_min_values=settings.relax_min_values)
             for pool, table in sorted(pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True)
         ]
         tables = {template.pool.name: template.table for template in self.templates}
-        self.existing = [ExistingHost(node, api, daemons, _volume_limits(node, tables)) for node in active]
-        self.claims: list[PlannedClaim] = []
+        self.existing_nodes = [
+            ExistingHost(node, api, daemons, _volume_limits(node, tables)) for node in active
+        ]
+        self.new_claims: list[PlannedClaim] = []
         self.errors: dict[str, list[ClaimStep]] = {}
-        self._order = ClaimOrder[PlannedClaim]()
-        self._soft_taints = any(
+        self._claim_order = ClaimOrder[PlannedClaim]()
+        self._tolerate_prefer_no_schedule = any(
             t.effect == "PreferNoSchedule" for pool in self.templates for t in pool.taints
         )
         self._topology = TopologyTracker(api, active, self.templates, self.batch)
-        self._rejected: dict[Hashable, set[PlannedHost]] = {}
-        self._truncated: dict[Hashable, int] = {}
+        self._rejected_hosts: dict[Hashable, set[PlannedHost]] = {}
+        self._truncated_options: dict[Hashable, int] = {}
         self._attempts = {
-            shape: [self._attempt(shape, shape.constraints)]
-            for shape in dict.fromkeys(shape for _, shape in self.batch.pods)
+            pod_data: [self._new_attempt(pod_data, pod_data.constraints)]
+            for pod_data in dict.fromkeys(pod_data for _, pod_data in self.batch.pods)
         }
 
     def run(self) -> None:
         """Place the pods, retrying those that failed until a whole round places none."""
-        queue = deque((pod, shape, 0) for pod, shape in self.batch.in_queue_order() if self.templates)
-        failed: dict[PodShape, list[ClaimStep]] = {}  # valid until the next placement
+        queue = deque((pod, pod_data, 0) for pod, pod_data in self.batch.in_queue_order() if self.templates)
+        failed: dict[PodData, list[ClaimStep]] = {}  # valid until the next placement
         while queue and queue[0][2] != len(queue):
-            pod, shape, _ = queue.popleft()
-            if steps := failed.get(shape) or self._place(pod, shape):
-                failed[shape] = self.errors[pod.full_name] = steps
-                queue.append((pod, shape, len(queue) + 1))
+            pod, pod_data, _ = queue.popleft()
+            if failed_steps := failed.get(pod_data) or self._try_schedule(pod, pod_data):
+                failed[pod_data] = self.errors[pod.full_name] = failed_steps
+                queue.append((pod, pod_data, len(queue) + 1))
             elif self.errors:
                 failed.clear()
                 self.errors.pop(pod.full_name, None)
-        self.claims = [claim for claim in self.claims if self._survives_truncation(claim)]
+        self.new_claims = [claim for claim in self.new_claims if self._survives_truncation(claim)]
 
-    def without_limits(self, shape: PodShape, template: PoolTemplate) -> Iterator[HostFit | ClaimFailure]:
+    def outcomes_without_limits(
+        self, pod_data: PodData, template: NodePoolTemplate
+    ) -> Iterator[HostFit | ClaimFailure]:
         """Yield every outcome that a pod would have on a new NodeClaim if its NodePool had no limits."""
-        for attempt in self._relaxations(shape):
-            yield from attempt.on_new(PlannedClaim(template, -1, template.types))
+        for attempt in self._relaxations(pod_data):
+            yield from attempt.try_new_claim(PlannedClaim(template, -1, template.instance_types))
 
-    def _attempt(self, shape: PodShape, constraints: PodConstraints) -> PodAttempt:
+    def _new_attempt(self, pod_data: PodData, constraints: PodConstraints) -> PodAttempt:
         return PodAttempt(
-            shape, constraints, self._topology.rules(shape, constraints), self._settings, self._rejected
+            pod_data,
+            constraints,
+            self._topology.rules(pod_data, constraints),
+            self._settings,
+            self._rejected_hosts,
         )
 
-    def _relaxations(self, shape: PodShape) -> Iterator[PodAttempt]:
+    def _relaxations(self, pod_data: PodData) -> Iterator[PodAttempt]:
         """Yield a pod with ever fewer constraints. Stages are built on demand, as they can create topology groups."""
-        attempts = self._attempts[shape]
+        attempts = self._attempts[pod_data]
         yield from attempts
-        while constraints := attempts[-1].constraints.relaxed(soft_taints=self._soft_taints):
-            attempts.append(self._attempt(shape, constraints))
+        while constraints := attempts[-1].constraints.relaxed(soft_taints=self._tolerate_prefer_no_schedule):
+            attempts.append(self._new_attempt(pod_data, constraints))
             yield attempts[-1]
 
-    def _place(self, pod: Pod, shape: PodShape) -> list[ClaimStep]:
+    def _try_schedule(self, pod: Pod, pod_data: PodData) -> list[ClaimStep]:
         """Place a pod, or return the steps that failed at its last stage of relaxation."""
-        if shape.uses_dra:
+        if pod_data.uses_dra:
             return [ClaimStep.DRA]
-        steps: list[ClaimStep] = []
-        for attempt in self._relaxations(shape):
-            result = attempt.first_fit(chain(self.existing, self._order.items)) or self._new_claim(attempt)
+        failed_steps: list[ClaimStep] = []
+        for attempt in self._relaxations(pod_data):
+            result = attempt.first_fit(
+                chain(self.existing_nodes, self._claim_order.items)
+            ) or self._new_claim(attempt)
             if isinstance(result, tuple):
-                self._commit(pod, shape, result)
+                self._commit(pod, pod_data, result)
                 return []
-            steps = result
-        return steps or [ClaimStep.NO_TEMPLATE]
+            failed_steps = result
+        return failed_steps or [ClaimStep.NO_TEMPLATE]
 
     def _new_claim(self, attempt: PodAttempt) -> HostFit | list[ClaimStep]:
-        steps = []
+        failed_steps = []
         for template in self.templates:
-            if not template.types:
+            if not template.instance_types:
                 continue
             step, options = ClaimStep.LIMITS, template.within_limits()
             for outcome in (
-                attempt.on_new(PlannedClaim(template, len(self.claims), options)) if options else ()
+                attempt.try_new_claim(PlannedClaim(template, len(self.new_claims), options))
+                if options
+                else ()
             ):
                 if not isinstance(outcome, ClaimFailure):
                     return outcome
                 step = outcome.step
-            steps.append(step)
-        return steps
+            failed_steps.append(step)
+        return failed_steps
 
-    def _commit(self, pod: Pod, shape: PodShape, fit: HostFit) -> None:
+    def _commit(self, pod: Pod, pod_data: PodData, fit: HostFit) -> None:
         host, labels, options = fit
-        host.add(pod, shape, labels, options)
-        self._topology.record(shape, host.hostname, host.taints, labels.requirements)
+        host.add(pod, pod_data, labels, options)
+        self._topology.record(pod_data, host.hostname, host.taints, labels.requirements)
         if type(host) is not PlannedClaim:
             return
         if len(host.pods) > 1:
-            self._order.increment(host)
+            self._claim_order.increment(host)
         else:
-            self.claims.append(host)
-            self._order.append(host)
-            host.template.charge(options)
+            self.new_claims.append(host)
+            self._claim_order.append(host)
+            host.template.subtract_max(options)
 
     def _survives_truncation(self, claim: PlannedClaim) -> bool:
         """Keep only the cheapest options, and fail the pods if these are too few for `minValues`."""
-        if claim.options.bit_count() <= _MAX_OPTIONS:
+        if claim.options.bit_count() <= _MAX_INSTANCE_TYPES:
             return True
         key = claim.labels, claim.options
-        if key not in self._truncated:
-            self._truncated[key] = sum(1 << index for index, _ in claim.cheapest_offerings()[:_MAX_OPTIONS])
-        claim.options = self._truncated[key]
+        if key not in self._truncated_options:
+            self._truncated_options[key] = sum(
+                1 << index for index, _ in claim.cheapest_offerings()[:_MAX_INSTANCE_TYPES]
+            )
+        claim.options = self._truncated_options[key]
         if self._settings.relax_min_values or not claim.template.unmet_min_values(
             claim.labels, claim.options
         ):
@@ -170,7 +184,7 @@ class Provisioner:
         return False
 
 
-def _volume_limits(node: StateNode, tables: Mapping[str, TypeTable]) -> Mapping[str, int]:
+def _volume_limits(node: StateNode, tables: Mapping[str, InstanceTypeTable]) -> Mapping[str, int]:
     """Return the limits of a node's instance type, which apply until its CSINode lists the driver."""
     table = tables.get(node.labels.get(NODE_POOL, ""))
     instance_type = table.by_name.get(node.labels.get(INSTANCE_TYPE, "")) if table else None

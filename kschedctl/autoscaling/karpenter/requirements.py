@@ -8,9 +8,9 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from kschedctl.objects.go import parse_int
+from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.karpenter import NodeClaimRequirement
-from kschedctl.objects.karpenter_labels import ALIASES
+from kschedctl.objects.karpenter_labels import NORMALIZED_LABELS
 from kschedctl.objects.meta import NodeSelectorRequirement
 
 
@@ -19,14 +19,14 @@ class ValueSet(Struct, frozen=True, cache_hash=True):
 
     Attributes:
         values: The members or, if the set is open, the exclusions.
-        is_open: Whether it holds every value within its bounds except `values`.
+        is_complement: Whether it holds every value within its bounds except `values`.
         gte: The inclusive lower bound of an open set.
         lte: The inclusive upper bound of an open set.
         min_values: How many distinct values the instance type options must keep.
     """
 
     values: frozenset[str] = frozenset()
-    is_open: bool = False
+    is_complement: bool = False
     gte: int | None = None
     lte: int | None = None
     min_values: int | None = None
@@ -34,48 +34,48 @@ class ValueSet(Struct, frozen=True, cache_hash=True):
     @property
     def operator(self) -> str:
         """The operator that describes the set. A contradiction is empty, so it reads as DoesNotExist."""
-        if self.is_open:
+        if self.is_complement:
             return "NotIn" if self.values else "Exists"
         return "In" if self.values else "DoesNotExist"
 
     @property
     def allows_absence(self) -> bool:
         """Whether a node without the label qualifies, as with NotIn and DoesNotExist."""
-        return self.is_open == bool(self.values)
+        return self.is_complement == bool(self.values)
 
     def __contains__(self, value: str) -> bool:
-        if not self.is_open:
+        if not self.is_complement:
             return value in self.values
-        return value not in self.values and _within(value, self.gte, self.lte)
+        return value not in self.values and _within_bounds(value, self.gte, self.lte)
 
     def __and__(self, other: ValueSet) -> ValueSet:
-        min_values = _tighter(max, self.min_values, other.min_values)
-        if not (self.is_open and other.is_open):
-            finite, rest = (other, self) if self.is_open else (self, other)
+        min_values = _tighter_bound(max, self.min_values, other.min_values)
+        if not (self.is_complement and other.is_complement):
+            finite, rest = (other, self) if self.is_complement else (self, other)
             return ValueSet(frozenset(v for v in finite.values if v in rest), min_values=min_values)
-        gte, lte = _tighter(max, self.gte, other.gte), _tighter(min, self.lte, other.lte)
+        gte, lte = _tighter_bound(max, self.gte, other.gte), _tighter_bound(min, self.lte, other.lte)
         if gte is not None and lte is not None and gte > lte:
             return ValueSet(min_values=min_values)
-        excluded = frozenset(v for v in self.values | other.values if _within(v, gte, lte))
+        excluded = frozenset(v for v in self.values | other.values if _within_bounds(v, gte, lte))
         return ValueSet(excluded, True, gte, lte, min_values)
 
     def overlaps(self, other: ValueSet) -> bool:
         """Return whether one node can satisfy both."""
         both = self & other
-        return both.is_open or bool(both.values) or (self.allows_absence and other.allows_absence)
+        return both.is_complement or bool(both.values) or (self.allows_absence and other.allows_absence)
 
 
-ANY: Final = ValueSet(is_open=True)
+ANY_VALUE: Final = ValueSet(is_complement=True)
 ABSENT: Final = ValueSet()
 
 Requirements: TypeAlias = Mapping[str, ValueSet]
-Terms: TypeAlias = tuple[tuple[str, ValueSet], ...]
+RequirementTerms: TypeAlias = tuple[tuple[str, ValueSet], ...]
 """Requirements in hashable form, with each key once."""
 Expression: TypeAlias = NodeSelectorRequirement | NodeClaimRequirement
 
 
 @lru_cache(maxsize=1 << 14)
-def exactly(value: str) -> ValueSet:
+def single_value(value: str) -> ValueSet:
     """Return the set of one value."""
     return ValueSet(frozenset((value,)))
 
@@ -91,11 +91,11 @@ def value_set(expression: Expression) -> ValueSet:
     return ValueSet(frozenset(), operator != "DoesNotExist", gte, lte, min_values)
 
 
-def terms_of(labels: Mapping[str, str] | None, expressions: Iterable[Expression] = ()) -> Terms:
+def build_terms(labels: Mapping[str, str] | None, expressions: Iterable[Expression] = ()) -> RequirementTerms:
     """Combine labels and expressions, renaming deprecated keys."""
-    pairs = [(key, exactly(value)) for key, value in (labels or {}).items()]
+    pairs = [(key, single_value(value)) for key, value in (labels or {}).items()]
     pairs += [(expression.key, value_set(expression)) for expression in expressions]
-    return tuple(intersect({}, ((ALIASES.get(key, key), values) for key, values in pairs)).items())
+    return tuple(intersect({}, ((NORMALIZED_LABELS.get(key, key), values) for key, values in pairs)).items())
 
 
 def intersect(requirements: Requirements, terms: Iterable[tuple[str, ValueSet]]) -> dict[str, ValueSet]:
@@ -107,17 +107,17 @@ def intersect(requirements: Requirements, terms: Iterable[tuple[str, ValueSet]])
 
 
 def conflicting_key(
-    node: Requirements, terms: Terms, may_lack: Callable[[str], bool] | None = None
+    node: Requirements, terms: RequirementTerms, allow_undefined: Callable[[str], bool] | None = None
 ) -> str | None:
     """Return the first key on which a node cannot satisfy the terms, or None (upstream `Compatible`).
 
-    `may_lack` identifies the keys that the node need not define yet, because its instance type will.
+    `allow_undefined` identifies the keys that the node need not define yet, because its instance type will.
     """
     for key, values in terms:
         if key in node:
             if not node[key].overlaps(values):
                 return key
-        elif not values.allows_absence and not (may_lack and may_lack(key)):
+        elif not values.allows_absence and not (allow_undefined and allow_undefined(key)):
             return key
     return None
 
@@ -130,12 +130,14 @@ class PossibleLabels:
 
     __slots__ = ("_may_lack", "_narrowed", "requirements")
 
-    def __init__(self, requirements: Requirements, may_lack: Callable[[str], bool] | None = None) -> None:
+    def __init__(
+        self, requirements: Requirements, allow_undefined: Callable[[str], bool] | None = None
+    ) -> None:
         self.requirements = requirements
-        self._may_lack = may_lack
-        self._narrowed: dict[Terms, PossibleLabels | str | None] = {}
+        self._may_lack = allow_undefined
+        self._narrowed: dict[RequirementTerms, PossibleLabels | str | None] = {}
 
-    def narrow(self, terms: Terms) -> PossibleLabels | str:
+    def narrow(self, terms: RequirementTerms) -> PossibleLabels | str:
         """Return the requirements with the terms added, or the key that conflicts."""
         if not terms:
             return self
@@ -148,12 +150,12 @@ class PossibleLabels:
         return self if narrowed is None else narrowed
 
 
-def _within(value: str, gte: int | None, lte: int | None) -> bool:
+def _within_bounds(value: str, gte: int | None, lte: int | None) -> bool:
     if gte is None and lte is None:
         return True
     number = parse_int(value)
     return number is not None and (gte is None or number >= gte) and (lte is None or number <= lte)
 
 
-def _tighter(choose: Callable[[int, int], int], a: int | None, b: int | None) -> int | None:
+def _tighter_bound(choose: Callable[[int, int], int], a: int | None, b: int | None) -> int | None:
     return b if a is None else a if b is None else choose(a, b)

@@ -7,11 +7,11 @@ from collections.abc import Hashable, Iterable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.karpenter.batch import PodBatch, PodShape, lenient_selector
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader, StateNode
-from kschedctl.autoscaling.karpenter.constraints import PodConstraints, untolerated
-from kschedctl.autoscaling.karpenter.requirements import ANY, Requirements, terms_of
-from kschedctl.autoscaling.karpenter.templates import PoolTemplate
+from kschedctl.autoscaling.karpenter.constraints import PodConstraints, first_untolerated_taint
+from kschedctl.autoscaling.karpenter.node_claim_template import NodePoolTemplate
+from kschedctl.autoscaling.karpenter.pod_batch import PodBatch, PodData, lenient_selector
+from kschedctl.autoscaling.karpenter.requirements import ANY_VALUE, Requirements, build_terms
 from kschedctl.autoscaling.karpenter.topology_group import TopologyGroup, TopologyKind, TopologyRule
 from kschedctl.objects.constraints import PodAffinityTerm, Toleration, TopologySpreadConstraint
 from kschedctl.objects.core import Namespace
@@ -30,21 +30,25 @@ class TopologyTracker:
     """
 
     def __init__(
-        self, api: ApiReader, nodes: Sequence[StateNode], templates: Sequence[PoolTemplate], batch: PodBatch
+        self,
+        api: ApiReader,
+        nodes: Sequence[StateNode],
+        templates: Sequence[NodePoolTemplate],
+        batch: PodBatch,
     ) -> None:
         self._api, self._nodes, self._templates = api, nodes, templates
-        self._moving = {pod.uid for pod, _ in batch.pods if pod.spec.node_name}
+        self._excluded_pod_uids = {pod.uid for pod, _ in batch.pods if pod.spec.node_name}
         self._groups: dict[Hashable, TopologyGroup] = {}
-        self._inverse: dict[Hashable, TopologyGroup] = {}
-        self._counted_in: dict[PodShape, list[TopologyGroup]] = {}
+        self._inverse_by_key: dict[Hashable, TopologyGroup] = {}
+        self._groups_counting_pod: dict[PodData, list[TopologyGroup]] = {}
         self._node_labels: dict[str, Requirements] = {}
         self._count_bound_anti_affinity()
         self._owned_inverse = {
-            shape: self._inverse_groups(shape.namespace, shape.constraints)
-            for shape in dict.fromkeys(shape for _, shape in batch.pods)
+            pod_data: self._inverse_groups(pod_data.namespace, pod_data.constraints)
+            for pod_data in dict.fromkeys(pod_data for _, pod_data in batch.pods)
         }
 
-    def rules(self, pod: PodShape, constraints: PodConstraints) -> list[TopologyRule]:
+    def rules(self, pod: PodData, constraints: PodConstraints) -> list[TopologyRule]:
         """Return the rules for a pod. As upstream, a group created now knows nothing of earlier placements."""
         groups = [self._spread_group(pod, constraints, constraint) for constraint in constraints.spread]
         for kind, terms in (
@@ -54,37 +58,39 @@ class TopologyTracker:
             for term in terms:
                 group = self._term_group(kind, term, pod.namespace)
                 groups.append(self._register(group, term.label_selector, constraints.tolerations))
-        groups += [group for group in self._inverse.values() if group.selects(pod)]
-        required = dict(constraints.alternatives()[0])
-        return [TopologyRule(g, required.get(g.key, ANY), g.selects(pod)) for g in dict.fromkeys(groups)]
+        groups += [group for group in self._inverse_by_key.values() if group.selects(pod)]
+        required = dict(constraints.node_term_alternatives()[0])
+        return [
+            TopologyRule(g, required.get(g.key, ANY_VALUE), g.selects(pod)) for g in dict.fromkeys(groups)
+        ]
 
-    def record(self, pod: PodShape, hostname: str, taints: Sequence[Taint], labels: Requirements) -> None:
+    def record(self, pod: PodData, hostname: str, taints: Sequence[Taint], labels: Requirements) -> None:
         """Count a placed pod. If its domain is undecided, only anti-affinity counts it, in every possible one."""
-        if pod not in self._counted_in:
-            self._counted_in[pod] = [
+        if pod not in self._groups_counting_pod:
+            self._groups_counting_pod[pod] = [
                 g for g in self._groups.values() if g.selects(pod)
             ] + self._owned_inverse[pod]
-        for group in self._counted_in[pod]:
-            if not group.includes(taints, labels):
+        for group in self._groups_counting_pod[pod]:
+            if not group.counts_node(taints, labels):
                 continue
-            domains = labels.get(group.key, ANY)
+            domains = labels.get(group.key, ANY_VALUE)
             if group.key == HOSTNAME:
-                group.add(hostname)
+                group.record(hostname)
             elif group.kind is TopologyKind.ANTI_AFFINITY or (
-                len(domains.values) == 1 and not domains.is_open
+                len(domains.values) == 1 and not domains.is_complement
             ):
                 for domain in domains.values:
-                    group.add(domain)
+                    group.record(domain)
 
     def _spread_group(
-        self, pod: PodShape, constraints: PodConstraints, spread: TopologySpreadConstraint
+        self, pod: PodData, constraints: PodConstraints, spread: TopologySpreadConstraint
     ) -> TopologyGroup:
         selector = spread.label_selector
         if selector is not None:
             keys = [key for key in spread.match_label_keys if key in pod.labels]
             added = tuple(LabelSelectorRequirement(key, "In", (pod.labels[key],)) for key in keys)
             selector = replace(selector, match_expressions=selector.match_expressions + added)
-        alternatives = constraints.alternatives()
+        alternatives = constraints.node_term_alternatives()
         honors_affinity, honors_taints = (
             spread.node_affinity_policy != "Ignore",
             spread.node_taints_policy == "Honor",
@@ -100,8 +106,8 @@ class TopologyTracker:
             constraints.tolerations if honors_taints else None,
         )
         # Upstream's hash sees neither minDomains nor the values of node requirements, so such groups are shared.
-        node_keys = _unpaired(frozenset(dict(terms)) for terms in alternatives)
-        node_filter = honors_affinity, honors_taints, node_keys, _unpaired(constraints.tolerations)
+        node_keys = _odd_count_items(frozenset(dict(terms)) for terms in alternatives)
+        node_filter = honors_affinity, honors_taints, node_keys, _odd_count_items(constraints.tolerations)
         return self._register(group, selector, group.tolerations, node_filter)
 
     def _term_group(self, kind: TopologyKind, term: PodAffinityTerm, namespace: str) -> TopologyGroup:
@@ -109,7 +115,7 @@ class TopologyTracker:
         if term.namespace_selector is not None:
             selector = lenient_selector(term.namespace_selector)
             namespaces.update(n.name for n in self._api.all(Namespace) if selector.matches(n.metadata.labels))
-            if selector.everything:  # the input may lack Namespace objects
+            if selector.matches_everything:  # the input may lack Namespace objects
                 namespaces.add(namespace)
         elif not namespaces:
             namespaces.add(namespace)
@@ -125,10 +131,10 @@ class TopologyTracker:
         node_filter: Hashable = None,
     ) -> TopologyGroup:
         """Return the existing group that equals this one, or else fill this one from the cluster."""
-        known = self._groups.setdefault((_identity(group, selector), node_filter), group)
-        if known is not group:
-            return known
-        self._counted_in.clear()
+        existing = self._groups.setdefault((_group_hash_key(group, selector), node_filter), group)
+        if existing is not group:
+            return existing
+        self._groups_counting_pod.clear()
         self._add_pool_domains(group, tolerations)
         for state in self._nodes if group.key != HOSTNAME else ():
             domain = state.labels.get(group.key)
@@ -136,38 +142,42 @@ class TopologyTracker:
                 domain is not None
                 and domain not in group.counts
                 and state.node
-                and self._includes(group, state.node)
+                and self._counts_node(group, state.node)
             ):
                 group.counts[domain] = 0
         for namespace in group.namespaces:
             # A missing selector counts every existing pod, although it selects no new one.
             for pod in self._api.pods_matching(namespace, EVERYTHING if selector is None else group.selector):
-                if (node := self._node_of(pod)) and not pod.is_terminating and self._includes(group, node):
+                if (
+                    (node := self._bound_node(pod))
+                    and not pod.is_terminating
+                    and self._counts_node(group, node)
+                ):
                     domain = node.metadata.labels.get(group.key, node.name if group.key == HOSTNAME else None)
                     if domain is not None:
-                        group.add(domain)
+                        group.record(domain)
         return group
 
     def _add_pool_domains(self, group: TopologyGroup, tolerations: Sequence[Toleration] | None) -> None:
         for template in self._templates:
-            if tolerations is None or not untolerated(tolerations, template.taints):
-                group.counts.update(dict.fromkeys(template.domains(group.key), 0))
+            if tolerations is None or not first_untolerated_taint(tolerations, template.taints):
+                group.counts.update(dict.fromkeys(template.topology_domains(group.key), 0))
 
-    def _includes(self, group: TopologyGroup, node: Node) -> bool:
+    def _counts_node(self, group: TopologyGroup, node: Node) -> bool:
         if group.node_terms and node.name not in self._node_labels:
-            self._node_labels[node.name] = dict(terms_of(node.metadata.labels))
-        return group.includes(node.spec.taints, self._node_labels.get(node.name, {}))
+            self._node_labels[node.name] = dict(build_terms(node.metadata.labels))
+        return group.counts_node(node.spec.taints, self._node_labels.get(node.name, {}))
 
-    def _node_of(self, pod: Pod) -> Node | None:
+    def _bound_node(self, pod: Pod) -> Node | None:
         """Return the node that a pod stays on."""
         name = pod.spec.node_name
-        return self._api.find(Node, name) if name and pod.uid not in self._moving else None
+        return self._api.find(Node, name) if name and pod.uid not in self._excluded_pod_uids else None
 
     def _inverse_groups(self, namespace: str, constraints: PodConstraints) -> list[TopologyGroup]:
         groups = []
         for term in constraints.anti_affinity:
             group = self._term_group(TopologyKind.ANTI_AFFINITY, term, namespace)
-            groups.append(self._inverse.setdefault(_identity(group, term.label_selector), group))
+            groups.append(self._inverse_by_key.setdefault(_group_hash_key(group, term.label_selector), group))
             if groups[-1] is group:
                 self._add_pool_domains(group, constraints.tolerations)
         return groups
@@ -182,24 +192,24 @@ class TopologyTracker:
                 or not affinity.pod_anti_affinity.required
             ):
                 continue
-            if pod.is_terminal or (node := self._node_of(pod)) is None:
+            if pod.is_terminal or (node := self._bound_node(pod)) is None:
                 continue
             key = pod.namespace, id(affinity)  # replicas share the object
             if key not in groups:
-                groups[key] = self._inverse_groups(pod.namespace, PodConstraints.of(pod.spec))
+                groups[key] = self._inverse_groups(pod.namespace, PodConstraints.from_spec(pod.spec))
             for group in groups[key]:
                 if group.key in node.metadata.labels:
-                    group.add(node.metadata.labels[group.key])
+                    group.record(node.metadata.labels[group.key])
 
 
-def _identity(group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
-    written = selector and (
+def _group_hash_key(group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
+    selector_key = selector and (
         frozenset(selector.match_labels.items()),
-        frozenset((e.key, e.operator, _unpaired(e.values)) for e in selector.match_expressions),
+        frozenset((e.key, e.operator, _odd_count_items(e.values)) for e in selector.match_expressions),
     )
-    return group.kind, group.key, group.namespaces, group.max_skew, written
+    return group.kind, group.key, group.namespaces, group.max_skew, selector_key
 
 
-def _unpaired(items: Iterable[Hashable]) -> frozenset[Hashable]:
+def _odd_count_items(items: Iterable[Hashable]) -> frozenset[Hashable]:
     """Return what upstream's hash of a list depends on. It combines items with XOR, so pairs cancel."""
     return frozenset(item for item, count in Counter(items).items() if count % 2)

@@ -8,14 +8,14 @@ from math import inf
 
 from msgspec import Struct, field
 
-from kschedctl.autoscaling.karpenter.batch import PodShape
-from kschedctl.autoscaling.karpenter.constraints import untolerated
+from kschedctl.autoscaling.karpenter.constraints import first_untolerated_taint
+from kschedctl.autoscaling.karpenter.pod_batch import PodData
 from kschedctl.autoscaling.karpenter.requirements import (
     Requirements,
-    Terms,
+    RequirementTerms,
     ValueSet,
     conflicting_key,
-    exactly,
+    single_value,
 )
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Taint
@@ -45,21 +45,21 @@ class TopologyGroup(Struct, eq=False):
     selector: Selector
     max_skew: int = 0
     min_domains: int = 0
-    node_terms: Sequence[Terms] = ()
+    node_terms: Sequence[RequirementTerms] = ()
     tolerations: Sequence[Toleration] | None = None
     counts: dict[str, int] = field(default_factory=dict)
 
-    def selects(self, pod: PodShape) -> bool:
+    def selects(self, pod: PodData) -> bool:
         """Return whether the group counts a pod."""
         return pod.namespace in self.namespaces and self.selector.matches(pod.labels)
 
-    def includes(self, taints: Iterable[Taint], labels: Requirements) -> bool:
+    def counts_node(self, taints: Iterable[Taint], labels: Requirements) -> bool:
         """Return whether the pods on a node count."""
-        if self.tolerations is not None and untolerated(self.tolerations, taints):
+        if self.tolerations is not None and first_untolerated_taint(self.tolerations, taints):
             return False
         return not self.node_terms or any(conflicting_key(labels, terms) is None for terms in self.node_terms)
 
-    def add(self, domain: str) -> None:
+    def record(self, domain: str) -> None:
         """Count one pod."""
         self.counts[domain] = self.counts.get(domain, 0) + 1
 
@@ -69,12 +69,12 @@ class TopologyRule(Struct, frozen=True):
 
     Attributes:
         group: The group.
-        allowed: The domains that the pod's node selector and required node affinity allow.
+        pod_domains: The domains that the pod's node selector and required node affinity allow.
         selects_self: Whether the group counts the pod itself.
     """
 
     group: TopologyGroup
-    allowed: ValueSet
+    pod_domains: ValueSet
     selects_self: bool
 
     def allows_host(self, hostname: str) -> bool:
@@ -82,34 +82,37 @@ class TopologyRule(Struct, frozen=True):
         group = self.group
         count = group.counts.get(hostname, 0)
         if group.kind is TopologyKind.AFFINITY:
-            return hostname in self.allowed and (count > 0 or self._starts_group())
+            return hostname in self.pod_domains and (count > 0 or self._is_first_affinity_pod())
         return count + self.selects_self <= group.max_skew if group.kind is TopologyKind.SPREAD else not count
 
-    def choices(self, possible: ValueSet) -> list[ValueSet]:
+    def next_domain_choices(self, node_domains: ValueSet) -> list[ValueSet]:
         """Return the requirements that Karpenter picks from at random for a node with these possible domains."""
         counts = self.group.counts
-        domains = [domain for domain in counts if domain in possible]
+        domains = [domain for domain in counts if domain in node_domains]
         if self.group.kind is TopologyKind.SPREAD:
             return self._least_populated(domains)
-        domains = [domain for domain in domains if domain in self.allowed]
+        domains = [domain for domain in domains if domain in self.pod_domains]
         is_affinity = self.group.kind is TopologyKind.AFFINITY
         if matching := frozenset(domain for domain in domains if bool(counts[domain]) == is_affinity):
             return [ValueSet(matching)]
-        if is_affinity and self._starts_group():
-            return [exactly(domain) for domain in sorted(domains or (d for d in counts if d in self.allowed))]
+        if is_affinity and self._is_first_affinity_pod():
+            return [
+                single_value(domain)
+                for domain in sorted(domains or (d for d in counts if d in self.pod_domains))
+            ]
         return []
 
     def _least_populated(self, domains: Sequence[str]) -> list[ValueSet]:
         group, counts = self.group, self.group.counts
-        eligible = [count for domain, count in counts.items() if domain in self.allowed]
+        eligible = [count for domain, count in counts.items() if domain in self.pod_domains]
         minimum = 0 if len(eligible) < group.min_domains else min(eligible, default=inf)
         lowest = min(map(counts.__getitem__, domains), default=0)
         if lowest + self.selects_self - minimum > group.max_skew:
             return []
-        return [exactly(domain) for domain in sorted(domains) if counts[domain] == lowest]
+        return [single_value(domain) for domain in sorted(domains) if counts[domain] == lowest]
 
-    def _starts_group(self) -> bool:
+    def _is_first_affinity_pod(self) -> bool:
         """Return whether this is the first of several pods with affinity to each other."""
         return self.selects_self and not any(
-            count and domain in self.allowed for domain, count in self.group.counts.items()
+            count and domain in self.pod_domains for domain, count in self.group.counts.items()
         )

@@ -6,22 +6,27 @@ from collections.abc import Iterator
 from typing import TypeAlias
 
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
-from kschedctl.autoscaling.karpenter.requirements import Terms, conflicting_key, intersect, terms_of
+from kschedctl.autoscaling.karpenter.requirements import (
+    RequirementTerms,
+    build_terms,
+    conflicting_key,
+    intersect,
+)
 from kschedctl.objects.meta import NodeSelectorRequirement
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.volumes.claims import ClaimKey, claim_uses, is_fully_bound
-from kschedctl.volumes.in_tree import PLUGIN_OF_PROVISIONER
+from kschedctl.volumes.csi_migration import PLUGIN_BY_PROVISIONER
 
 DriverClaims: TypeAlias = frozenset[tuple[str, ClaimKey]]
 """PVCs, each with its CSI driver."""
-_Source: TypeAlias = PersistentVolume | StorageClass | None
+_VolumeSource: TypeAlias = PersistentVolume | StorageClass | None
 
 
 def volume_problem(pod: Pod, api: ApiReader) -> str:
     """Describe the first PVC that no new node can help, or return ""."""
-    for key, claim, source in _claims(pod, api):
+    for key, claim, source in _claims_with_sources(pod, api):
         if claim is None:
             return f"PVC {key.name} not found"
         if claim.metadata.deletion_timestamp is not None or claim.status.phase == "Lost":
@@ -36,13 +41,13 @@ def volume_problem(pod: Pod, api: ApiReader) -> str:
     return ""
 
 
-def volume_alternatives(pod: Pod, api: ApiReader) -> list[Terms]:
+def volume_alternatives(pod: Pod, api: ApiReader) -> list[RequirementTerms]:
     """Return the sets of node requirements under which all of a pod's volumes are reachable."""
-    combined: list[Terms] = [()]
-    for _, claim, source in _claims(pod, api):
+    combined: list[RequirementTerms] = [()]
+    for _, claim, source in _claims_with_sources(pod, api):
         if source is None and (claim is None or claim.spec.volume_name or claim.spec.storage_class_name):
             return [()]  # upstream gives up on all of the pod's volumes
-        if alternatives := _alternatives(source):
+        if alternatives := _topology_alternatives(source):
             pairs = [(dict(earlier), terms) for earlier in combined for terms in alternatives]
             compatible = [pair for pair in pairs if conflicting_key(*pair, lambda _: True) is None]
             combined = list(dict.fromkeys(tuple(intersect(*pair).items()) for pair in compatible or pairs))
@@ -51,10 +56,14 @@ def volume_alternatives(pod: Pod, api: ApiReader) -> list[Terms]:
 
 def driver_claims(pod: Pod, api: ApiReader) -> DriverClaims:
     """Return the PVCs that count toward attachment limits."""
-    return frozenset((driver, key) for key, _, source in _claims(pod, api) if (driver := _driver(source)))
+    return frozenset(
+        (driver, key) for key, _, source in _claims_with_sources(pod, api) if (driver := _csi_driver(source))
+    )
 
 
-def _claims(pod: Pod, api: ApiReader) -> Iterator[tuple[ClaimKey, PersistentVolumeClaim | None, _Source]]:
+def _claims_with_sources(
+    pod: Pod, api: ApiReader
+) -> Iterator[tuple[ClaimKey, PersistentVolumeClaim | None, _VolumeSource]]:
     """Yield each PVC with its PV or, if it is unbound, its StorageClass."""
     for use in claim_uses(pod):
         claim = api.find(PersistentVolumeClaim, use.key.name, use.key.namespace)
@@ -66,10 +75,10 @@ def _claims(pod: Pod, api: ApiReader) -> Iterator[tuple[ClaimKey, PersistentVolu
             yield use.key, claim, api.find(StorageClass, claim.spec.storage_class_name or "")
 
 
-def _alternatives(source: _Source) -> list[Terms]:
+def _topology_alternatives(source: _VolumeSource) -> list[RequirementTerms]:
     if isinstance(source, StorageClass):
         return [
-            terms_of(
+            build_terms(
                 None, (NodeSelectorRequirement(e.key, "In", e.values) for e in term.match_label_expressions)
             )
             for term in source.allowed_topologies
@@ -80,15 +89,15 @@ def _alternatives(source: _Source) -> list[Terms]:
     # Karpenter assumes that a local volume can be recreated on another node.
     is_local = source.spec.local is not None or source.spec.host_path is not None
     return [
-        terms_of(None, (e for e in term.match_expressions if not (is_local and e.key == HOSTNAME)))
+        build_terms(None, (e for e in term.match_expressions if not (is_local and e.key == HOSTNAME)))
         for term in source.spec.node_affinity.required.node_selector_terms
         if term.match_expressions
     ]
 
 
-def _driver(source: _Source) -> str:
+def _csi_driver(source: _VolumeSource) -> str:
     if isinstance(source, StorageClass):
-        plugin = PLUGIN_OF_PROVISIONER.get(source.provisioner)
+        plugin = PLUGIN_BY_PROVISIONER.get(source.provisioner)
         return plugin.driver if plugin else source.provisioner
     if source and source.spec.csi:
         return source.spec.csi.driver

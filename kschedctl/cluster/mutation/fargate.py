@@ -8,17 +8,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted import AdmittedPod, MutationNote
+from kschedctl.admission.admitted_pod import AdmittedPod, MutationNote
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.meta import ObjectMeta, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
 from kschedctl.objects.platforms import EKS_COMPUTE_TYPE, FARGATE
-from kschedctl.objects.pod_requests import CPU, MEMORY, PODS, container_totals, quantities
-from kschedctl.objects.quantity import ZERO, parse
+from kschedctl.objects.pod_requests import CPU, MEMORY, PODS, container_totals, parse_quantities
+from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
 
-_SIZES: Final = {CPU: ("250m", "16"), MEMORY: ("512Mi", "120Gi"), "ephemeral-storage": ("20Gi", "175Gi")}
+_RESOURCE_RANGES: Final = {
+    CPU: ("250m", "16"),
+    MEMORY: ("512Mi", "120Gi"),
+    "ephemeral-storage": ("20Gi", "175Gi"),
+}
 """The smallest and largest amount that Fargate offers. The steps in between affect only the price."""
 
 
@@ -27,13 +31,13 @@ def is_fargate_node(node: Node) -> bool:
     return node.metadata.labels.get(EKS_COMPUTE_TYPE) == FARGATE
 
 
-def fargate_node(pod: AdmittedPod, taken: Container[str]) -> Node:
+def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
     """Return the node for a pod. The pod does not fit it if it needs what Fargate lacks, such as a GPU."""
-    name = next(name for n in count(1) if (name := f"fargate-{pod.name}-{n}") not in taken)
-    totals = container_totals(pod.spec, lambda container: quantities(container.resources.requests))
+    name = next(name for n in count(1) if (name := f"fargate-{pod.name}-{n}") not in used_names)
+    totals = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
     size: ResourceList = {
-        resource: str(min(max(totals.get(resource, ZERO), parse(smallest)), parse(largest)))
-        for resource, (smallest, largest) in _SIZES.items()
+        resource: str(min(max(totals.get(resource, ZERO), parse_quantity(smallest)), parse_quantity(largest)))
+        for resource, (smallest, largest) in _RESOURCE_RANGES.items()
     }
     labels = {
         HOSTNAME: name,
@@ -50,7 +54,7 @@ def fargate_node(pod: AdmittedPod, taken: Container[str]) -> Node:
     )
 
 
-def pinned_to(pod: AdmittedPod, node: Node) -> AdmittedPod:
+def pin_to_fargate_node(pod: AdmittedPod, node: Node) -> AdmittedPod:
     """Return the pod in a form that the default profile can place only on its Fargate node."""
     spec = replace(
         pod.spec,

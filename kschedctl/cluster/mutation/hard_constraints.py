@@ -19,10 +19,12 @@ def hard_constraints(spec: PodSpec, *, is_pinned: bool) -> frozenset[HardConstra
 
     `is_pinned` ignores the match on the node name that the DaemonSet controller adds.
     """
-    return frozenset((name, json.encode(value, order="sorted")) for name, value in _entries(spec, is_pinned))
+    return frozenset(
+        (name, json.encode(value, order="sorted")) for name, value in _iter_constraints(spec, is_pinned)
+    )
 
 
-def _entries(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, object]]:
+def _iter_constraints(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, object]]:
     affinity = spec.affinity or Affinity()
     if affinity.node_affinity and affinity.node_affinity.required:
         terms = affinity.node_affinity.required.node_selector_terms
@@ -30,12 +32,21 @@ def _entries(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, object]]:
             terms = tuple(replace(term, match_fields=()) for term in terms if term.match_expressions)
         if terms:
             yield "required node affinity", terms
-    for name, side in (("affinity", affinity.pod_affinity), ("anti-affinity", affinity.pod_anti_affinity)):
-        for term in side.required if side else ():
-            yield f"required pod {name}", _unmerged(term, term.match_label_keys + term.mismatch_label_keys)
+    for name, pod_affinity in (
+        ("affinity", affinity.pod_affinity),
+        ("anti-affinity", affinity.pod_anti_affinity),
+    ):
+        for term in pod_affinity.required if pod_affinity else ():
+            yield (
+                f"required pod {name}",
+                _without_label_key_requirements(term, term.match_label_keys + term.mismatch_label_keys),
+            )
     for spread in spec.topology_spread_constraints:
         if spread.when_unsatisfiable == "DoNotSchedule":
-            yield "a hard topology spread constraint", _unmerged(spread, spread.match_label_keys)
+            yield (
+                "a hard topology spread constraint",
+                _without_label_key_requirements(spread, spread.match_label_keys),
+            )
     if spec.priority_class_name:
         yield f"PriorityClass {spec.priority_class_name}", None
     for volume in spec.volumes:
@@ -43,9 +54,13 @@ def _entries(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, object]]:
             yield f"PVC volume {volume.name}", volume.persistent_volume_claim
 
 
-def _unmerged(term: PodAffinityTerm | TopologySpreadConstraint, keys: Sequence[str]) -> object:
+def _without_label_key_requirements(
+    term: PodAffinityTerm | TopologySpreadConstraint, keys: Sequence[str]
+) -> object:
     """Remove the selector requirements that the API server derives from label keys."""
     if term.label_selector is None:
         return term
-    written = tuple(entry for entry in term.label_selector.match_expressions if entry.key not in keys)
-    return replace(term, label_selector=replace(term.label_selector, match_expressions=written))
+    explicit_expressions = tuple(
+        entry for entry in term.label_selector.match_expressions if entry.key not in keys
+    )
+    return replace(term, label_selector=replace(term.label_selector, match_expressions=explicit_expressions))

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import FieldProblem, Invalid
+from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
 from kschedctl.admission.tolerations import extended_resource_tolerations
-from kschedctl.cluster.mutation.draft import Draft
-from kschedctl.cluster.mutation.sample import applied_namespace
-from kschedctl.cluster.store import ObjectStore
+from kschedctl.cluster.mutation.pod_draft import PodDraft
+from kschedctl.cluster.mutation.workload_sample import applied_namespace
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
@@ -18,7 +18,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import (
     AKS,
     OPENSHIFT,
-    PLATFORM_OF_SCHEDULER,
+    PLATFORM_BY_SCHEDULER,
     PLATFORMS,
     UNDETECTED,
     AksScheduler,
@@ -29,7 +29,7 @@ from kschedctl.objects.platforms import (
 from kschedctl.objects.pod import Pod
 
 
-def platform_named(name: str) -> Platform:
+def get_platform(name: str) -> Platform:
     """Look up a value of `--platform`.
 
     Raises:
@@ -42,14 +42,14 @@ def platform_named(name: str) -> Platform:
 
 def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
     """Recognize the platform by the server version, or else by the first object that only one platform has."""
-    if by_version := _platform_of_version(version):
+    if by_version := _platform_from_version(version):
         return by_version
     by_label = {label: platform for platform in PLATFORMS.values() for label in platform.node_labels}
     by_scheduler = UNDETECTED
     for obj in objects:
         if type(obj) is Pod:
-            if obj.spec.scheduler_name in PLATFORM_OF_SCHEDULER:  # weaker evidence: a manifest can name any
-                by_scheduler = PLATFORM_OF_SCHEDULER[obj.spec.scheduler_name]
+            if obj.spec.scheduler_name in PLATFORM_BY_SCHEDULER:  # weaker evidence: a manifest can name any
+                by_scheduler = PLATFORM_BY_SCHEDULER[obj.spec.scheduler_name]
         elif type(obj) is Node and (labels := by_label.keys() & obj.metadata.labels.keys()):
             return by_label[min(labels)]
         elif type(obj) is OpenShiftScheduler or (
@@ -59,40 +59,42 @@ def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
         elif type(obj) is AksScheduler:
             return AKS
     # Karpenter's nodes have none of the labels.
-    kubelets = (
+    kubelet_versions = (
         obj.status.node_info.kubelet_version for obj in objects if type(obj) is Node and obj.status.node_info
     )
-    return _platform_of_version(next(kubelets, "")) or by_scheduler
+    return _platform_from_version(next(kubelet_versions, "")) or by_scheduler
 
 
-def _platform_of_version(version: str) -> Platform | None:
+def _platform_from_version(version: str) -> Platform | None:
     return next((p for p in PLATFORMS.values() if p.version_marker and p.version_marker in version), None)
 
 
-def tolerate_extended_resources(draft: Draft, platform: Platform) -> None:
+def tolerate_extended_resources(draft: PodDraft, platform: Platform) -> None:
     """Follow the ExtendedResourceToleration admission plugin."""
-    own = draft.spec.tolerations
-    if added := [t for t in extended_resource_tolerations(draft.spec) if t not in own]:
-        draft.spec = replace(draft.spec, tolerations=(*own, *added))
+    tolerations = draft.spec.tolerations
+    if added := [t for t in extended_resource_tolerations(draft.spec) if t not in tolerations]:
+        draft.spec = replace(draft.spec, tolerations=(*tolerations, *added))
         keys = ", ".join(toleration.key for toleration in added)
         draft.note(f"added a toleration for {keys} (ExtendedResourceToleration on {platform.name})")
 
 
 def merge_namespace_selector(
-    draft: Draft, platform: Platform, store: ObjectStore, loaded: ObjectStore
-) -> Invalid | None:
+    draft: PodDraft, platform: Platform, store: ObjectStore, loaded_store: ObjectStore
+) -> AdmissionRejection | None:
     """Follow PodNodeSelector or OpenShift's project node selector. Return the rejection if they conflict."""
-    annotations = applied_namespace(draft.pod, store, loaded).annotations
+    annotations = applied_namespace(draft.pod, store, loaded_store).annotations
     scheduler = store.find(OpenShiftScheduler, "cluster") if platform == OPENSHIFT else None
     text = annotations.get(
         platform.selector_annotation, scheduler.spec.default_node_selector if scheduler else ""
     )
-    wanted, own = selector_labels(text), draft.spec.node_selector or {}
-    if any(own.get(key, value) != value for key, value in wanted.items()):
+    namespace_selector, pod_selector = selector_labels(text), draft.spec.node_selector or {}
+    if any(pod_selector.get(key, value) != value for key, value in namespace_selector.items()):
         scope = "project" if platform == OPENSHIFT else "namespace"
         message = f"pod node label selector conflicts with its {scope} node label selector"
-        return Invalid((FieldProblem("spec.nodeSelector", message, f"The {scope} requires {text}."),))
-    if not wanted.keys() <= own.keys():
-        draft.spec = replace(draft.spec, node_selector=own | wanted)
+        return AdmissionRejection(
+            (FieldProblem("spec.nodeSelector", message, f"The {scope} requires {text}."),)
+        )
+    if not namespace_selector.keys() <= pod_selector.keys():
+        draft.spec = replace(draft.spec, node_selector=pod_selector | namespace_selector)
         draft.note(f"added nodeSelector {text} (set for namespace {draft.pod.namespace} on {platform.name})")
     return None

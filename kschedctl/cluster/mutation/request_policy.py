@@ -7,15 +7,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.cluster.mutation.draft import Draft, containers_of, requests_of
-from kschedctl.cluster.mutation.sample import Sample
+from kschedctl.cluster.mutation.pod_draft import PodDraft, container_requests, containers_by_name
+from kschedctl.cluster.mutation.workload_sample import WorkloadSample
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import AKS, AUTOPILOT_ANNOTATION, GKE, Platform
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import CPU, MEMORY, quantities
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.pod_requests import CPU, MEMORY, parse_quantities
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
 
 
@@ -30,15 +30,15 @@ class RequestPolicy(Struct, frozen=True):
     name: str
     minimums: Mapping[str, str] | None = None
 
-    def check(self, draft: Draft, own: Sample | None) -> None:
+    def check(self, draft: PodDraft, own_sample: WorkloadSample | None) -> None:
         """Warn unless the pod meets the minimums or is sized like an existing pod of its workload."""
         if self.minimums and all(
-            parse(minimum) <= parse(requests_of(container).get(resource, "0"))
-            for container in containers_of(draft.spec).values()
+            parse_quantity(minimum) <= parse_quantity(container_requests(container).get(resource, "0"))
+            for container in containers_by_name(draft.spec).values()
             for resource, minimum in self.minimums.items()
         ):
             return
-        if own is None or _sizing(draft.spec) != _sizing(own.pod.spec):
+        if own_sample is None or _sizing_key(draft.spec) != _sizing_key(own_sample.pod.spec):
             draft.warn(
                 f"{self.name} may raise the requests, which is not simulated; "
                 "check them with kubectl apply --dry-run=server -o yaml"
@@ -56,7 +56,7 @@ def detect_request_policy(objects: Sequence[TopLevel], platform: Platform) -> Re
     ):
         return _AUTOPILOT
     # AKS Automatic, which has hosted system nodes, enforces the safeguards.
-    if platform == AKS and (_has_node(objects, "aks-hostedpool-") or _shows_safeguards(objects)):
+    if platform == AKS and (_has_node(objects, "aks-hostedpool-") or _has_deployment_safeguards(objects)):
         return _SAFEGUARDS
     return None
 
@@ -65,7 +65,7 @@ def _has_node(objects: Sequence[TopLevel], prefix: str) -> bool:
     return any(type(obj) is Node and obj.name.startswith(prefix) for obj in objects)
 
 
-def _shows_safeguards(objects: Sequence[TopLevel]) -> bool:
+def _has_deployment_safeguards(objects: Sequence[TopLevel]) -> bool:
     """Look for the Azure Policy add-on and a mutated workload. The add-on alone is common and only audits."""
     workloads = [obj for obj in objects if isinstance(obj, Deployment | StatefulSet)]
     return any(obj.full_name == "kube-system/azure-policy" for obj in workloads) and any(
@@ -83,7 +83,10 @@ def _has_safeguard_spread(spec: PodSpec) -> bool:
     return terms == [(HOSTNAME, 100)] and spread == [(HOSTNAME, 1, "ScheduleAnyway")]
 
 
-def _sizing(spec: PodSpec) -> object:
+def _sizing_key(spec: PodSpec) -> object:
     """Return the requests, and the fields that select Autopilot's minimums."""
-    requests = {name: quantities(requests_of(container)) for name, container in containers_of(spec).items()}
+    requests = {
+        name: parse_quantities(container_requests(container))
+        for name, container in containers_by_name(spec).items()
+    }
     return requests, spec.node_selector or {}, bool(spec.affinity and spec.affinity.pod_anti_affinity)

@@ -15,11 +15,11 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.framework.versions import NEWEST
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.dra import DeviceClass, ResourceSlice
+from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.resource import DeviceClass, ResourceSlice
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.written import WrittenPodSpec
 from kschedctl.simulation.stages import Stage
 
 FEATURE_NOT_SIMULATED = register(
@@ -55,7 +55,7 @@ def features_of_pods(new: CreatedPods) -> list[Finding]:
     """Report the features that pods from manifests use."""
     pods = [*(record.pod.source for record in new.pods), *new.rejected]
     specs = (pod.spec for pod in pods if pod is not None)
-    written = (spec.written.get("spec") for spec in specs if isinstance(spec, WrittenPodSpec))
+    written = (spec.written.get("spec") for spec in specs if isinstance(spec, ManifestPodSpec))
     distinct = {id(spec): spec for spec in written}.values()  # equal parts of documents are shared
     return _findings(use for spec in distinct for use in _used_by_pod(Field("", {"spec": spec})["spec"]))
 

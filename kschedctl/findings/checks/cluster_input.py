@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Check, Finding, Weight
+from kschedctl.findings.finding import CheckResult, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     AppliedObjects,
     ClusterInput,
 )
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources import completeness
@@ -53,7 +53,9 @@ PODS_ON_UNKNOWN_NODES = register(
 
 def note_finding(note: Note) -> Finding:
     """Convert a header's note. A later release may have written one that this release does not know."""
-    return (_RECORDED.get(note.code) or Check(note.code, Stage.SCHEDULE, Weight.NOTE, "")).finding(note.text)
+    return (_RECORDED.get(note.code) or CheckResult(note.code, Stage.SCHEDULE, Weight.NOTE, "")).finding(
+        note.text
+    )
 
 
 @runs_on(ClusterInput)
@@ -62,14 +64,14 @@ def recorded_notes(cluster: ClusterInput) -> Iterator[Finding]:
     for header in cluster.headers:
         yield from map(note_finding, header.notes)
     if cluster.skipped_directories:
-        yield note_finding(completeness.left_out_note(cluster.skipped_directories))
+        yield note_finding(completeness.skipped_directories_note(cluster.skipped_directories))
 
 
 @runs_on(AppliedObjects)
 def skipped_manifest_directories(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report unread subdirectories. `-R` applies only to manifests, so the fix differs from that for a cluster."""
-    if directories := manifests.release.left_out:
-        yield note_finding(completeness.left_out_note(directories, "-R"))
+    if directories := manifests.release.skipped_directories:
+        yield note_finding(completeness.skipped_directories_note(directories, "-R"))
 
 
 @runs_on(ClusterInput)
@@ -83,5 +85,5 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     rows = state.pods.node
     if names := sorted({r.pod.node_name for r in state.pods.records if r.pod.node_name and rows[r.id] < 0}):
         yield PODS_ON_UNKNOWN_NODES.finding(
-            f"ignored pods bound to nodes that are not in the input ({names_text(names, 3)})"
+            f"ignored pods bound to nodes that are not in the input ({format_names(names, 3)})"
         )

@@ -10,17 +10,17 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     AppliedObjects,
 )
-from kschedctl.objects.kinds import KINDS, may_make_pods
+from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
-from kschedctl.sources.held_template import UNMODELED, UNMODELED_UPDATE
+from kschedctl.sources.embedded_template import UNMODELED, UNMODELED_UPDATE
 from kschedctl.sources.operators.indirect_owners import indirect_owners
-from kschedctl.sources.podless_kinds import makes_no_pods
+from kschedctl.sources.podless_kinds import creates_no_pods
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import known_as
+from kschedctl.workloads.workload import user_facing_key
 
 KINDS_NOT_EVALUATED = register(
     "kinds-not-evaluated",
@@ -51,8 +51,8 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report skipped custom resources, except those known to create no pods."""
     if foreign := [
         f"{count} {kind} ({api_version})"
-        for (api_version, kind), count in sorted(manifests.release.skipped.items())
-        if may_make_pods(api_version, kind) and not makes_no_pods(api_version, kind)
+        for (api_version, kind), count in sorted(manifests.release.skipped_counts.items())
+        if may_create_pods(api_version, kind) and not creates_no_pods(api_version, kind)
         if not any(k.is_add_on and k.kind == kind and k.is_in_group_of(api_version) for k in KINDS)
     ]:
         yield KINDS_NOT_EVALUATED.finding(
@@ -66,7 +66,7 @@ def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report that pods were derived from the templates in custom resources."""
     owners = {
         (owner.api_version, owner.kind, template.namespace, owner.name)
-        for template in manifests.release.held_templates
+        for template in manifests.release.embedded_templates
         if (owner := template.metadata.controller) is not None
     }
     if owners:
@@ -80,22 +80,22 @@ def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
 @runs_on(AppliedObjects)
 def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report the fields that affect pods or their rollout, but are ignored."""
-    templates, objects = manifests.release.held_templates, manifests.cluster.objects
+    templates, objects = manifests.release.embedded_templates, manifests.cluster.objects
     for owner, fields in _fields(templates, UNMODELED).items():
-        message = f"{owner} has fields that affect its pods but are not simulated: {names_text(fields)}"
+        message = f"{owner} has fields that affect its pods but are not simulated: {format_names(fields)}"
         yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])
     updates = _fields(templates, UNMODELED_UPDATE)
     store, names = Store(objects if updates else ()), {template.full_name for template in templates}
     for owner, fields in updates.items():
         # A pod that has a template of its own, such as a database instance, is replaced one for one.
-        if any(pod.full_name not in names for pod in store.pods_under(owner)):
+        if any(pod.full_name not in names for pod in store.descendant_pods(owner)):
             message = (
                 f"the running pods of {owner} were replaced all at once; "
-                f"its operator's handling of {names_text(fields)} is not simulated"
+                f"its operator's handling of {format_names(fields)} is not simulated"
             )
             yield CUSTOM_ROLLOUT.finding(message, [owner])
     if templates:
-        yield from _kept_pods({known_as(template) for template in templates}, objects)
+        yield from _kept_pods({user_facing_key(template) for template in templates}, objects)
 
 
 def _kept_pods(applied: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterator[Finding]:
@@ -105,7 +105,7 @@ def _kept_pods(applied: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterat
         for pod in objects
         if isinstance(pod, Pod) and not pod.is_terminal
         for kind, name in indirect_owners(pod)
-        if (key := WorkloadKey(kind, pod.namespace, name)) in applied and key != known_as(pod)
+        if (key := WorkloadKey(kind, pod.namespace, name)) in applied and key != user_facing_key(pod)
     }
     for owner in sorted(owners):
         message = (
@@ -119,5 +119,5 @@ def _fields(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey,
     by_owner: dict[WorkloadKey, set[str]] = {}
     for template in templates:
         if fields := template.metadata.annotations.get(annotation):
-            by_owner.setdefault(known_as(template), set()).update(fields.splitlines())
+            by_owner.setdefault(user_facing_key(template), set()).update(fields.splitlines())
     return {owner: sorted(fields) for owner, fields in by_owner.items()}

@@ -12,7 +12,7 @@ from kschedctl.findings.subjects import (
 from kschedctl.framework.configuration import DefaultPreemptionArgs
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.node_search import sampling_target
+from kschedctl.scheduling.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduling.options import Sampling
 from kschedctl.simulation.stages import Stage
 
@@ -57,7 +57,7 @@ def sampling(single: SinglePod) -> Iterator[Finding]:
             decision, cluster.scheduler.percentage_of_nodes_to_score if own is None else own
         )
     elif decision.preemption:
-        args, candidates = profile.args_of(DefaultPreemptionArgs), len(decision.preemption.candidates)
+        args, candidates = profile.args_by_type(DefaultPreemptionArgs), len(decision.preemption.candidates)
         potential = candidates + len(decision.preemption.failed)
         enough = max(
             potential * args.min_candidate_nodes_percentage // 100, args.min_candidate_nodes_absolute
@@ -71,7 +71,7 @@ def sampling(single: SinglePod) -> Iterator[Finding]:
 
 def scored_nodes(decision: Decision, percentage: int) -> Iterator[Finding]:
     """Yield a finding if kube-scheduler would stop earlier, given its percentageOfNodesToScore."""
-    target = sampling_target(decision.cluster.nodes.count, percentage)
+    target = num_feasible_nodes_to_find(decision.cluster.nodes.count, percentage)
     if decision.feasible is not None and len(decision.feasible) > target:
         yield ALL_NODES_SCORED.finding(
             f"kube-scheduler stops at {target} feasible nodes (percentageOfNodesToScore) and may not see the best; "
@@ -84,7 +84,7 @@ def made_up_nodes(single: SinglePod) -> Iterator[Finding]:
     """Report each unknown node from an extender, which kube-scheduler treats as an empty node."""
     if (decision := single.decision) is None:
         return
-    for node, url in decision.made_up.items():
+    for node, url in decision.unknown_nodes.items():
         message = f"extender {url} returned unknown node {node}, which kube-scheduler treats as empty"
         if node == decision.selected_node:
             yield MADE_UP_NODE.finding(f"{message}; the pod is bound to it and cannot run")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -12,13 +12,13 @@ from kschedctl.findings.subjects import (
     SettledCluster,
 )
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
+from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.world import OVERDUE
-from kschedctl.workloads import key_of
+from kschedctl.workloads import workload_key
 
 DRAIN_BLOCKED_BY_PDB = register(
     "drain-blocked-by-pdb",
@@ -55,21 +55,27 @@ QUOTA_DELAY_IGNORED = register(
 @runs_on(SettledCluster)
 def bypassed_budgets(settled: SettledCluster) -> Iterator[Finding]:
     """Name the PDBs that would block a drain which was simulated as a change, without waiting for them."""
-    world = settled.result.world
+    world = settled.result.api_state
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 
-    budgets = DisruptionBudgets(world).named(world.bypassed) if world.bypassed else []
-    if blocking := [budget for budget in budgets if world.bypassed[budget.name] or not budget.allowed]:
-        names = names_text(sorted(budget.name for budget in blocking))
-        state = f" ({blocking[0].state()})" if len(blocking) == 1 and not blocking[0].allowed else ""
+    budgets = DisruptionBudgets(world).by_names(world.bypassed_pdbs) if world.bypassed_pdbs else []
+    if blocking := [
+        budget for budget in budgets if world.bypassed_pdbs[budget.name] or not budget.disruptions_allowed
+    ]:
+        names = format_names(sorted(budget.name for budget in blocking))
+        state = (
+            f" ({blocking[0].blocking_reason()})"
+            if len(blocking) == 1 and not blocking[0].disruptions_allowed
+            else ""
+        )
         yield DRAIN_BLOCKED_BY_PDB.finding(
             f"PodDisruptionBudget {names} would block this drain{state}, so kubectl drain would not finish. "
             "This result shows only what would happen if the pods were evicted anyway",
-            sorted(key_of(budget.source) for budget in blocking),
+            sorted(workload_key(budget.source) for budget in blocking),
             blocks={
                 t.workload: None
                 for t in settled.result.tasks
-                if t.running_on and any(b.covers(t.pod) for b in blocking)
+                if t.running_on and any(b.selects(t.pod) for b in blocking)
             },
         )
 
@@ -80,11 +86,11 @@ def quota_delays(settled: SettledCluster) -> Iterator[Finding]:
     result = settled.result
     quotas, replacements = result.session.quotas, dict[str, list[AdmittedPod]]()
     for task in result.tasks if result.effects is EffectsModel.IMMEDIATE else ():
-        if task.running_on and task.record is not None and quotas.of(task.pod.namespace):
+        if task.running_on and task.record is not None and quotas.quotas_in(task.pod.namespace):
             replacements.setdefault(task.pod.namespace, []).append(task.record.pod)
     if names := sorted(name for name, pods in replacements.items() if not quotas.max_sets(pods, 1)):
         yield QUOTA_DELAY_IGNORED.finding(
-            f"terminating pods would exhaust a ResourceQuota in {names_text(names)}, which can change the order in "
+            f"terminating pods would exhaust a ResourceQuota in {format_names(names)}, which can change the order in "
             "which replacement pods are scheduled; run without --effects immediate and --single-pass"
         )
 
@@ -100,17 +106,24 @@ def waits(drained: DrainedNodes) -> Iterator[Finding]:
         )
     # Without a snapshot time, a terminating pod of the input may still be within its grace period.
     is_dated = drain.session.cluster.looked_at is not None
-    from kschedctl.simulation.controllers.node_drainer import Treatment
+    from kschedctl.simulation.controllers.node_drainer import DrainAction
 
-    left = (drain.world.pod(pod_key(d.pod)) for d in drain.pods if d.goes or d.treatment is Treatment.ENDING)
+    left = (
+        drain.api_state.pod(pod_key(d.pod))
+        for d in drain.pods
+        if d.is_evictable or d.action is DrainAction.ENDING
+    )
     stuck = [
-        p for p in left if p and p.is_terminating and (is_dated or p.metadata.deletion_timestamp == OVERDUE)
+        p
+        for p in left
+        if p and p.is_terminating and (is_dated or p.metadata.deletion_timestamp == OVERDUE_TIMESTAMP)
     ]
     if stuck and drained.skip_wait_seconds <= 0:
-        nodes = (drain.world.find(Node, pod.spec.node_name) for pod in stuck)
+        nodes = (drain.api_state.find(Node, pod.spec.node_name) for pod in stuck)
         yield DRAIN_STUCK_TERMINATING.finding(
-            f"kubectl drain would wait for {names_text([pod.full_name for pod in stuck])}, stuck terminating, unless "
+            f"kubectl drain would wait for {format_names([pod.full_name for pod in stuck])}, "
+            "stuck terminating, unless "
             "you set --skip-wait-for-delete-timeout",
-            map(key_of, stuck),
+            map(workload_key, stuck),
             weight=blocker_if(any(node and is_unreachable(node) for node in nodes)),
         )

@@ -9,7 +9,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     CheckedScenario,
 )
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
 UNSCHEDULED_NOT_COUNTED = register(
@@ -35,11 +35,18 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
         outcome.passed for outcome in scenario.outcomes
     ):  # a failure stands with or without those pods
         return
-    from kschedctl.whatif.scenarios.checks import Rule
+    from kschedctl.whatif.scenarios.check_results import ExpectationRule
 
     result = scenario.result
-    on_scheduled_pods = (Rule.HEADROOM, Rule.SURVIVES, Rule.DRAINABLE, Rule.UPGRADABLE)
-    ignored = dict.fromkeys(on_scheduled_pods, result.unscheduled) | {Rule.MAX_PENDING: result.not_created}
+    on_scheduled_pods = (
+        ExpectationRule.HEADROOM,
+        ExpectationRule.SURVIVES,
+        ExpectationRule.DRAINABLE,
+        ExpectationRule.UPGRADABLE,
+    )
+    ignored = dict.fromkeys(on_scheduled_pods, result.unscheduled) | {
+        ExpectationRule.MAX_PENDING: result.not_created
+    }
     pairs = {
         (str(outcome.field[0]), task.workload)
         for outcome in scenario.outcomes
@@ -49,8 +56,8 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
     if pairs:
         fields, workloads = sorted({field for field, _ in pairs}), sorted({key for _, key in pairs}, key=str)
         yield UNSCHEDULED_NOT_COUNTED.finding(
-            f"{names_text(fields)} passed without counting the unscheduled pods of "
-            f"{names_text(list(map(str, workloads)))}; add the expectation schedulable: all to see why they "
+            f"{format_names(fields)} passed without counting the unscheduled pods of "
+            f"{format_names(list(map(str, workloads)))}; add the expectation schedulable: all to see why they "
             "have no node",
             workloads,
         )
@@ -61,6 +68,6 @@ def unused_manifests(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report the manifests on the command line that every scenario overrides."""
     if scenario.unused_paths:
         yield MANIFESTS_UNUSED.finding(
-            f"did not check {names_text(scenario.unused_paths)}: -f and -k apply only to scenarios that have no "
+            f"did not check {format_names(scenario.unused_paths)}: -f and -k apply only to scenarios that have no "
             "manifests field"
         )

@@ -9,11 +9,11 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     Disruptions,
 )
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import UNREACHABLE, tolerates_forever
+from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.stages import Stage
-from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_reserved
+from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
 
 NODES_WITHOUT_ZONE = register(
     "nodes-without-zone",
@@ -35,26 +35,28 @@ PODS_NOT_REPLACED = register(
 def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the nodes that no failure includes, and the pods that a failure ends for good."""
     survival = disruptions.survival
-    if not survival.asked:
+    if not survival.is_required:
         return
     nodes = (
-        [node for node in disruptions.result.world.nodes if not is_reserved(node)] if survival.zones else []
+        [node for node in disruptions.result.api_state.nodes if not is_tainted_control_plane(node)]
+        if survival.zones
+        else []
     )
     unlabeled = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
     if 0 < len(unlabeled) < len(nodes):
         yield NODES_WITHOUT_ZONE.finding(
-            f"no {ZONE_KEYS[0]} label on {names_text(unlabeled)}; such nodes keep running in every zone failure"
+            f"no {ZONE_KEYS[0]} label on {format_names(unlabeled)}; such nodes keep running in every zone failure"
         )
     unreachable = survival.mode is FailMode.UNREACHABLE
     if lost := sorted(
         record.full_name
         for record in disruptions.displaced
         if record.pod_class.controller is None
-        or (unreachable and tolerates_forever(record.pod.spec, UNREACHABLE))
+        or (unreachable and tolerates_forever(record.pod.spec, UNREACHABLE_NO_EXECUTE))
     ):
         cause = "no controller" + (
             ", or an unlimited toleration for unreachable nodes" if unreachable else ""
         )
         yield PODS_NOT_REPLACED.finding(
-            f"{names_text(lost)} would not be replaced after a node failure ({cause})"
+            f"{format_names(lost)} would not be replaced after a node failure ({cause})"
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from kschedctl.admission.admitted import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -15,11 +15,11 @@ from kschedctl.findings.subjects import (
     SinglePod,
 )
 from kschedctl.objects.apps import Job
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.workloads import key_of
+from kschedctl.workloads import workload_key
 from kschedctl.workloads.job import fails_after_evictions
 
 JOB_FAILS = register(
@@ -60,14 +60,14 @@ def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
     by_zone: dict[str, list[AdmittedPod]] = {}
     for record in disruptions.displaced:
         by_node.setdefault(state.nodes.names[int(state.pods.node[record.id])], []).append(record.pod)
-    for node in result.world.nodes if survival.zones else ():
+    for node in result.api_state.nodes if survival.zones else ():
         if zone := node.metadata.first_label(ZONE_KEYS):
             by_zone.setdefault(zone, []).extend(by_node.get(node.name, ()))
     worst = _worst_losses(by_node.values(), survival.nodes) | _worst_losses(by_zone.values(), survival.zones)
     from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
     for drain in disruptions.drains:
-        domains = [by_node.get(node.name, ()) for node in find_nodes_to_drain(result.world, drain.nodes)]
+        domains = [by_node.get(node.name, ()) for node in find_nodes_to_drain(result.api_state, drain.nodes)]
         worst |= _worst_losses(domains, len(domains) if drain.together else 1)
     if worst:
         yield from _failed_jobs(
@@ -94,9 +94,10 @@ def _worst_losses(domains: Iterable[Iterable[AdmittedPod]], at_once: int) -> _Jo
 
 def _failed_jobs(state: ClusterState, evicted: _JobCounts, weight: Weight | None = None) -> Iterator[Finding]:
     jobs = ((state.objects.find(Job, *key), count) for key, count in evicted.items())
-    if keys := sorted(key_of(job) for job, count in jobs if job and fails_after_evictions(job, count)):
+    if keys := sorted(workload_key(job) for job, count in jobs if job and fails_after_evictions(job, count)):
         yield JOB_FAILS.finding(
-            f"{names_text(list(map(str, keys)))} would fail instead of replacing evicted pods, because of the backoff "
+            f"{format_names(list(map(str, keys)))} would fail instead of "
+            "replacing evicted pods, because of the backoff "
             "limit or podFailurePolicy",
             keys,
             weight=weight,

@@ -14,15 +14,19 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.autoscaling import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
+from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
-from kschedctl.objects.resource import ResourceSlice
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.workload_autoscalers import (
+    HorizontalPodAutoscaler,
+    ScaledObject,
+    VerticalPodAutoscaler,
+)
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WORKLOADS, key_of
+from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
 KIND_ABSENT = register(
     "kind-absent",
@@ -111,7 +115,7 @@ def _blocking_kinds(new: CreatedPods) -> Iterator[Reading]:
 
 def gap_findings(gaps: Gaps, readings: Iterable[Reading], *, changes: bool = False) -> Iterator[Finding]:
     """Yield one finding per reason. All workload kinds matter if existing workloads or their pods `changes`."""
-    decides = _deciding([*readings, *(Reading(kind, True) for kind in WORKLOADS if changes)])
+    decides = _deciding([*readings, *(Reading(kind, True) for kind in WORKLOAD_TYPES if changes)])
     relevant = [gaps[kind.type] for kind in KINDS if kind.type in decides and kind.type in gaps]
     for reason in dict.fromkeys(gap.reason for gap in relevant if not gap.text):
         same = [gap for gap in relevant if gap.reason == reason and not gap.text]
@@ -129,8 +133,8 @@ def _describe_gaps(gaps: Sequence[UnreadKind]) -> str:
         by_effect.setdefault(gap.weakens, []).append(gap.kind.resource)
     if len(by_effect) == 1:
         ((effect, resources),) = by_effect.items()
-        return f"{names_text(resources, len(resources))} could not be read ({gaps[0].reason}): {effect}"
-    effects = "; ".join(f"{names_text(names, len(names))}: {effect}" for effect, names in by_effect.items())
+        return f"{format_names(resources, len(resources))} could not be read ({gaps[0].reason}): {effect}"
+    effects = "; ".join(f"{format_names(names, len(names))}: {effect}" for effect, names in by_effect.items())
     return f"{len(gaps)} kinds could not be read ({gaps[0].reason}). {effects}"
 
 
@@ -140,7 +144,7 @@ def unevaluated_findings(causes: Mapping[str, str]) -> Iterator[Finding]:
     for name, cause in causes.items():
         by_cause.setdefault(cause, []).append(name)
     for cause, names in by_cause.items():
-        yield NOT_JUDGED.finding(f"{names_text(names, _MAX_NAMES)} cannot be evaluated: {cause}")
+        yield NOT_JUDGED.finding(f"{format_names(names, _MAX_NAMES)} cannot be evaluated: {cause}")
 
 
 @runs_on(CreatedPods)
@@ -151,15 +155,15 @@ def unstored_kinds(new: CreatedPods) -> Iterator[Finding]:
     decides = _deciding([*_readings(new, unstored), *_blocking_kinds(new), *_autoscaler_kinds(new)])
     if names := [kind.kind for kind in KINDS if kind.type in unstored and decides.get(kind.type)]:
         yield KIND_NOT_STORED.finding(
-            f"the snapshot is from a kschedctl release that did not store {names_text(names, len(names))} objects, "
+            f"the snapshot is from a kschedctl release that did not store {format_names(names, len(names))} objects, "
             "so the cluster may have some; take a new snapshot"
         )
 
 
 def _autoscaler_kinds(new: CreatedPods) -> Iterator[Reading]:
     """Yield the kinds that could set the replicas or requests of a workload that already runs."""
-    existing = {key_of(obj) for obj in new.cluster.objects if isinstance(obj, Deployment | StatefulSet)}
-    if any(key_of(obj) in existing for obj in new.manifests):
+    existing = {workload_key(obj) for obj in new.cluster.objects if isinstance(obj, Deployment | StatefulSet)}
+    if any(workload_key(obj) in existing for obj in new.manifests):
         for kind in (HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler):
             yield Reading(kind, True)
 
@@ -167,5 +171,5 @@ def _autoscaler_kinds(new: CreatedPods) -> Iterator[Reading]:
 @runs_on(AppliedObjects)
 def unsupported_versions(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report each relevant kind that the manifests use in an unsupported API version."""
-    for _, message in unread_versions(manifests.release.skipped):
+    for _, message in unread_versions(manifests.release.skipped_counts):
         yield VERSION_NOT_READ.finding(message)

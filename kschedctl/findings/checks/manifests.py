@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -16,17 +16,17 @@ from kschedctl.findings.subjects import (
     CreatedPods,
     SettledCluster,
 )
-from kschedctl.objects.autoscaling import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.objects.core import Namespace, Service
-from kschedctl.objects.kinds import BY_TYPE
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.resource import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WORKLOADS
+from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.helm_hooks import HelmRelease
-from kschedctl.workloads.workload import known_as
+from kschedctl.workloads.workload import user_facing_key
 
 # Deploy tools differ in whether they reject unknown fields or drop them, and the cluster may know newer ones.
 UNKNOWN_FIELDS = register(
@@ -70,7 +70,7 @@ _USUAL: Final = (
     ResourceClaimTemplate,
     HorizontalPodAutoscaler,
     ScaledObject,
-    *WORKLOADS,
+    *WORKLOAD_TYPES,
 )
 """Kinds that normally accompany a workload. Any other kind counts as a change to the cluster."""
 
@@ -83,7 +83,7 @@ def unknown_fields(applied: AppliedWorkloads) -> Iterator[Finding]:
             f"{f.place.field} ({f.place.without_field}{f'; {f.hint}' if f.hint else ''})" for f in fields
         ]
         yield UNKNOWN_FIELDS.finding(
-            f"ignored unknown fields that the API server would reject: {names_text(entries, _MAX_FIELDS)}",
+            f"ignored unknown fields that the API server would reject: {format_names(entries, _MAX_FIELDS)}",
             place=fields[0].place,
         )
 
@@ -99,18 +99,18 @@ def cluster_objects(manifests: AppliedObjects) -> Iterator[Finding]:
         if not isinstance(obj, Pod)
     }
     by_file: dict[str, tuple[Counter[str], Counter[str]]] = {}
-    for obj, file in zip(candidates.companions, candidates.files, strict=True):
+    for obj, file in zip(candidates.other_objects, candidates.other_object_files, strict=True):
         known = live.get((type(obj), obj.namespace, obj.name))
         if not isinstance(obj, _USUAL) and known != obj:
             added, replaced = by_file.setdefault(file, (Counter(), Counter()))
-            (added if known is None else replaced)[BY_TYPE[type(obj)].kind] += 1
+            (added if known is None else replaced)[KIND_BY_TYPE[type(obj)].kind] += 1
     for file, (added, replaced) in by_file.items():
-        parts = [f"adds {_counted(added)} to the cluster"] if added else []
-        parts += [f"replaces {_counted(replaced)} in the cluster"] if replaced else []
+        parts = [f"adds {_pod_count_text(added)} to the cluster"] if added else []
+        parts += [f"replaces {_pod_count_text(replaced)} in the cluster"] if replaced else []
         yield CLUSTER_CHANGED.finding(f"{file or 'the input'} also {' and '.join(parts)}")
 
 
-def _counted(kinds: Counter[str]) -> str:
+def _pod_count_text(kinds: Counter[str]) -> str:
     return ", ".join(f"{count} {kind}" for kind, count in sorted(kinds.items()))
 
 
@@ -145,15 +145,20 @@ def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, 
 @runs_on(SettledCluster)
 def unphased_hooks(settled: SettledCluster) -> Iterator[Finding]:
     """Name the Helm hooks whose pods a queue replay started out of phase."""
-    plan = settled.result.plan
+    plan = settled.result.spec
     if plan.replay is None:
         return
     helm = HelmRelease(plan.manifests, settled.cluster.objects)
     if hooks := sorted(
-        {known_as(h) for h in (*helm.pre, *helm.post) if isinstance(h, (Pod, *WORKLOADS))}, key=str
+        {
+            user_facing_key(h)
+            for h in (*helm.pre_hooks, *helm.post_hooks)
+            if isinstance(h, (Pod, *WORKLOAD_TYPES))
+        },
+        key=str,
     ):
         yield HOOKS_NOT_PHASED.finding(
             "a queue replay starts Helm hooks together with the release, not before or after it: "
-            f"{names_text(list(map(str, hooks)))}",
+            f"{format_names(list(map(str, hooks)))}",
             hooks,
         )

@@ -14,10 +14,10 @@ from kschedctl.findings.subjects import (
     ClusterInput,
     CreatedPods,
 )
-from kschedctl.objects.autoscaling import VerticalPodAutoscaler
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import selector_labels
+from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -79,9 +79,9 @@ def mutations(new: CreatedPods) -> Iterator[Finding]:
 def _lines(workloads: dict[str, list[str]], summary: str) -> Iterator[str]:
     entries = list(workloads.items())
     for text, names in entries[:_MAX_LINES]:
-        yield f"{names_text(names)}: {text}"
+        yield f"{format_names(names)}: {text}"
     if rest := list(dict.fromkeys(name for _, names in entries[_MAX_LINES:] for name in names)):
-        yield f"pods of {names_text(rest)} {summary}; explain a workload for details"
+        yield f"pods of {format_names(rest)} {summary}; explain a workload for details"
 
 
 @runs_on(CreatedPods)
@@ -109,14 +109,14 @@ def _vpa_updates(session: Session) -> list[Finding]:
     )
     is_due: dict[str, bool] = {}
     for pod in {record.pod_class.index: record.pod.source for record in running}.values():
-        if pod is not None and (vpa := mutator.vpa_of(pod, cluster.objects)) is not None:
+        if pod is not None and (vpa := mutator.find_vpa(pod, cluster.objects)) is not None:
             for due in pending_increases(
                 pod, vpa, session.admission.context.limit_ranges.get(pod.namespace, ())
             ):
                 is_due[vpa.full_name] = due or is_due.get(vpa.full_name, False)
     if not is_due:
         return []
-    names = names_text(sorted(is_due, key=lambda name: (not is_due[name], name)))
+    names = format_names(sorted(is_due, key=lambda name: (not is_due[name], name)))
     text = (
         f"VerticalPodAutoscaler {names} may raise the requests of running pods; the increase is not counted"
     )
@@ -147,7 +147,7 @@ def namespace_selectors(new: CreatedPods) -> Iterator[Finding]:
 
 def _matching_nodes(selector: str, state: ClusterState) -> str:
     """Describe how many nodes match a selector such as `a=b,c=d`."""
-    count = int(state.nodes.mask_of_equalities(selector_labels(selector)).sum())
+    count = int(state.nodes.match_labels(selector_labels(selector)).sum())
     if not count:
         return "the pod is unschedulable, as no node has these labels"
     return f"{count} of {state.nodes.count} nodes {'has' if count == 1 else 'have'} these labels"

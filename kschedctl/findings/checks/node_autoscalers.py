@@ -90,10 +90,10 @@ def _unmodeled(result: ScaleUp, *, counted: bool = True) -> Iterator[Finding]:
 def autoscalers_of_simulation(settled: SettledCluster) -> Iterator[Finding]:
     """Report the settings that the simulation ignored, and NodePools that might have helped."""
     result = settled.result
-    yield from _unmodeled(result.world.scale_up)
+    yield from _unmodeled(result.api_state.scale_up)
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
-    if result.world.autoscaling.enabled and ScaleUpOutcome.of(result).is_unknown:
+    if result.api_state.autoscaling.enabled and ScaleUpOutcome.from_simulation(result).is_unknown:
         yield _MAY_SCALE_UP
     if result.pending:
         yield from _missing_node_pools(result.session, settled.cluster.gaps)
@@ -110,9 +110,9 @@ def autoscalers_of_pod(single: SinglePod) -> Iterator[Finding]:
 def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
     """Report that a failure or drain may rely on new nodes, and the settings that those trials ignored."""
     session = disruptions.result.session
-    yield from _unmodeled(disruptions.result.world.scale_up)
+    yield from _unmodeled(disruptions.result.api_state.scale_up)
     if (
-        (disruptions.survival.asked or disruptions.drains)
+        (disruptions.survival.is_required or disruptions.drains)
         and session.autoscaling.enabled
         and session.has_autoscaler
     ):

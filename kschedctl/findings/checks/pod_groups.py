@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.shown_gates import shown_gates
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.inferred_gates import infer_gates
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -15,13 +15,13 @@ from kschedctl.findings.subjects import (
     CreatedPods,
 )
 from kschedctl.framework.versions import FeatureGates, GroupCycle
-from kschedctl.framework.versions.served import served_problem
-from kschedctl.objects.groups import CompositePodGroup, PodGroup, Workload
-from kschedctl.objects.kinds import BY_TYPE
-from kschedctl.objects.phrases import names_text
+from kschedctl.framework.versions.served_apis import unserved_api_error
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import key_of
+from kschedctl.workloads import workload_key
 from kschedctl.workloads.workload import groups_named_by
 
 _GROUPS: Final = "GenericWorkload"
@@ -110,18 +110,18 @@ def applied_groups(manifests: AppliedObjects) -> list[Finding]:
     for obj in released:
         if not isinstance(obj, PodGroup | CompositePodGroup | Workload):
             continue
-        kind = BY_TYPE[type(obj)].kind
-        if problem := served_problem(kind, obj.api_version, gates.version):
+        kind = KIND_BY_TYPE[type(obj)].kind
+        if problem := unserved_api_error(kind, obj.api_version, gates.version):
             text = f"{kind} {obj.full_name} would be rejected by Kubernetes {gates.version}: {problem}"
             findings.append(
                 API_NOT_SERVED.finding(
                     text,
-                    [key_of(obj)],
+                    [workload_key(obj)],
                     weight=blocker_if(manifests.cluster.has_version),
-                    place=manifests.release.place_of(key_of(obj)),
+                    place=manifests.release.locate_field(workload_key(obj)),
                 )
             )
-    for name, evidence in shown_gates(released).items():
+    for name, evidence in infer_gates(released).items():
         if name in gates and not gates[name]:
             text = f"{evidence}, which the API server drops: feature gate {name} is off (--feature-gates {name}=true)"
             findings.append(GROUP_FIELD_DROPPED.finding(text))
@@ -130,7 +130,7 @@ def applied_groups(manifests: AppliedObjects) -> list[Finding]:
         groups - {key for obj in (*released, *objects) for key in groups_named_by(obj)} if groups else groups
     )
     if empty:
-        names = names_text(sorted(map("/".join, empty)), _LISTED)
+        names = format_names(sorted(map("/".join, empty)), _LISTED)
         text = f"pod group {names} has no pods: nothing is scheduled for it"
         findings.append(POD_GROUP_EMPTY.finding(text))
     return findings
@@ -150,7 +150,7 @@ def ignored_group(pods: Iterable[Pod | AdmittedPod], gates: FeatureGates) -> Fin
     if not grouped:
         return None
     groups = sorted({f"{pod.namespace}/{pod.spec.pod_group}" for pod in grouped})
-    subject = f"pod group {names_text(groups, _LISTED)}"
+    subject = f"pod group {format_names(groups, _LISTED)}"
     if _GROUPS not in gates:
         text = f"{subject} is ignored: Kubernetes {gates.version} does not support pod groups"
         return GROUPS_UNKNOWN.finding(text)

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.admission.quota import counts, demanded, shortage, unseen_use, use_of_all
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.quota import (
+    first_exceeded_entry,
+    matches_scopes,
+    missing_required_resources,
+    total_usage,
+    usage_outside_input,
+)
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -15,7 +21,7 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import key_of
+from kschedctl.workloads import workload_key
 
 QUOTA_EXCEEDED = register(
     "quota-exceeded",
@@ -43,14 +49,14 @@ def exceeded_quotas(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterato
     for (namespace, _), quota in cluster.objects.all(ResourceQuota).items():
         new_pods = by_namespace.get(namespace)
         if new_pods and (reason := _refusal(quota, new_pods, cluster)):
-            yield QUOTA_EXCEEDED.finding(reason, [key_of(quota)])
+            yield QUOTA_EXCEEDED.finding(reason, [workload_key(quota)])
 
 
 def _refusal(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState) -> str:
     """Say why a quota rejects the pods, or return an empty string."""
-    charged = [record.pod for record in new_pods if counts(quota, record.pod)]
+    charged = [record.pod for record in new_pods if matches_scopes(quota, record.pod)]
     for pod in charged:
-        for name, container in demanded(quota, pod.spec):
+        for name, container in missing_required_resources(quota, pod.spec):
             return (
                 f"ResourceQuota {quota.full_name} requires {name} on every container. The API server would "
                 f"reject {pod.full_name} because container {container} does not set it"
@@ -63,14 +69,16 @@ def _refusal(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterSt
             known.append(record.pod)
             if node[record.id] >= 0 or record.pod.metadata.creation_timestamp:
                 existing.append(record.pod)
-    unseen, used = unseen_use(quota, known), use_of_all(quota, existing)
-    short = shortage(quota, {name: used[name] + unseen[name] for name in used}, use_of_all(quota, charged))
+    unseen, used = usage_outside_input(quota, known), total_usage(quota, existing)
+    short = first_exceeded_entry(
+        quota, {name: used[name] + unseen[name] for name in used}, total_usage(quota, charged)
+    )
     if short is None:
         return ""
     subject = (
         charged[0].full_name if len(charged) == 1 else f"{charged[0].full_name} and {len(charged) - 1} more"
     )
-    allowed, in_use, wanted = short.texts
+    allowed, in_use, wanted = short.formatted_amounts
     return (
         f"The API server would reject {subject} for exceeding ResourceQuota {quota.full_name} "
         f"({short.name}: {in_use} of {allowed} used, {wanted} requested)"

@@ -17,7 +17,7 @@ from kschedctl.framework.configuration import (
     Profile,
 )
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.recorded_message import filter_reasons, written_by_scheduler
+from kschedctl.framework.recorded_message import filter_reasons, recorded_scheduler_message
 from kschedctl.objects.pod import Pod
 from kschedctl.plugins.node_affinity import REASON_ENFORCED
 from kschedctl.plugins.registry import IN_TREE
@@ -90,7 +90,7 @@ def _mismatches(cluster: ClusterInput) -> dict[str, Finding]:
         name = pod.spec.scheduler_name or "default-scheduler"
         if name in findings or name not in profiles:
             continue
-        for reason in filter_reasons(written_by_scheduler(pod) or ""):
+        for reason in filter_reasons(recorded_scheduler_message(pod) or ""):
             if not _can_produce(profiles[name], pod, reason, extenders=bool(configuration.extenders)):
                 message = (
                     f'{name} reported "{reason}" for {pod.full_name}, which the assumed configuration cannot '

@@ -12,11 +12,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.limit_range import claim_problem
+from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
-from kschedctl.admission.security_standards import ENFORCE_LABEL, security_violations
-from kschedctl.admission.updates import strategy_problem, update_problem
-from kschedctl.cluster.store import ObjectStore
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, security_violations
+from kschedctl.admission.update_validation import strategy_problem, update_problem
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -27,18 +27,18 @@ from kschedctl.findings.subjects import (
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota, RuntimeClass
 from kschedctl.objects.kinds import object_key
+from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.written import WrittenPodSpec
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.completeness import PARTIAL_INPUT
-from kschedctl.sources.held_template import held_at
-from kschedctl.workloads import WORKLOADS, Workload, WorkloadKey, key_of, replicas_of
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.helm_hooks import ignored_hooks, is_hook
-from kschedctl.workloads.replicated import is_same_template
-from kschedctl.workloads.workload import known_as, pod_template
+from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 APPLY_REJECTED = register(
     "apply-rejected",
@@ -84,12 +84,12 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
         return
     for reason, objects in manifests.cached(_Validation).rejected_objects().items():
         names = [f"{obj.kind} {'/'.join(filter(None, object_key(obj)))}" for obj in objects]
-        keys = [WorkloadKey(key_of(obj).kind, *object_key(obj)) for obj in objects]
+        keys = [WorkloadKey(workload_key(obj).kind, *object_key(obj)) for obj in objects]
         yield APPLY_REJECTED.finding(
-            f"the API server would reject {names_text(names)}: {reason}",
+            f"the API server would reject {format_names(names)}: {reason}",
             keys,
-            place=manifests.release.place_of(key_of(objects[0])),
-            blocks=[key_of(obj) for obj in objects if isinstance(obj, WORKLOADS)],
+            place=manifests.release.locate_field(workload_key(objects[0])),
+            blocks=[workload_key(obj) for obj in objects if isinstance(obj, WORKLOAD_TYPES)],
         )
 
 
@@ -101,12 +101,12 @@ def missing_namespaces(applied: AppliedWorkloads) -> Iterator[Finding]:
     manifests, validation = applied.manifests, applied.manifests.cached(_Validation)
     owners = validation.without_ignored_hooks(applied.workloads)
     for name in filter(validation.is_missing, sorted({obj.namespace for obj in owners})):
-        keys = [known_as(obj) for obj in owners if obj.namespace == name]
+        keys = [user_facing_key(obj) for obj in owners if obj.namespace == name]
         yield NAMESPACE_MISSING.finding(
             f'namespaces "{name}" not found: create the namespace, or the API server will reject the pod',
             [WorkloadKey("Namespace", "", name)],
             weight=blocker_if(validation.has_all_namespaces),
-            place=manifests.release.place_of(keys[0]),
+            place=manifests.release.locate_field(keys[0]),
             blocks=keys,
         )
 
@@ -123,19 +123,19 @@ def pod_security(applied: AppliedWorkloads) -> Iterator[Finding]:
             validation.level(obj.namespace),
         )
         # An operator may add a security context to the template in a custom resource.
-        if not level or not isinstance(spec, WrittenPodSpec) or held_at(obj) is not None:
+        if not level or not isinstance(spec, ManifestPodSpec) or embedded_template_path(obj) is not None:
             continue
-        has_pods = isinstance(obj, Pod) or replicas_of(obj) != 0
+        has_pods = isinstance(obj, Pod) or replica_count(obj) != 0
         if has_pods and (violations := security_violations(spec.written, level)):
             reason = f'namespace {obj.namespace} enforces "{level}", which requires {", ".join(violations)}'
-            rejected.setdefault(reason, []).append(key_of(obj))
+            rejected.setdefault(reason, []).append(workload_key(obj))
     for reason, keys in rejected.items():
         blocked = [key for key in keys if applied.with_new_pods is None or key in applied.with_new_pods]
         yield POD_SECURITY.finding(
-            f"Pod Security admission would reject new pods of {names_text(list(map(str, keys)))}: {reason}",
+            f"Pod Security admission would reject new pods of {format_names(list(map(str, keys)))}: {reason}",
             blocked or keys,
             weight=blocker_if(bool(blocked)),
-            place=applied.manifests.release.place_of((blocked or keys)[0]),
+            place=applied.manifests.release.locate_field((blocked or keys)[0]),
             blocks=blocked,
         )
 
@@ -154,7 +154,7 @@ def missing_runtime_classes(new: CreatedPods) -> Iterator[Finding]:
             yield RUNTIME_CLASS_MISSING.finding(
                 f'RuntimeClass "{name}" not found: recreate it, or the API server will reject replacement pods',
                 [WorkloadKey("RuntimeClass", "", name)],
-                blocks={new.simulator.world.workload_of(pod): None for pod in pods if pod}
+                blocks={new.simulator.api_state.workload_of(pod): None for pod in pods if pod}
                 if new.simulator
                 else (),
             )
@@ -165,7 +165,7 @@ class _Validation:
 
     def __init__(self, applied: AppliedObjects) -> None:
         manifests, objects = applied.release.objects, applied.cluster.objects
-        generated = applied.candidates.generated if applied.candidates else ()
+        generated = applied.candidates.generated_objects if applied.candidates else ()
         self._ignored = ignored = ignored_hooks(manifests, objects)
         self._is_partial = Namespace in applied.cluster.gaps or any(
             header.redacted or any(note.code in PARTIAL_INPUT for note in header.notes)
@@ -188,7 +188,7 @@ class _Validation:
             recreated = is_hook(obj) or _ARGO_HOOK in obj.metadata.annotations
             if (
                 not (isinstance(obj, Pod) or recreated)
-                and held_at(obj) is None
+                and embedded_template_path(obj) is None
                 and (reason := self._problem(obj))
             ):
                 rejected.setdefault(reason, []).append(obj)
@@ -207,11 +207,11 @@ class _Validation:
             return problem
         if isinstance(obj, PersistentVolumeClaim) and old is None:
             ranges = [r for r in self._applied.all(LimitRange).values() if r.namespace == obj.namespace]
-            if problem := claim_problem(obj, ranges):
+            if problem := pvc_limit_range_problem(obj, ranges):
                 return problem
         if obj.namespace in self._quotas:
             quotas, usage = self._quotas[obj.namespace]
-            if exceeded := usage.rejection(quotas, [obj]):
+            if exceeded := usage.exceeded_quota_message(quotas, [obj]):
                 return f"exceeded {exceeded}"
             usage.put(type(obj), obj.name, obj)
         return ""

@@ -12,14 +12,14 @@ from kschedctl.findings.subjects import (
     SettledCluster,
 )
 from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.autoscaling import HorizontalPodAutoscaler, ScaledObject
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.world import World
-from kschedctl.sources.held_template import ELASTIC
-from kschedctl.workloads import WORKLOADS, Workload, WorkloadKey, key_of, replicas_of
-from kschedctl.workloads.workload import known_as
+from kschedctl.sources.embedded_template import ELASTIC
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.workload import user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.simulation.simulator import Simulator
@@ -45,8 +45,8 @@ _MAX_FALLBACK_PODS: Final = 5000
 @runs_on(SettledCluster)
 def unscaled_workloads(settled: SettledCluster) -> Iterator[Finding]:
     """Report the counts that were not applied. Unreadable autoscalers count only if a bound was requested."""
-    world, changes, gaps = settled.result.world, settled.result.plan.changes, settled.cluster.gaps
-    messages = list(dict.fromkeys(world.unscaled))
+    world, changes, gaps = settled.result.api_state, settled.result.spec.changes, settled.cluster.gaps
+    messages = list(dict.fromkeys(world.ignored_scaling))
     from kschedctl.whatif.changes.changes import Autoscale
 
     if any(isinstance(change, Autoscale) and change.mode != ReplicaMode.CURRENT for change in changes):
@@ -56,7 +56,7 @@ def unscaled_workloads(settled: SettledCluster) -> Iterator[Finding]:
             if kind in gaps
         ]
     if any(isinstance(change, Autoscale) and change.mode == ReplicaMode.MAX for change in changes):
-        elastic = {known_as(rs) for rs in world.all(ReplicaSet) if ELASTIC in rs.metadata.annotations}
+        elastic = {user_facing_key(rs) for rs in world.all(ReplicaSet) if ELASTIC in rs.metadata.annotations}
         messages += [
             f"{key} keeps its initial size: its own autoscaler is not simulated" for key in sorted(elastic)
         ]
@@ -77,25 +77,34 @@ def keda_fallback(new: CreatedPods) -> Iterator[Finding]:
     if not namespaces:
         return
     if simulator is not None:
-        world, owners = simulator.world, {task.workload for task in simulator.tasks if not task.was_pending}
-    elif namespaces := namespaces & {record.namespace for record in pods}:
-        stored = (obj for kind in (ScaledObject, *WORKLOADS) for obj in cluster.objects.all(kind).values())
-        world = World(
-            list({key_of(obj): obj for obj in (*stored, *manifests) if obj.namespace in namespaces}.values())
+        world, owners = (
+            simulator.api_state,
+            {task.workload for task in simulator.tasks if not task.was_pending},
         )
-        owners = {world.ownership.root(record.pod.source) for record in pods if record.pod.source}
+    elif namespaces := namespaces & {record.namespace for record in pods}:
+        stored = (
+            obj for kind in (ScaledObject, *WORKLOAD_TYPES) for obj in cluster.objects.all(kind).values()
+        )
+        world = ApiState(
+            list(
+                {
+                    workload_key(obj): obj for obj in (*stored, *manifests) if obj.namespace in namespaces
+                }.values()
+            )
+        )
+        owners = {world.ownership.root_owner(record.pod.source) for record in pods if record.pod.source}
     else:
         return
-    if not (counts := list(_fallback_counts(world, owners.union(map(key_of, manifests))))):
+    if not (counts := list(_fallback_counts(world, owners.union(map(workload_key, manifests))))):
         return
-    targets = names_text([f"{known_as(workload)} to {count}" for workload, count in counts])
+    targets = format_names([f"{user_facing_key(workload)} to {count}" for workload, count in counts])
     fits = None if simulator is None else _fallback_fits(simulator, counts)
     outlook = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}[
         fits
     ]
     text = f"if triggers fail, KEDA's fallback scales {targets}, which {outlook}"
     yield KEDA_FALLBACK.finding(
-        text, [known_as(workload) for workload, _ in counts], weight=unknown_if(fits is False)
+        text, [user_facing_key(workload) for workload, _ in counts], weight=unknown_if(fits is False)
     )
 
 
@@ -106,19 +115,22 @@ def _fallback_fits(simulator: Simulator, counts: Sequence[tuple[Workload, int]])
 
     with simulator.fork() as fork:
         for workload, count in counts:
-            scale(fork.world, workload, count)
+            scale(fork.api_state, workload, count)
         fork.settle()
-        return not fork.stranded
+        return not fork.newly_unscheduled
 
 
-def _fallback_counts(world: World, simulated: set[WorkloadKey]) -> Iterator[tuple[Workload, int]]:
-    from kschedctl.simulation.controllers.horizontal_autoscaler import autoscaled, scale_target
+def _fallback_counts(world: ApiState, simulated: set[WorkloadKey]) -> Iterator[tuple[Workload, int]]:
+    from kschedctl.simulation.controllers.horizontal_autoscaler import (
+        replica_bounds_by_workload,
+        scale_target,
+    )
 
-    for key, bounds in autoscaled(world).items():
+    for key, bounds in replica_bounds_by_workload(world).items():
         fallback = bounds.source.spec.fallback if isinstance(bounds.source, ScaledObject) else None
         if fallback is None or not fallback.can_scale_up or bounds.paused:
             continue
-        workload = scale_target(world, key) if simulated & {key, key_of(bounds.source)} else None
+        workload = scale_target(world, key) if simulated & {key, workload_key(bounds.source)} else None
         count = bounds.clamp(fallback.replicas)  # the fallback is a metric for the HPA, so the bounds apply
-        if workload is not None and count > (replicas_of(workload) or 0):
+        if workload is not None and count > (replica_count(workload) or 0):
             yield workload, count

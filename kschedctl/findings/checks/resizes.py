@@ -10,7 +10,7 @@ from kschedctl.findings.subjects import (
     ClusterInput,
     CreatedPods,
 )
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
 RESIZE_PREEMPTS = register(
@@ -34,7 +34,7 @@ def ignored_resizes(new: CreatedPods) -> Iterator[Finding]:
     """Report the running pods whose deferred resize is about to preempt other pods."""
     if not new.with_resizes and (names := new.cluster.cached(_preempting_pods)):
         yield RESIZE_PREEMPTS.finding(
-            f"resizing {names_text(names)} will preempt pods, which this result does not include "
+            f"resizing {format_names(names)} will preempt pods, which this result does not include "
             f"(kschedctl preempt {names[0]})"
         )
 
@@ -43,4 +43,6 @@ def _preempting_pods(cluster: ClusterInput) -> list[str]:
     session, state = cluster.session, cluster.session.cluster
     with state.fork():
         running = (pod for pod in session.deferred_resizes if state.pods.node[pod.id] >= 0)
-        return [pod.full_name for pod in running if session.scheduler.decide(pod, state).makes_room]
+        return [
+            pod.full_name for pod in running if session.scheduler.decide(pod, state).nominated_by_preemption
+        ]

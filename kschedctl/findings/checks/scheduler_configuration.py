@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -17,11 +17,11 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.framework.configuration import SchedulerConfiguration, load_configuration
 from kschedctl.framework.plugin_spec import PluginSpec
-from kschedctl.objects.phrases import names_text
-from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_OF_SCHEDULER
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.cycle import Scheduler
 from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 
@@ -74,7 +74,7 @@ def skipped_parts(cluster: ClusterInput) -> Iterator[Finding]:
         )
     if names := cluster.scheduler.ignored_plugins:
         yield PLUGINS_IGNORED.finding(
-            f"ignored unknown plugin{'s' if names[1:] else ''} in the configuration: {names_text(names, 3)}"
+            f"ignored unknown plugin{'s' if names[1:] else ''} in the configuration: {format_names(names, 3)}"
         )
 
 
@@ -84,23 +84,25 @@ def dropped_annotations(cluster: ClusterInput) -> Iterator[Finding]:
     kept = [header.kept_annotations for header in cluster.headers if header.is_reduced]
     if not kept:
         return
-    from kschedctl.sources.kept_annotations import ALL, matches
+    from kschedctl.sources.kept_annotations import ALL_ANNOTATIONS, is_kept_annotation
 
     def is_dropped(key: str) -> bool:
-        return not all(matches(key, patterns) for patterns in kept)
+        return not all(is_kept_annotation(key, patterns) for patterns in kept)
 
     for spec in _custom_plugins(cluster.scheduler):
-        if spec.annotations is None and is_dropped(ALL):
-            yield _dropped(f"plugin {spec.name} may read", [ALL], ", or declare PluginSpec.annotations")
+        if spec.annotations is None and is_dropped(ALL_ANNOTATIONS):
+            yield _dropped(
+                f"plugin {spec.name} may read", [ALL_ANNOTATIONS], ", or declare PluginSpec.annotations"
+            )
         elif keys := list(filter(is_dropped, spec.annotations or ())):
             yield _dropped(f"plugin {spec.name} reads", keys)
-    if cluster.calls_extenders and cluster.scheduler.extenders and is_dropped(ALL):
-        yield _dropped("extenders may read", [ALL])
+    if cluster.calls_extenders and cluster.scheduler.extenders and is_dropped(ALL_ANNOTATIONS):
+        yield _dropped("extenders may read", [ALL_ANNOTATIONS])
 
 
 def _custom_plugins(configuration: SchedulerConfiguration) -> Iterator[PluginSpec]:
     for name, plugin in configuration.registry.items():
-        if plugin is not IN_TREE.get(name) and any(p.points_of(name) for p in configuration.profiles):
+        if plugin is not IN_TREE.get(name) and any(p.enabled_points(name) for p in configuration.profiles):
             yield plugin.spec
 
 
@@ -120,7 +122,7 @@ def scheduler_names(new: CreatedPods) -> Iterator[Finding]:
                 "each Fargate pod gets its own node; Fargate profiles and AWS quotas are not checked"
             )
         elif name in new.session.scheduler_names:
-            if name in PLATFORM_OF_SCHEDULER:
+            if name in PLATFORM_BY_SCHEDULER:
                 yield PLATFORM_SCHEDULER.finding(
                     f"scores are approximate: the configuration of {name} is not published"
                 )
@@ -144,6 +146,8 @@ def _default_verdict(record: PodRecord, session: Session) -> str:
         decision = Scheduler(defaults, SchedulingOptions(preemption=False)).decide(copy, cluster)
         if decision.feasible is None or not len(decision.feasible):
             return f"would be unschedulable ({(decision.event or decision.message).rstrip('. ')})"
-        return f"would fit on {names_text([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
+        return (
+            f"would fit on {format_names([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
+        )
     finally:
         cluster.undo_to(mark)

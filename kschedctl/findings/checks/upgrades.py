@@ -12,11 +12,11 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
 if TYPE_CHECKING:
-    from kschedctl.whatif.disruption.upgrade import UpgradePlan
+    from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 
 UPGRADE_ASSUMED = register(
     "upgrade-assumed",
@@ -51,8 +51,8 @@ def upgrade_assumptions(upgraded: UpgradedPools) -> Iterator[Finding]:
     yield from map(UPGRADE_RESTRICTED.finding, _restrictions(plan))
     for number, step in enumerate(plan.steps, 1):
         timeout = step.pool.strategy.drain_timeout
-        if step.stuck:
-            message = f"step {number} would wait for {names_text(step.stuck)}, stuck terminating"
+        if step.terminating_pods:
+            message = f"step {number} would wait for {format_names(step.terminating_pods)}, stuck terminating"
         elif timeout is not None and step.seconds > timeout:
             message = (
                 f"step {number} takes {step.seconds:g}s if pods use their whole grace periods, which exceeds the "
@@ -64,11 +64,11 @@ def upgrade_assumptions(upgraded: UpgradedPools) -> Iterator[Finding]:
         return
 
 
-def _restrictions(plan: UpgradePlan) -> Iterator[str]:
+def _restrictions(plan: UpgradeSimulation) -> Iterator[str]:
     for pool in plan.pools:
         yield from pool.restrictions
         name = pool.nodes[0].metadata.labels.get(NODE_POOL)
-        if name and plan.world.find(NodePool, name) is None:
+        if name and plan.api_state.find(NodePool, name) is None:
             yield f"no karpenter.sh/v1 NodePool {name} in the input; its limits and budgets were not checked"
-    if delays := [text for text, blocks in plan.obstacles.items() if not blocks]:
-        yield f"an upgrade by Karpenter may have to wait: {names_text(delays)}"
+    if delays := [text for text, blocks in plan.karpenter_obstacles.items() if not blocks]:
+        yield f"an upgrade by Karpenter may have to wait: {format_names(delays)}"

@@ -42,14 +42,14 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
     """Compare the simulated version with what the input says."""
     version, kubelet = cluster.scheduler.version, cluster.kubelet_version
     for running in (header.kubernetes_version for header in cluster.headers):
-        if is_version(running) and not version.answers_for(parse_version(running)):
+        if is_version(running) and not version.matches_cluster_version(parse_version(running)):
             yield OTHER_VERSION.finding(f"the cluster runs {running}; this result is for {version}")
     nearest = f"is not supported; this result is for {version}, the nearest supported version"
     if version.asked and kubelet:
         yield VERSION_ASSUMED.finding(f"the nodes run kubelet {kubelet}, which {nearest}")
     elif version.asked:
         yield UNKNOWN_VERSION.finding(f"Kubernetes {version.asked} {nearest}")
-    elif kubelet and not DEFAULT.answers_for(version):
+    elif kubelet and not DEFAULT.matches_cluster_version(version):
         yield VERSION_ASSUMED.finding(
             f"the input has no version; assuming {kubelet}, that of the newest kubelet (see --kubernetes-version)",
             weight=Weight.NOTE,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
@@ -15,15 +15,15 @@ from kschedctl.findings.subjects import (
     SinglePod,
 )
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import UNREACHABLE, is_unreachable, tolerates_forever
+from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, is_unreachable, tolerates_forever
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
-from kschedctl.volumes.attached_elsewhere import ClaimUsers, requires_attachment
+from kschedctl.volumes.multi_attach import ClaimUsers, requires_attachment
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.succession import is_replaced_once_gone
+from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
 MULTI_ATTACH = register(
     "multi-attach",
@@ -55,7 +55,7 @@ def shared_volumes(new: CreatedPods) -> Iterator[Finding]:
         if conflict is not None and (record.namespace, conflict[0]) not in reported:
             reported.add((record.namespace, conflict[0]))
             source, simulator = record.pod.source, new.simulator
-            workloads = [simulator.world.workload_of(source)] if simulator and source else []
+            workloads = [simulator.api_state.workload_of(source)] if simulator and source else []
             # When copies are only counted, those on the volume's node can start and may be enough.
             node = state.pods.node[conflict[1].id]
             some_start = simulator is None and any(state.pods.node[copy.id] == node for copy in mounting)
@@ -104,21 +104,21 @@ def multi_attach(
 @runs_on(Disruptions)
 def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the replacement pods whose volume stays attached, because the old pod never finishes terminating."""
-    if not disruptions.survival.asked or disruptions.survival.mode is not FailMode.UNREACHABLE:
+    if not disruptions.survival.is_required or disruptions.survival.mode is not FailMode.UNREACHABLE:
         return
-    state, world = disruptions.result.session.cluster, disruptions.result.world
+    state, world = disruptions.result.session.cluster, disruptions.result.api_state
     users, claims = ClaimUsers(state), dict[str, WorkloadKey]()
     for record in disruptions.displaced:
         if (
             record.pod_class.controller is not None
-            and not tolerates_forever(record.pod.spec, UNREACHABLE)
+            and not tolerates_forever(record.pod.spec, UNREACHABLE_NO_EXECUTE)
             and (conflict := users.attached_elsewhere(record, -1))
-            and not is_replaced_once_gone(running_pod(record.pod, ""), world.find)
+            and not is_replaced_after_termination(running_pod(record.pod, ""), world.find)
         ):
             claims[record.full_name] = WorkloadKey("PersistentVolumeClaim", record.namespace, conflict[0])
     if claims:
         yield MULTI_ATTACH.finding(
-            f"a replacement for {names_text(sorted(claims))} cannot start while its ReadWriteOnce volume is "
+            f"a replacement for {format_names(sorted(claims))} cannot start while its ReadWriteOnce volume is "
             "attached to the unreachable node (Multi-Attach)",
             sorted(set(claims.values())),
             weight=blocker_if(
@@ -130,10 +130,10 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
 @runs_on(PlannedNodes)
 def attach_limits(planned: PlannedNodes) -> Iterator[Finding]:
     """Name the added nodes that got pods with PVCs but have no CSINode, in a cluster that has CSINodes."""
-    world = planned.result.world
+    world = planned.result.api_state
     nodes = {
         task.node
-        for task in world.tasks
+        for task in world.tracked_pods
         if task.node
         and world.loaded.find(Node, task.node) is None
         and world.find(CsiNode, task.node) is None
@@ -141,6 +141,6 @@ def attach_limits(planned: PlannedNodes) -> Iterator[Finding]:
     }
     if nodes and world.all(CsiNode):
         yield VOLUME_LIMITS_UNKNOWN.finding(
-            f"volume attachment limits were not checked on {names_text(sorted(nodes))}; "
+            f"volume attachment limits were not checked on {format_names(sorted(nodes))}; "
             "to check them, base the node type on an existing node with like: NODE"
         )

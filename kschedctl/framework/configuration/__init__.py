@@ -1,6 +1,10 @@
 """KubeSchedulerConfiguration: strict decoding, merging, validation and expansion, as in kube-scheduler."""
 
-from kschedctl.framework.configuration.args import (
+from kschedctl.framework.configuration.effective_config import effective_configuration
+from kschedctl.framework.configuration.error_path import field_path_from_error
+from kschedctl.framework.configuration.inconsistencies import inconsistencies
+from kschedctl.framework.configuration.load import load_configuration
+from kschedctl.framework.configuration.plugin_args import (
     DefaultPreemptionArgs,
     DynamicResourcesArgs,
     InterPodAffinityArgs,
@@ -14,12 +18,8 @@ from kschedctl.framework.configuration.args import (
     UtilizationShapePoint,
     VolumeBindingArgs,
 )
-from kschedctl.framework.configuration.field_of import field_of
-from kschedctl.framework.configuration.inconsistencies import inconsistencies
-from kschedctl.framework.configuration.load import load_configuration
 from kschedctl.framework.configuration.profile import Profile, SchedulerConfiguration
 from kschedctl.framework.configuration.types import Extender, ManagedResource
-from kschedctl.framework.configuration.view import effective
 
 __all__ = [
     "DefaultPreemptionArgs",
@@ -38,8 +38,8 @@ __all__ = [
     "ScoringStrategy",
     "UtilizationShapePoint",
     "VolumeBindingArgs",
-    "effective",
-    "field_of",
+    "effective_configuration",
+    "field_path_from_error",
     "inconsistencies",
     "load_configuration",
 ]

@@ -12,20 +12,20 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.framework.configuration.args import DynamicResourcesArgs, PluginArgs
 from kschedctl.framework.configuration.base import API_VERSION, GROUP, KIND
 from kschedctl.framework.configuration.duration import Duration, parse_duration
+from kschedctl.framework.configuration.plugin_args import DynamicResourcesArgs, PluginArgs
 from kschedctl.framework.configuration.types import KubeSchedulerConfiguration, KubeSchedulerProfile, Plugins
-from kschedctl.framework.versions import Facts, Version
-from kschedctl.objects.go import quote
+from kschedctl.framework.versions import Version, VersionBehavior
+from kschedctl.objects.go_semantics import quote
 
 S = TypeVar("S", bound=msgspec.Struct)
 ArgsTypes = Mapping[str, type[PluginArgs]]
 """The argument type of each plugin that takes arguments."""
 
-_STRICT: Final = "strict decoding error: "
+_STRICT_ERROR_PREFIX: Final = "strict decoding error: "
 
-_WORDS: Final = {
+_TYPE_DESCRIPTIONS: Final = {
     "int": "an integer",
     "float": "a number",
     "bool": "true or false",
@@ -34,16 +34,16 @@ _WORDS: Final = {
     "object": "a mapping",
     "null": "null",
 }
-_TYPE = re.compile(r"`([^`]*)`")
-_SIMILAR: Final = 0.7
+_QUOTED_TYPE_PATTERN = re.compile(r"`([^`]*)`")
+_TYPO_SIMILARITY: Final = 0.7
 """The similarity ratio (0 to 1) at which an unknown name counts as a typo."""
 
 
-class _Unknown(Struct, frozen=True):
+class _UnknownField(Struct, frozen=True):
     """An unknown-field error, with a spelling suggestion for the first field."""
 
     text: str
-    meant: str | None
+    suggestion: str | None
 
 
 def decode_configuration(
@@ -57,8 +57,8 @@ def decode_configuration(
         ConfigurationError: The document is of another kind, a value has a wrong type, or fields are unknown.
     """
     _check_kind(data, args_types)
-    config, problems = _strict(data, KubeSchedulerConfiguration, version)
-    typed = tuple(
+    config, problems = _decode_strictly(data, KubeSchedulerConfiguration, version)
+    typed_args = tuple(
         tuple(
             _decode_args(
                 entry.name,
@@ -73,43 +73,47 @@ def decode_configuration(
         for i, profile in enumerate(config.profiles)
     )
     if problems:
-        raise ConfigurationError(_STRICT + _texts(problems), hint=_hint(problems))
-    return config, typed
+        raise ConfigurationError(
+            _STRICT_ERROR_PREFIX + _join_messages(problems), hint=_spelling_hint(problems)
+        )
+    return config, typed_args
 
 
-def _kinds(args_types: ArgsTypes) -> frozenset[str]:
+def _registered_kinds(args_types: ArgsTypes) -> frozenset[str]:
     return frozenset({KIND, *(f"{plugin}Args" for plugin in args_types)})
 
 
 def _check_kind(data: object, args_types: ArgsTypes) -> None:
     if not isinstance(data, Mapping):
-        raise ConfigurationError("a KubeSchedulerConfiguration must be a mapping", hint=_EXPECTED_KIND)
+        raise ConfigurationError("a KubeSchedulerConfiguration must be a mapping", hint=_EXPECTED_KIND_HINT)
     kind, api_version = data.get("kind"), data.get("apiVersion")
     if not kind:
-        raise ConfigurationError("Object 'Kind' is missing", hint=_EXPECTED_KIND)
+        raise ConfigurationError("Object 'Kind' is missing", hint=_EXPECTED_KIND_HINT)
     if not api_version:
-        raise ConfigurationError("Object 'apiVersion' is missing", hint=_EXPECTED_KIND)
-    if api_version != API_VERSION or str(kind) not in _kinds(args_types):
-        raise ConfigurationError(_not_registered(kind, api_version), hint=_hint_for(data))
+        raise ConfigurationError("Object 'apiVersion' is missing", hint=_EXPECTED_KIND_HINT)
+    if api_version != API_VERSION or str(kind) not in _registered_kinds(args_types):
+        raise ConfigurationError(_not_registered_message(kind, api_version), hint=_wrong_kind_hint(data))
     if kind != KIND:
         raise ConfigurationError(
             f"couldn't decode as KubeSchedulerConfiguration, got {GROUP}/v1, Kind={kind}: ",
-            hint=_EXPECTED_KIND,
+            hint=_EXPECTED_KIND_HINT,
         )
 
 
-def _hint_for(data: Mapping[str, Any]) -> str:
+def _wrong_kind_hint(data: Mapping[str, Any]) -> str:
     """Return the hint for a file of the wrong kind, suggesting translation for legacy formats."""
     from kschedctl.framework.configuration.legacy import is_legacy
 
-    return _TRANSLATE if is_legacy(data) else _EXPECTED_KIND
+    return _TRANSLATE_HINT if is_legacy(data) else _EXPECTED_KIND_HINT
 
 
-_TRANSLATE: Final = f"This is a legacy format. Use kschedctl config translate to convert it to {API_VERSION}."
-_EXPECTED_KIND: Final = f"The file must set apiVersion: {API_VERSION} and kind: {KIND}."
+_TRANSLATE_HINT: Final = (
+    f"This is a legacy format. Use kschedctl config translate to convert it to {API_VERSION}."
+)
+_EXPECTED_KIND_HINT: Final = f"The file must set apiVersion: {API_VERSION} and kind: {KIND}."
 
 
-def _not_registered(kind: object, api_version: object) -> str:
+def _not_registered_message(kind: object, api_version: object) -> str:
     return f"no kind {quote(str(kind))} is registered for version {quote(str(api_version))}"
 
 
@@ -119,85 +123,100 @@ def _decode_args(
     version: Version,
     args_types: ArgsTypes,
     prefix: str,
-    problems: list[_Unknown],
+    problems: list[_UnknownField],
 ) -> PluginArgs | None:
     """Return the typed arguments of one entry; unknown fields go to `problems`, anything else is raised at once."""
-    expected = args_types.get(name)
-    if expected is None:
+    args_type = args_types.get(name)
+    if args_type is None:
         return None
-    inner = f"decoding args for plugin {name}: "
+    plugin_prefix = f"decoding args for plugin {name}: "
     if args is None:
-        return expected()
+        return args_type()
     if not isinstance(args, Mapping):
-        raise ConfigurationError(f"{prefix}{inner}args: expected a mapping, got {_word(args)}")
+        raise ConfigurationError(
+            f"{prefix}{plugin_prefix}args: expected a mapping, got {_describe_type(args)}"
+        )
     kind = str(args.get("kind") or f"{name}Args")
     api_version = args.get("apiVersion") or API_VERSION
-    if api_version not in (API_VERSION, GROUP) or str(kind) not in _kinds(args_types):
-        raise ConfigurationError(f"{prefix}{inner}{_not_registered(kind, api_version)}")
+    if api_version not in (API_VERSION, GROUP) or str(kind) not in _registered_kinds(args_types):
+        raise ConfigurationError(f"{prefix}{plugin_prefix}{_not_registered_message(kind, api_version)}")
     if kind != f"{name}Args":
         raise ConfigurationError(
             f"{prefix}args for plugin {name} were not of type {name}Args.{GROUP}, got {kind}.{GROUP}"
         )
     body = {key: value for key, value in args.items() if key not in ("kind", "apiVersion")}
     try:
-        decoded, unknown = _strict(body, expected, version)
+        decoded, unknown_fields = _decode_strictly(body, args_type, version)
     except ConfigurationError as error:
-        raise ConfigurationError(f"{prefix}{inner}{error.message}") from error
-    if unknown:
-        problems.append(_Unknown(f"{prefix}{_STRICT}{inner}{_STRICT}{_texts(unknown)}", unknown[0].meant))
+        raise ConfigurationError(f"{prefix}{plugin_prefix}{error.message}") from error
+    if unknown_fields:
+        problems.append(
+            _UnknownField(
+                f"{prefix}{_STRICT_ERROR_PREFIX}{plugin_prefix}{_STRICT_ERROR_PREFIX}{_join_messages(unknown_fields)}",
+                unknown_fields[0].suggestion,
+            )
+        )
     return decoded
 
 
-def _texts(problems: Sequence[_Unknown]) -> str:
+def _join_messages(problems: Sequence[_UnknownField]) -> str:
     return ", ".join(problem.text for problem in problems)
 
 
-def _hint(problems: Sequence[_Unknown]) -> str | None:
-    meant = problems[0].meant
-    return f'did you mean "{meant}"?' if meant else None
+def _spelling_hint(problems: Sequence[_UnknownField]) -> str | None:
+    suggestion = problems[0].suggestion
+    return f'did you mean "{suggestion}"?' if suggestion else None
 
 
-def _strict(data: Mapping[str, Any], target: type[S], version: Version) -> tuple[S, list[_Unknown]]:
+def _decode_strictly(
+    data: Mapping[str, Any], target: type[S], version: Version
+) -> tuple[S, list[_UnknownField]]:
     """Return the decoded value and its unknown fields.
 
     Raises:
         ConfigurationError: A value has a wrong type.
     """
-    unknown: list[_Unknown] = []
-    known = _without_unknown(data, target, version, "", unknown)
+    unknown_fields: list[_UnknownField] = []
+    known_data = _strip_unknown_fields(data, target, version, "", unknown_fields)
     try:
-        return msgspec.convert(known, target, dec_hook=_decode_duration), unknown
+        return msgspec.convert(known_data, target, dec_hook=_decode_duration), unknown_fields
     except msgspec.ValidationError as error:
-        raise ConfigurationError(_wrong_type(str(error))) from error
+        raise ConfigurationError(_format_type_error(str(error))) from error
 
 
-def _without_unknown(data: Any, target: Any, version: Version, path: str, unknown: list[_Unknown]) -> Any:
+def _strip_unknown_fields(
+    data: Any, target: Any, version: Version, path: str, unknown: list[_UnknownField]
+) -> Any:
     """Strip nulls and unknown fields, appending the latter to `unknown` in sorted key order."""
-    target = _unwrapped(target)
+    target = _without_optional(target)
     if isinstance(data, Mapping) and isinstance(target, type) and issubclass(target, msgspec.Struct):
-        fields = _fields(target, version)
-        kept = {}
+        fields = _field_types(target, version)
+        known_data = {}
         for key in sorted(data, key=str):
-            at = f"{path}.{key}" if path else str(key)
+            field_path = f"{path}.{key}" if path else str(key)
             if key not in fields:
-                similar = get_close_matches(str(key), fields, n=1, cutoff=_SIMILAR)
-                unknown.append(_Unknown(f"unknown field {quote(at)}", similar[0] if similar else None))
+                similar = get_close_matches(str(key), fields, n=1, cutoff=_TYPO_SIMILARITY)
+                unknown.append(
+                    _UnknownField(f"unknown field {quote(field_path)}", similar[0] if similar else None)
+                )
             elif data[key] is not None:
-                kept[key] = _without_unknown(data[key], fields[key], version, at, unknown)
-        return kept
+                known_data[key] = _strip_unknown_fields(data[key], fields[key], version, field_path, unknown)
+        return known_data
     if isinstance(data, (list, tuple)) and get_origin(target) is tuple:
-        item = get_args(target)[0]
-        return [_without_unknown(d, item, version, f"{path}[{i}]", unknown) for i, d in enumerate(data)]
+        item_type = get_args(target)[0]
+        return [
+            _strip_unknown_fields(d, item_type, version, f"{path}[{i}]", unknown) for i, d in enumerate(data)
+        ]
     return data
 
 
 @lru_cache(maxsize=256)
-def _fields(target: type[msgspec.Struct], version: Version) -> Mapping[str, Any]:
+def _field_types(target: type[msgspec.Struct], version: Version) -> Mapping[str, Any]:
     unknown = _unknown_fields(target, version.facts)
     return {f.encode_name: f.type for f in msgspec.structs.fields(target) if f.encode_name not in unknown}
 
 
-def _unknown_fields(target: type[msgspec.Struct], facts: Facts) -> frozenset[str]:
+def _unknown_fields(target: type[msgspec.Struct], facts: VersionBehavior) -> frozenset[str]:
     """Return the fields that were added in later versions."""
     if target is Plugins:
         return facts.unknown_points
@@ -211,33 +230,40 @@ def _unknown_fields(target: type[msgspec.Struct], facts: Facts) -> frozenset[str
     return frozenset()
 
 
-def _unwrapped(target: Any) -> Any:
+def _without_optional(target: Any) -> Any:
     """Return the type without `| None`."""
-    present = [arg for arg in get_args(target) if arg is not type(None)]
-    return present[0] if type(None) in get_args(target) else target
+    non_none_types = [arg for arg in get_args(target) if arg is not type(None)]
+    return non_none_types[0] if type(None) in get_args(target) else target
 
 
 def _decode_duration(target: type, value: object) -> Duration:
     if target is not Duration:
         raise NotImplementedError(target)
     if not isinstance(value, str):
-        raise ValueError(f'expected a duration such as "10s", got {_word(value)}')
+        raise ValueError(f'expected a duration such as "10s", got {_describe_type(value)}')
     return parse_duration(value)
 
 
-def _wrong_type(text: str) -> str:
+def _format_type_error(text: str) -> str:
     """Return the message of msgspec as a sentence with the field path in front."""
-    problem, _, place = text.partition(" - at `$")
-    path = place.rstrip("`").lstrip(".")
-    problem = _TYPE.sub(lambda match: _WORDS.get(match[1], match[1]), problem.replace(" | null", ""))
+    problem, _, location = text.partition(" - at `$")
+    path = location.rstrip("`").lstrip(".")
+    problem = _QUOTED_TYPE_PATTERN.sub(
+        lambda match: _TYPE_DESCRIPTIONS.get(match[1], match[1]), problem.replace(" | null", "")
+    )
     problem = problem[0].lower() + problem[1:]
     return f"{path}: {problem}" if path else problem
 
 
-def _word(value: object) -> str:
+def _describe_type(value: object) -> str:
     if isinstance(value, bool):
         return "true or false"
-    for kind, word in ((str, "a string"), (int, "an integer"), (float, "a number"), (Mapping, "a mapping")):
+    for kind, description in (
+        (str, "a string"),
+        (int, "an integer"),
+        (float, "a number"),
+        (Mapping, "a mapping"),
+    ):
         if isinstance(value, kind):
-            return word
+            return description
     return "a list"

@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.framework.configuration.args import (
+from kschedctl.framework.configuration.duration import Duration
+from kschedctl.framework.configuration.plugin_args import (
     CPU_AND_MEMORY,
     SYSTEM_DEFAULTING,
     DynamicResourcesArgs,
@@ -19,7 +20,6 @@ from kschedctl.framework.configuration.args import (
     UtilizationShapePoint,
     VolumeBindingArgs,
 )
-from kschedctl.framework.configuration.duration import Duration
 from kschedctl.framework.configuration.types import (
     ClientConnection,
     Extender,
@@ -31,7 +31,7 @@ from kschedctl.framework.versions import FeatureGates
 
 DEFAULT_SCHEDULER_NAME: Final = "default-scheduler"
 
-_MOST_FREE_CAPACITY: Final = (
+_DEFAULT_VOLUME_SCORE_SHAPE: Final = (
     UtilizationShapePoint(utilization=0, score=10),
     UtilizationShapePoint(utilization=100),
 )
@@ -46,9 +46,9 @@ def with_defaults(config: KubeSchedulerConfiguration) -> KubeSchedulerConfigurat
     return replace(
         config,
         profiles=profiles,
-        extenders=tuple(_extender(extender) for extender in config.extenders),
-        leader_election=_leader_election(config.leader_election),
-        client_connection=_client_connection(config.client_connection),
+        extenders=tuple(_default_extender(extender) for extender in config.extenders),
+        leader_election=_default_leader_election(config.leader_election),
+        client_connection=_default_client_connection(config.client_connection),
         enable_contention_profiling=config.enable_profiling if contention is None else contention,
     )
 
@@ -58,25 +58,25 @@ def args_with_defaults(args: PluginArgs, gates: FeatureGates) -> PluginArgs:
     match args:
         case NodeResourcesFitArgs():
             strategy = args.scoring_strategy
-            resources = _weighted(strategy.resources or CPU_AND_MEMORY)
+            resources = _with_default_weights(strategy.resources or CPU_AND_MEMORY)
             return replace(args, scoring_strategy=replace(strategy, resources=resources))
         case NodeResourcesBalancedAllocationArgs():
-            return replace(args, resources=_weighted(args.resources or CPU_AND_MEMORY))
+            return replace(args, resources=_with_default_weights(args.resources or CPU_AND_MEMORY))
         case PodTopologySpreadArgs():
             return replace(args, defaulting_type=args.defaulting_type or SYSTEM_DEFAULTING)
         case VolumeBindingArgs() if gates.enabled("StorageCapacityScoring"):
-            return replace(args, shape=args.shape or _MOST_FREE_CAPACITY)
+            return replace(args, shape=args.shape or _DEFAULT_VOLUME_SCORE_SHAPE)
         case DynamicResourcesArgs():
-            return _dynamic_resources(args, gates)
+            return _default_dynamic_resources_args(args, gates)
     return args
 
 
-def _dynamic_resources(args: DynamicResourcesArgs, gates: FeatureGates) -> DynamicResourcesArgs:
+def _default_dynamic_resources_args(args: DynamicResourcesArgs, gates: FeatureGates) -> DynamicResourcesArgs:
     filter_timeout, binding_timeout = args.filter_timeout, args.binding_timeout
     if filter_timeout is None and gates.enabled("DRASchedulerFilterTimeout"):
-        filter_timeout = Duration.of_seconds(10)
+        filter_timeout = Duration.from_seconds(10)
     if binding_timeout is None and has_binding_timeout(gates):
-        binding_timeout = Duration.of_seconds(600)
+        binding_timeout = Duration.from_seconds(600)
     return replace(args, filter_timeout=filter_timeout, binding_timeout=binding_timeout)
 
 
@@ -87,27 +87,27 @@ def has_binding_timeout(gates: FeatureGates) -> bool:
     return gates.enabled("DRADeviceBindingConditions") and gates.enabled("DRAResourceClaimDeviceStatus")
 
 
-def _weighted(resources: Sequence[ResourceSpec]) -> tuple[ResourceSpec, ...]:
+def _with_default_weights(resources: Sequence[ResourceSpec]) -> tuple[ResourceSpec, ...]:
     return tuple(resource if resource.weight else replace(resource, weight=1) for resource in resources)
 
 
-def _extender(extender: Extender) -> Extender:
-    return replace(extender, http_timeout=extender.http_timeout or Duration.of_seconds(5))
+def _default_extender(extender: Extender) -> Extender:
+    return replace(extender, http_timeout=extender.http_timeout or Duration.from_seconds(5))
 
 
-def _leader_election(election: LeaderElection) -> LeaderElection:
+def _default_leader_election(election: LeaderElection) -> LeaderElection:
     return replace(
         election,
-        lease_duration=election.lease_duration or Duration.of_seconds(15),
-        renew_deadline=election.renew_deadline or Duration.of_seconds(10),
-        retry_period=election.retry_period or Duration.of_seconds(2),
+        lease_duration=election.lease_duration or Duration.from_seconds(15),
+        renew_deadline=election.renew_deadline or Duration.from_seconds(10),
+        retry_period=election.retry_period or Duration.from_seconds(2),
         resource_lock=election.resource_lock or "leases",
         resource_name=election.resource_name or "kube-scheduler",
         resource_namespace=election.resource_namespace or "kube-system",
     )
 
 
-def _client_connection(connection: ClientConnection) -> ClientConnection:
+def _default_client_connection(connection: ClientConnection) -> ClientConnection:
     return replace(
         connection,
         content_type=connection.content_type or "application/vnd.kubernetes.protobuf",

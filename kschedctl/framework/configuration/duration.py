@@ -6,9 +6,9 @@ import re
 from decimal import Decimal
 from typing import Final
 
-from kschedctl.objects.go import INT64_MAX, quote
+from kschedctl.objects.go_semantics import INT64_MAX, quote
 
-_UNITS: Final = {
+_NANOSECONDS_PER_UNIT: Final = {
     "ns": 1,
     "us": 10**3,
     "µs": 10**3,
@@ -18,7 +18,7 @@ _UNITS: Final = {
     "m": 60 * 10**9,
     "h": 3600 * 10**9,
 }
-_PART = re.compile(r"([0-9]*\.?[0-9]*)([^0-9.]*)")
+_NUMBER_AND_UNIT = re.compile(r"([0-9]*\.?[0-9]*)([^0-9.]*)")
 
 
 class Duration(int):
@@ -27,22 +27,22 @@ class Duration(int):
     __slots__ = ()
 
     @classmethod
-    def of_seconds(cls, seconds: int) -> Duration:
+    def from_seconds(cls, seconds: int) -> Duration:
         """Return the duration of whole seconds."""
         return cls(seconds * 10**9)
 
     def __str__(self) -> str:
         """Format like Go: `10s`, `1m30s`, `1h0m0s`, `1.5ms`, `0s`."""
-        sign, rest = ("-" if self < 0 else ""), abs(int(self))
-        if rest < 10**9:
-            unit = next(u for u in ("s", "ns", "µs", "ms") if _fits(u, rest))
-            return f"{sign}{_decimal(rest, _UNITS[unit])}{unit}"
-        minutes, nanoseconds = divmod(rest, _UNITS["m"])
+        sign, magnitude = ("-" if self < 0 else ""), abs(int(self))
+        if magnitude < 10**9:
+            unit = next(u for u in ("s", "ns", "µs", "ms") if _is_printed_in_unit(u, magnitude))
+            return f"{sign}{_format_decimal(magnitude, _NANOSECONDS_PER_UNIT[unit])}{unit}"
+        minutes, nanoseconds = divmod(magnitude, _NANOSECONDS_PER_UNIT["m"])
         hours, minutes = divmod(minutes, 60)
-        shown = f"{_decimal(nanoseconds, _UNITS['s'])}s"
+        text = f"{_format_decimal(nanoseconds, _NANOSECONDS_PER_UNIT['s'])}s"
         if hours or minutes:
-            shown = f"{minutes}m{shown}"
-        return f"{sign}{hours}h{shown}" if hours else f"{sign}{shown}"
+            text = f"{minutes}m{text}"
+        return f"{sign}{hours}h{text}" if hours else f"{sign}{text}"
 
 
 def parse_duration(text: str) -> Duration:
@@ -59,28 +59,28 @@ def parse_duration(text: str) -> Duration:
         raise ValueError(f"time: invalid duration {quote(text)}")
     total = 0
     while rest:
-        part = _PART.match(rest)
+        part = _NUMBER_AND_UNIT.match(rest)
         if part is None or not part[1].strip("."):
             raise ValueError(f"time: invalid duration {quote(text)}")
         if not part[2]:
             raise ValueError(f"time: missing unit in duration {quote(text)}")
-        if part[2] not in _UNITS:
+        if part[2] not in _NANOSECONDS_PER_UNIT:
             raise ValueError(f"time: unknown unit {quote(part[2])} in duration {quote(text)}")
-        total += int(Decimal(part[1]) * _UNITS[part[2]])
+        total += int(Decimal(part[1]) * _NANOSECONDS_PER_UNIT[part[2]])
         rest = rest[part.end() :]
     if total > INT64_MAX:
         raise ValueError(f"time: invalid duration {quote(text)}")
     return Duration(sign * total)
 
 
-def _fits(unit: str, nanoseconds: int) -> bool:
+def _is_printed_in_unit(unit: str, nanoseconds: int) -> bool:
     """Return whether a duration below a second is printed in this unit; zero is printed in seconds."""
     if unit == "s":
         return nanoseconds == 0
-    return 0 < nanoseconds < _UNITS[unit] * 1000
+    return 0 < nanoseconds < _NANOSECONDS_PER_UNIT[unit] * 1000
 
 
-def _decimal(nanoseconds: int, unit: int) -> str:
+def _format_decimal(nanoseconds: int, unit: int) -> str:
     whole, fraction = divmod(nanoseconds, unit)
     digits = f"{fraction:0{len(str(unit)) - 1}d}".rstrip("0") if unit > 1 else ""
     return f"{whole}.{digits}" if digits else str(whole)

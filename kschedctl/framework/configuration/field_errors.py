@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.objects import field_errors as texts
-from kschedctl.objects.names import label_key_problems
+from kschedctl.objects.name_validation import label_key_problems
 
 
 def invalid(path: str, value: object, detail: str) -> str:
@@ -33,6 +33,6 @@ def forbidden(path: str, detail: str) -> str:
     return f"{path}: {texts.forbidden(detail)}"
 
 
-def label_name(path: str, value: str) -> list[str]:
+def validate_label_name(path: str, value: str) -> list[str]:
     """Return the texts for a value that must be a label key, one for each rule it breaks."""
     return [invalid(path, value, problem) for problem in label_key_problems(value)]

@@ -14,7 +14,7 @@ def inconsistencies(profile: Profile, registry: Registry) -> tuple[str, ...]:
     but a pod that reaches the plugin fails with an error.
     """
     specs = [plugin.spec for plugin in registry.values()]
-    halves = (
+    dependencies = (
         (
             ExtensionPoint.FILTER,
             ExtensionPoint.PRE_FILTER,
@@ -27,8 +27,8 @@ def inconsistencies(profile: Profile, registry: Registry) -> tuple[str, ...]:
         ),
     )
     return tuple(
-        f"{name} is enabled at {point} but not at {before}: a pod that reaches it fails with an error"
-        for point, before, needing in halves
+        f"{name} is enabled at {point} but not at {pre_point}: a pod that reaches it fails with an error"
+        for point, pre_point, dependent_plugins in dependencies
         for name in profile.plugins(point)
-        if name in needing and name not in profile.plugins(before)
+        if name in dependent_plugins and name not in profile.plugins(pre_point)
     )

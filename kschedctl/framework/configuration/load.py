@@ -8,15 +8,20 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.framework.configuration.args import (
+from kschedctl.framework.configuration.args_validation import validate_fit_args
+from kschedctl.framework.configuration.defaults import args_with_defaults, with_defaults
+from kschedctl.framework.configuration.merge import merge_plugins
+from kschedctl.framework.configuration.multi_point import (
+    check_plugin_counts,
+    expand_multi_point_plugins,
+    placement_weights,
+    score_weights,
+)
+from kschedctl.framework.configuration.plugin_args import (
     REQUESTED_TO_CAPACITY_RATIO,
     NodeResourcesFitArgs,
     PluginArgs,
 )
-from kschedctl.framework.configuration.args_validation import validate_fit_args
-from kschedctl.framework.configuration.defaults import args_with_defaults, with_defaults
-from kschedctl.framework.configuration.expansion import check_counts, expand, placement_weights, score_weights
-from kschedctl.framework.configuration.merge import merge_plugins
 from kschedctl.framework.configuration.profile import Profile, SchedulerConfiguration
 from kschedctl.framework.configuration.types import (
     Extender,
@@ -24,13 +29,13 @@ from kschedctl.framework.configuration.types import (
     KubeSchedulerProfile,
     PluginRef,
 )
-from kschedctl.framework.configuration.unknown_plugins import unknown_in, without_unknown
+from kschedctl.framework.configuration.unknown_plugins import unknown_plugin_names, without_unknown_plugins
 from kschedctl.framework.configuration.validation import ConfiguredArgs, MergedProfile, validate
 from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.framework.registry import Registry
 from kschedctl.framework.versions import FeatureGates, Version
-from kschedctl.objects.go import quote
-from kschedctl.objects.selectors import aggregate
+from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.selectors import aggregate_errors
 
 
 def load_configuration(
@@ -58,27 +63,29 @@ def load_configuration(
     if data is not None:
         from kschedctl.framework.configuration.decode import decode_configuration
 
-        config, typed = decode_configuration(data, version, registry.args_types)
+        config, typed_args = decode_configuration(data, version, registry.args_types)
     else:
-        config, typed = KubeSchedulerConfiguration(), ()
+        config, typed_args = KubeSchedulerConfiguration(), ()
     config = with_defaults(config)
     # A configuration without profiles gets a default profile, which has no arguments yet.
     profiles = [
-        _merge(profile, args, version, gates, registry)
-        for profile, args in zip(config.profiles, typed or ((),), strict=True)
+        _merge_profile(profile, args, version, gates, registry)
+        for profile, args in zip(config.profiles, typed_args or ((),), strict=True)
     ]
-    ignored: tuple[str, ...] = ()
+    ignored_plugins: tuple[str, ...] = ()
     if ignore_unknown:
-        ignored = tuple(dict.fromkeys(name for p in profiles for name in unknown_in(p.plugins, registry)))
-        profiles = [replace(p, plugins=without_unknown(p.plugins, registry)) for p in profiles]
+        ignored_plugins = tuple(
+            dict.fromkeys(name for p in profiles for name in unknown_plugin_names(p.plugins, registry))
+        )
+        profiles = [replace(p, plugins=without_unknown_plugins(p.plugins, registry)) for p in profiles]
     if problems := validate(config, profiles, gates):
-        raise ConfigurationError(aggregate(problems))
+        raise ConfigurationError(aggregate_errors(problems))
     profiles = _with_ignored_resources(profiles, config.extenders)
     return SchedulerConfiguration(
         version=version,
         gates=gates,
         registry=registry,
-        profiles=create_profiles(profiles, version.points(registry.points), version),
+        profiles=create_profiles(profiles, version.available_points(registry.points), version),
         parallelism=config.parallelism,
         percentage_of_nodes_to_score=config.percentage_of_nodes_to_score,
         pod_initial_backoff_seconds=config.pod_initial_backoff_seconds,
@@ -89,36 +96,38 @@ def load_configuration(
         enable_contention_profiling=bool(config.enable_contention_profiling),
         leader_election=config.leader_election,
         client_connection=config.client_connection,
-        ignored_plugins=ignored,
+        ignored_plugins=ignored_plugins,
         origin=origin,
         percentage_of_placements_to_score=config.percentage_of_placements_to_score,
     )
 
 
-def _merge(
+def _merge_profile(
     profile: KubeSchedulerProfile,
-    typed: Sequence[PluginArgs | None],
+    typed_args: Sequence[PluginArgs | None],
     version: Version,
     gates: FeatureGates,
     registry: Registry,
 ) -> MergedProfile:
     """Return the profile with merged plugin sets, and arguments for every plugin that takes some."""
-    gated = [
+    disabled_at_reserve = [
         PluginRef(name=p.name)
         for p in version.plugins
         if p.reserve_gate and not gates.enabled(p.reserve_gate)
     ]
-    reserve = replace(profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *gated))
+    reserve = replace(
+        profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *disabled_at_reserve)
+    )
     plugins = merge_plugins(version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve))
     entries = [
         ConfiguredArgs(entry.name, args and args_with_defaults(args, gates), entry.args)
-        for entry, args in zip(profile.plugin_config, typed, strict=True)
+        for entry, args in zip(profile.plugin_config, typed_args, strict=True)
     ]
-    types = registry.args_types
+    args_types = registry.args_types
     missing = plugins.enabled_anywhere - {entry.name for entry in entries}
     entries += (
-        ConfiguredArgs(name, args_with_defaults(types[name](), gates))
-        for name in sorted(missing & types.keys())
+        ConfiguredArgs(name, args_with_defaults(args_types[name](), gates))
+        for name in sorted(missing & args_types.keys())
     )
     return MergedProfile(
         profile.scheduler_name or "",
@@ -134,10 +143,10 @@ def _with_ignored_resources(
 ) -> list[MergedProfile]:
     """Replace each profile's `ignoredResources` with the extenders' `ignoredByScheduler` resources."""
     ignored = tuple(r.name for e in extenders for r in e.managed_resources if r.ignored_by_scheduler)
-    return [_ignoring(profile, ignored) for profile in profiles] if ignored else profiles
+    return [_set_ignored_resources(profile, ignored) for profile in profiles] if ignored else profiles
 
 
-def _ignoring(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfile:
+def _set_ignored_resources(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfile:
     entries = tuple(
         ConfiguredArgs(entry.name, replace(entry.args, ignored_resources=resources))
         if isinstance(entry.args, NodeResourcesFitArgs)
@@ -150,7 +159,7 @@ def _ignoring(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfi
 
 
 def create_profiles(
-    profiles: Sequence[MergedProfile], existing: PointsByPlugin, version: Version
+    profiles: Sequence[MergedProfile], points_by_plugin: PointsByPlugin, version: Version
 ) -> tuple[Profile, ...]:
     """Expand the profiles using the available plugins.
 
@@ -161,43 +170,47 @@ def create_profiles(
     for profile in profiles:
         name = profile.scheduler_name
         try:
-            created.append(_create(profile, existing, version))
+            created.append(_create_profile(profile, points_by_plugin, version))
         except ConfigurationError as error:
             text = f"initializing profiles: creating profile for scheduler name {name}: {error.message}"
             raise ConfigurationError(text, hint=error.hint) from error
-        sort, first = (p.plugins(ExtensionPoint.QUEUE_SORT)[0] for p in (created[-1], created[0]))
-        if sort != first:
+        queue_sort, first_queue_sort = (
+            p.plugins(ExtensionPoint.QUEUE_SORT)[0] for p in (created[-1], created[0])
+        )
+        if queue_sort != first_queue_sort:
             raise ConfigurationError(
                 "initializing profiles: different queue sort plugins for profile "
-                f"{quote(name)}: {quote(sort)}, first: {quote(first)}"
+                f"{quote(name)}: {quote(queue_sort)}, first: {quote(first_queue_sort)}"
             )
     return tuple(created)
 
 
-def _create(profile: MergedProfile, existing: PointsByPlugin, version: Version) -> Profile:
+def _create_profile(profile: MergedProfile, points_by_plugin: PointsByPlugin, version: Version) -> Profile:
     args = {entry.name: entry.args for entry in profile.plugin_config if entry.args is not None}
-    other = {entry.name: entry.raw for entry in profile.plugin_config if entry.args is None}
+    other_args = {entry.name: entry.raw for entry in profile.plugin_config if entry.args is None}
     for name in sorted(args.keys() & profile.plugins.enabled_anywhere):
-        if isinstance(fit := args[name], NodeResourcesFitArgs):
-            _check_fit(name, fit, version)
-    points = expand(profile.plugins, existing)
-    check_counts(points, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements)
+        if isinstance(fit_args := args[name], NodeResourcesFitArgs):
+            _check_fit_args(name, fit_args, version)
+    points = expand_multi_point_plugins(profile.plugins, points_by_plugin)
+    check_plugin_counts(
+        points, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements
+    )
     return Profile(
         scheduler_name=profile.scheduler_name,
         percentage_of_nodes_to_score=profile.percentage_of_nodes_to_score,
         points=points,
-        score_weights=score_weights(profile.plugins, existing, version.facts),
-        placement_weights=placement_weights(profile.plugins, existing),
+        score_weights=score_weights(profile.plugins, points_by_plugin, version.facts),
+        placement_weights=placement_weights(profile.plugins, points_by_plugin),
         plugin_args=args,
-        other_args=other,
+        other_args=other_args,
         percentage_of_placements_to_score=profile.percentage_of_placements_to_score,
     )
 
 
-def _check_fit(name: str, args: NodeResourcesFitArgs, version: Version) -> None:
+def _check_fit_args(name: str, args: NodeResourcesFitArgs, version: Version) -> None:
     """Check the arguments of NodeResourcesFit as its constructor does."""
     if problems := validate_fit_args(args, version.facts):
-        raise ConfigurationError(f"initializing plugin {quote(name)}: {aggregate(problems)}")
+        raise ConfigurationError(f"initializing plugin {quote(name)}: {aggregate_errors(problems)}")
     strategy = args.scoring_strategy
     if strategy.type == REQUESTED_TO_CAPACITY_RATIO and strategy.requested_to_capacity_ratio is None:
         raise ConfigurationError(

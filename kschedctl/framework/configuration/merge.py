@@ -10,7 +10,7 @@ from kschedctl.framework.configuration.types import PluginRef, Plugins, PluginSe
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.versions import DefaultPlugin
 
-EVERYTHING = "*"
+ALL_PLUGINS = "*"
 
 
 class MergedPlugins(Struct, frozen=True):
@@ -30,29 +30,29 @@ def merge_plugins(defaults: Sequence[DefaultPlugin], custom: Plugins) -> MergedP
     """Return the sets of a profile, merged with the default `multiPoint` list; no other point has defaults."""
     built_in = tuple(PluginRef(name=plugin.name, weight=plugin.weight) for plugin in defaults)
     return MergedPlugins(
-        points={point: merge_set((), custom.at(point)) for point in ExtensionPoint},
-        multi_point=merge_set(built_in, custom.multi_point),
+        points={point: merge_plugin_set((), custom.plugin_set(point)) for point in ExtensionPoint},
+        multi_point=merge_plugin_set(built_in, custom.multi_point),
     )
 
 
-def merge_set(defaults: Sequence[PluginRef], custom: PluginSet) -> PluginSet:
+def merge_plugin_set(defaults: Sequence[PluginRef], custom: PluginSet) -> PluginSet:
     """Merge one plugin set. Defaults keep their positions, and other custom entries are appended.
 
     Listing a default again replaces the whole entry, including its weight. If it is listed several times, the
     last entry replaces it and the others are rejected later as duplicates.
     """
     disabled = tuple(PluginRef(name=plugin.name) for plugin in custom.disabled)
-    off = {plugin.name for plugin in disabled}
-    replacement = {plugin.name: i for i, plugin in enumerate(custom.enabled)}
+    disabled_names = {plugin.name for plugin in disabled}
+    index_by_name = {plugin.name: i for i, plugin in enumerate(custom.enabled)}
     enabled: list[PluginRef] = []
-    consumed: set[int] = set()
-    if EVERYTHING not in off:
+    replaced_indexes: set[int] = set()
+    if ALL_PLUGINS not in disabled_names:
         for default in defaults:
-            if default.name in off:
+            if default.name in disabled_names:
                 continue
-            index = replacement.get(default.name)
+            index = index_by_name.get(default.name)
             if index is not None:
-                consumed.add(index)
+                replaced_indexes.add(index)
             enabled.append(default if index is None else custom.enabled[index])
-    enabled += (plugin for i, plugin in enumerate(custom.enabled) if i not in consumed)
+    enabled += (plugin for i, plugin in enumerate(custom.enabled) if i not in replaced_indexes)
     return PluginSet(enabled=tuple(enabled), disabled=disabled)

@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.framework.configuration.args import MOST_ALLOCATED, NodeResourcesFitArgs
+from kschedctl.framework.configuration.plugin_args import MOST_ALLOCATED, NodeResourcesFitArgs
 from kschedctl.framework.configuration.profile import Profile, SchedulerConfiguration
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import (
@@ -21,19 +21,19 @@ from kschedctl.objects.platforms import (
     OpenShiftScheduler,
     Platform,
 )
-from kschedctl.sources.auxiliary import embedded_configuration
+from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.content import Input
-from kschedctl.sources.document import Document, documents_of
+from kschedctl.sources.document import Document, read_documents
 
-_FIT: Final = "NodeResourcesFit"
-_HEADER: Final = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+_FIT_PLUGIN: Final = "NodeResourcesFit"
+_TYPE_META: Final = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 _OPENSHIFT_PROFILES: Final[dict[str, dict[str, Any]]] = {
     "HighNodeUtilization": {
-        "pluginConfig": [{"name": _FIT, "args": {"scoringStrategy": {"type": MOST_ALLOCATED}}}],
+        "pluginConfig": [{"name": _FIT_PLUGIN, "args": {"scoringStrategy": {"type": MOST_ALLOCATED}}}],
         "plugins": {
             "score": {
                 "disabled": [{"name": "NodeResourcesBalancedAllocation"}],
-                "enabled": [{"name": _FIT, "weight": 5}],
+                "enabled": [{"name": _FIT_PLUGIN, "weight": 5}],
             }
         },
     },
@@ -42,26 +42,28 @@ _OPENSHIFT_PROFILES: Final[dict[str, dict[str, Any]]] = {
 """LowNodeUtilization equals the upstream defaults."""
 
 
-def exposed_configuration(platform: Platform, objects: Sequence[TopLevel]) -> tuple[str, Document] | None:
+def find_platform_configuration(
+    platform: Platform, objects: Sequence[TopLevel]
+) -> tuple[str, Document] | None:
     """Return the name of the cluster object that configures the scheduler, and that configuration."""
     if platform not in (OPENSHIFT, AKS):
         return None
     kind = OpenShiftScheduler if platform == OPENSHIFT else AksScheduler
     for obj in objects:
-        if type(obj) is kind and (data := _configuration_of(obj)):
+        if type(obj) is kind and (data := _configuration_from_object(obj)):
             origin = f"{obj.kind}/{obj.name}"
-            (document,) = documents_of(Input.of_bytes(origin, json.dumps(data, default=str).encode()))
+            (document,) = read_documents(Input.from_bytes(origin, json.dumps(data, default=str).encode()))
             return origin, document
     return None
 
 
-def _configuration_of(obj: TopLevel) -> dict[str, Any]:
+def _configuration_from_object(obj: TopLevel) -> dict[str, Any]:
     if (
         isinstance(obj, OpenShiftScheduler)
         and obj.name == "cluster"
         and obj.spec.profile in _OPENSHIFT_PROFILES
     ):
-        return {**_HEADER, "profiles": [_OPENSHIFT_PROFILES[obj.spec.profile]]}
+        return {**_TYPE_META, "profiles": [_OPENSHIFT_PROFILES[obj.spec.profile]]}
     if (
         isinstance(obj, AksScheduler)
         and obj.name == "upstream"
@@ -71,9 +73,11 @@ def _configuration_of(obj: TopLevel) -> dict[str, Any]:
             {"schedulerName": DEFAULT_SCHEDULER} | p if isinstance(p, dict) else p
             for p in data.get("profiles") or ()
         ]
-        named = [profile["schedulerName"] for profile in profiles if isinstance(profile, dict)]
+        scheduler_names = [profile["schedulerName"] for profile in profiles if isinstance(profile, dict)]
         profiles += [
-            {"schedulerName": name} for name in (DEFAULT_SCHEDULER, *AKS.schedulers) if name not in named
+            {"schedulerName": name}
+            for name in (DEFAULT_SCHEDULER, *AKS.schedulers)
+            if name not in scheduler_names
         ]
         return data | {"profiles": profiles}
     return {}
@@ -90,13 +94,13 @@ def with_platform_profiles(
     for name in names:
         profiles[name] = replace(profiles[DEFAULT_SCHEDULER], scheduler_name=name)
         if name == GKE_BIN_PACKING and configuration.origin is None:
-            profiles[name] = _bin_packing(profiles[name])
+            profiles[name] = _with_bin_packing(profiles[name])
     return replace(configuration, profiles=tuple(profiles.values()))
 
 
-def _bin_packing(profile: Profile) -> Profile:
-    args = profile.args(_FIT)
+def _with_bin_packing(profile: Profile) -> Profile:
+    args = profile.args(_FIT_PLUGIN)
     if not isinstance(args, NodeResourcesFitArgs):
         return profile
     args = replace(args, scoring_strategy=replace(args.scoring_strategy, type=MOST_ALLOCATED))
-    return replace(profile, plugin_args={**profile.plugin_args, _FIT: args})
+    return replace(profile, plugin_args={**profile.plugin_args, _FIT_PLUGIN: args})

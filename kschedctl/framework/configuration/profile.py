@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from kschedctl.framework.configuration.args import PluginArgs
+from kschedctl.framework.configuration.plugin_args import PluginArgs
 from kschedctl.framework.configuration.types import ClientConnection, Extender, LeaderElection
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.registry import Registry
@@ -39,7 +39,7 @@ class Profile(Struct, frozen=True):
         """Return the names of the plugins of an extension point, in order."""
         return self.points[point]
 
-    def points_of(self, name: str) -> frozenset[ExtensionPoint]:
+    def enabled_points(self, name: str) -> frozenset[ExtensionPoint]:
         """Return the extension points at which a plugin is run."""
         return frozenset(point for point, names in self.points.items() if name in names)
 
@@ -55,16 +55,16 @@ class Profile(Struct, frozen=True):
         """Return the typed arguments of a plugin, or None if it takes none, or is neither enabled nor configured."""
         return self.plugin_args.get(name)
 
-    def args_of(self, kind: type[A]) -> A:
+    def args_by_type(self, args_type: type[A]) -> A:
         """Return the arguments of the plugin that takes this kind of them.
 
         Raises:
             KeyError: The plugin is neither enabled nor configured.
         """
         for args in self.plugin_args.values():
-            if isinstance(args, kind):
+            if isinstance(args, args_type):
                 return args
-        raise KeyError(kind.__name__)
+        raise KeyError(args_type.__name__)
 
 
 class SchedulerConfiguration(Struct, frozen=True):

@@ -47,10 +47,10 @@ class Plugins(ConfigObject, frozen=True):
     pod_group_post_filter: PluginSet = PluginSet()
     placement_feasible: PluginSet = PluginSet()
 
-    def at(self, point: ExtensionPoint) -> PluginSet:
+    def plugin_set(self, point: ExtensionPoint) -> PluginSet:
         """Return the set of one extension point."""
-        found: PluginSet = getattr(self, point.name.lower())
-        return found
+        result: PluginSet = getattr(self, point.name.lower())
+        return result
 
 
 class PluginConfig(ConfigObject, frozen=True):

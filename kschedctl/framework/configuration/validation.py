@@ -12,11 +12,11 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from kschedctl.framework.configuration.args import PluginArgs
 from kschedctl.framework.configuration.args_validation import validate_args
 from kschedctl.framework.configuration.base import API_VERSION
-from kschedctl.framework.configuration.field_errors import duplicate, invalid, label_name, required
+from kschedctl.framework.configuration.field_errors import duplicate, invalid, required, validate_label_name
 from kschedctl.framework.configuration.merge import MergedPlugins
+from kschedctl.framework.configuration.plugin_args import PluginArgs
 from kschedctl.framework.configuration.types import (
     ClientConnection,
     Extender,
@@ -29,8 +29,10 @@ from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.versions import FeatureGates
 from kschedctl.objects.pod_requests import is_extended_resource
 
-_REMOVED: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
-_REMOVED_TEXT: Final = f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
+_REMOVED_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
+_REMOVED_PLUGIN_ERROR: Final = (
+    f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
+)
 
 _P = ExtensionPoint
 _CHECKED_FOR_REMOVED: Final = (
@@ -71,38 +73,38 @@ def validate(
     config: KubeSchedulerConfiguration, profiles: Sequence[MergedProfile], gates: FeatureGates
 ) -> list[str]:
     """Return all errors in a defaulted configuration."""
-    problems = _client_connection(config.client_connection)
-    problems += _leader_election(config.leader_election)
+    problems = _validate_client_connection(config.client_connection)
+    problems += _validate_leader_election(config.leader_election)
     if config.parallelism <= 0:
         detail = "should be an integer value greater than zero"
         problems.append(invalid("parallelism", config.parallelism, detail))
-    first_of: set[str] = set()
+    scheduler_names: set[str] = set()
     for i, profile in enumerate(profiles):
         path = f"profiles[{i}]"
-        problems += _profile(profile, path, gates)
-        if profile.scheduler_name in first_of:
+        problems += _validate_profile(profile, path, gates)
+        if profile.scheduler_name in scheduler_names:
             # Upstream prints the first profile's path object here, which has no exported fields.
             problems.append(f"{path}.schedulerName: Duplicate value: {{}}")
-        first_of.add(profile.scheduler_name)
-    problems += _common_queue_sort([profile.plugins.points[_P.QUEUE_SORT] for profile in profiles])
-    problems += _percentage(config.percentage_of_nodes_to_score, "percentageOfNodesToScore")
-    problems += _placements(config.percentage_of_placements_to_score, "", gates)
+        scheduler_names.add(profile.scheduler_name)
+    problems += _validate_common_queue_sort([profile.plugins.points[_P.QUEUE_SORT] for profile in profiles])
+    problems += _validate_percentage(config.percentage_of_nodes_to_score, "percentageOfNodesToScore")
+    problems += _validate_placement_percentage(config.percentage_of_placements_to_score, "", gates)
     initial, maximum = config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds
     if initial <= 0:
         problems.append(invalid("podInitialBackoffSeconds", initial, "must be greater than 0"))
     if maximum < initial:
         detail = "must be greater than or equal to PodInitialBackoffSeconds"
         problems.append(invalid("podMaxBackoffSeconds", maximum, detail))
-    return problems + _extenders(config.extenders)
+    return problems + _validate_extenders(config.extenders)
 
 
-def _client_connection(connection: ClientConnection) -> list[str]:
+def _validate_client_connection(connection: ClientConnection) -> list[str]:
     if connection.burst >= 0:
         return []
     return [invalid("clientConnection.burst", connection.burst, "must be non-negative")]
 
 
-def _leader_election(election: LeaderElection) -> list[str]:
+def _validate_leader_election(election: LeaderElection) -> list[str]:
     if not election.leader_elect:
         return []
     durations = {
@@ -124,60 +126,62 @@ def _leader_election(election: LeaderElection) -> list[str]:
     return problems
 
 
-def _percentage(percentage: int | None, path: str) -> list[str]:
+def _validate_percentage(percentage: int | None, path: str) -> list[str]:
     if percentage is None or 0 <= percentage <= 100:
         return []
     return [invalid(path, percentage, "not in valid range [0-100]")]
 
 
-def _placements(percentage: int | None, prefix: str, gates: FeatureGates) -> list[str]:
+def _validate_placement_percentage(percentage: int | None, prefix: str, gates: FeatureGates) -> list[str]:
     name, gate = "percentageOfPlacementsToScore", "TopologyAwareWorkloadScheduling"
     if percentage is not None and not gates.enabled(gate):
         return [f"{prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
-    return _percentage(percentage, prefix + name)
+    return _validate_percentage(percentage, prefix + name)
 
 
-def _profile(profile: MergedProfile, path: str, gates: FeatureGates) -> list[str]:
+def _validate_profile(profile: MergedProfile, path: str, gates: FeatureGates) -> list[str]:
     problems = [] if profile.scheduler_name else [required(f"{path}.schedulerName")]
-    problems += _percentage(profile.percentage_of_nodes_to_score, f"{path}.percentageOfNodesToScore")
-    problems += _placements(profile.percentage_of_placements_to_score, f"{path}.", gates)
+    problems += _validate_percentage(profile.percentage_of_nodes_to_score, f"{path}.percentageOfNodesToScore")
+    problems += _validate_placement_percentage(profile.percentage_of_placements_to_score, f"{path}.", gates)
     # Upstream started to check every extension point when it added the last one.
     for point in _CHECKED_FOR_REMOVED if gates.version.facts.unknown_points else tuple(ExtensionPoint):
         for i, plugin in enumerate(profile.plugins.points[point].enabled):
-            if plugin.name in _REMOVED:
-                problems.append(invalid(f"{path}.plugins.{point}.enabled[{i}]", plugin.name, _REMOVED_TEXT))
-    return problems + _plugin_config(profile.plugin_config, path, gates)
+            if plugin.name in _REMOVED_PLUGINS:
+                problems.append(
+                    invalid(f"{path}.plugins.{point}.enabled[{i}]", plugin.name, _REMOVED_PLUGIN_ERROR)
+                )
+    return problems + _validate_plugin_config(profile.plugin_config, path, gates)
 
 
-def _plugin_config(entries: Sequence[ConfiguredArgs], path: str, gates: FeatureGates) -> list[str]:
+def _validate_plugin_config(entries: Sequence[ConfiguredArgs], path: str, gates: FeatureGates) -> list[str]:
     problems = []
     seen = set()
     for i, entry in enumerate(entries):
-        at = f"{path}.pluginConfig[{i}]"
+        field_path = f"{path}.pluginConfig[{i}]"
         if entry.name in seen:
-            problems.append(duplicate(at, entry.name))
+            problems.append(duplicate(field_path, entry.name))
         seen.add(entry.name)
-        if entry.name in _REMOVED:
-            problems.append(invalid(at, entry.name, _REMOVED_TEXT))
+        if entry.name in _REMOVED_PLUGINS:
+            problems.append(invalid(field_path, entry.name, _REMOVED_PLUGIN_ERROR))
         elif entry.args is not None:
-            problems += validate_args(entry.args, f"{at}.args", gates)
+            problems += validate_args(entry.args, f"{field_path}.args", gates)
     return problems
 
 
-def _common_queue_sort(sets: Sequence[PluginSet]) -> list[str]:
+def _validate_common_queue_sort(sets: Sequence[PluginSet]) -> list[str]:
     """Check that all profiles have the same queueSort set. The sets are compared before `multiPoint` is expanded."""
     problems = []
     if len(sets[0].enabled) > 1:
         detail = "only one queue sort plugin can be enabled"
         problems.append(invalid("profiles[0].plugins.queueSort.Enabled", len(sets[0].enabled), detail))
-    for i, other in enumerate(sets):
-        if other != sets[0]:
-            path, shown = f"profiles[{i}].plugins.queueSort", _shown(other)
-            problems.append(f"{path}: Invalid value: {shown}: must be the same for all profiles")
+    for i, plugin_set in enumerate(sets):
+        if plugin_set != sets[0]:
+            path, formatted = f"profiles[{i}].plugins.queueSort", _format_plugin_set(plugin_set)
+            problems.append(f"{path}: Invalid value: {formatted}: must be the same for all profiles")
     return problems
 
 
-def _shown(plugin_set: PluginSet) -> str:
+def _format_plugin_set(plugin_set: PluginSet) -> str:
     """Format a plugin set as kube-scheduler does, with Go field names and `null` for an empty list."""
 
     def plugins(refs: Sequence[PluginRef]) -> list[Mapping[str, object]] | None:
@@ -187,7 +191,7 @@ def _shown(plugin_set: PluginSet) -> str:
     return msgspec.json.encode(body).decode()
 
 
-def _extenders(extenders: Sequence[Extender]) -> list[str]:
+def _validate_extenders(extenders: Sequence[Extender]) -> list[str]:
     problems: list[str] = []
     resources: set[str] = set()
     for i, extender in enumerate(extenders):
@@ -195,20 +199,22 @@ def _extenders(extenders: Sequence[Extender]) -> list[str]:
             detail = "must have a positive weight applied to it"
             problems.append(invalid(f"extenders[{i}].weight", extender.weight, detail))
         for j, resource in enumerate(extender.managed_resources):
-            at = f"extenders[{i}].managedResources[{j}].name"
-            problems += _extended_resource(resource.name, at)
+            field_path = f"extenders[{i}].managedResources[{j}].name"
+            problems += _validate_extended_resource_name(resource.name, field_path)
             if resource.name in resources:
-                problems.append(invalid(at, resource.name, "duplicate extender managed resource name"))
+                problems.append(
+                    invalid(field_path, resource.name, "duplicate extender managed resource name")
+                )
             resources.add(resource.name)
-    binders = sum(bool(extender.bind_verb) for extender in extenders)
-    if binders > 1:
-        found = f"found {binders} extenders implementing bind"
-        problems.append(invalid("extenders", found, "only one extender can implement bind"))
+    binder_count = sum(bool(extender.bind_verb) for extender in extenders)
+    if binder_count > 1:
+        summary = f"found {binder_count} extenders implementing bind"
+        problems.append(invalid("extenders", summary, "only one extender can implement bind"))
     return problems
 
 
-def _extended_resource(name: str, path: str) -> Iterator[str]:
-    if problems := label_name(path, name):
+def _validate_extended_resource_name(name: str, path: str) -> Iterator[str]:
+    if problems := validate_label_name(path, name):
         yield from problems
     elif not is_extended_resource(name):
         yield invalid(path, name, "is an invalid extended resource name")

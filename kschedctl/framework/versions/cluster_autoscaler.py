@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 
-class AutoscalerFacts(Struct, frozen=True):
+class AutoscalerBehavior(Struct, frozen=True):
     """The behavior that differs between Cluster Autoscaler versions. The defaults are the newest."""
 
     least_waste_by_default: bool = True
@@ -13,10 +13,10 @@ class AutoscalerFacts(Struct, frozen=True):
     estimates_hostname_spread: bool = True
     dra_by_default: bool = True
     removes_at_threshold: bool = True
-    knows_on_completion: bool = True
+    supports_on_completion: bool = True
 
     @classmethod
-    def of(cls, minor: int) -> AutoscalerFacts:
+    def for_minor(cls, minor: int) -> AutoscalerBehavior:
         """Return the facts of version 1.`minor`."""
         return cls(
             least_waste_by_default=minor >= 33,
@@ -24,5 +24,5 @@ class AutoscalerFacts(Struct, frozen=True):
             estimates_hostname_spread=minor >= 34,
             dra_by_default=minor >= 35,
             removes_at_threshold=minor >= 35,
-            knows_on_completion=minor >= 36,
+            supports_on_completion=minor >= 36,
         )

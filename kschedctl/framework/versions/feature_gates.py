@@ -7,11 +7,11 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.errors import UsageError
-from kschedctl.framework.versions.facts import GroupCycle
-from kschedctl.framework.versions.known import SUPPORTED
+from kschedctl.framework.versions.behavior import GroupCycle
+from kschedctl.framework.versions.supported import SUPPORTED
 from kschedctl.framework.versions.version import Version
 
-_OF_ANY_VERSION: Final = frozenset[str]().union(*(version.gates for version in SUPPORTED))
+_ALL_GATE_NAMES: Final = frozenset[str]().union(*(version.gates for version in SUPPORTED))
 
 
 class FeatureGates(Mapping[str, bool]):
@@ -53,7 +53,7 @@ class FeatureGates(Mapping[str, bool]):
         Raises:
             KeyError: No version knows the gate.
         """
-        if name not in _OF_ANY_VERSION and name not in self.version.gates:
+        if name not in _ALL_GATE_NAMES and name not in self.version.gates:
             raise KeyError(name)
         return name in self.on or name in self.version.graduated
 
@@ -75,12 +75,14 @@ def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxy
         UsageError: A gate is unknown, locked, or depends on a disabled gate.
     """
     for name, value in overrides.items():
-        _check_change(version, name, value)
-    on = frozenset(name for name, gate in version.gates.items() if overrides.get(name, gate.default))
-    if problems := list(_unmet_needs(version, on)):
+        _check_override(version, name, value)
+    enabled_gates = frozenset(
+        name for name, gate in version.gates.items() if overrides.get(name, gate.default)
+    )
+    if problems := list(_dependency_errors(version, enabled_gates)):
         text = problems[0] if len(problems) == 1 else f"[{', '.join(problems)}]"
         raise UsageError(text, hint="kube-scheduler would refuse to start with these feature gates.")
-    return FeatureGates(version, on)
+    return FeatureGates(version, enabled_gates)
 
 
 def parse_feature_gates(text: str) -> dict[str, bool]:
@@ -89,7 +91,7 @@ def parse_feature_gates(text: str) -> dict[str, bool]:
     Raises:
         UsageError: An entry is not of the form `Name=true` or `Name=false`.
     """
-    changes = {}
+    overrides = {}
     for entry in filter(None, (part.strip() for part in text.split(","))):
         name, equals, value = (part.strip() for part in entry.partition("="))
         if not name or not equals or value.lower() not in ("true", "false"):
@@ -97,40 +99,42 @@ def parse_feature_gates(text: str) -> dict[str, bool]:
                 f"feature gate {entry!r} is not of the form Name=true or Name=false",
                 hint="Separate gates with commas: A=true,B=false.",
             )
-        changes[name] = value.lower() == "true"
-    return changes
+        overrides[name] = value.lower() == "true"
+    return overrides
 
 
-def _unmet_needs(version: Version, on: frozenset[str]) -> Iterator[str]:
+def _dependency_errors(version: Version, enabled_gates: frozenset[str]) -> Iterator[str]:
     """Yield kube-scheduler's error for each enabled gate with a disabled dependency, sorted by name."""
-    for name in sorted(on):
-        off = [needed for needed in version.gates[name].needs if needed not in on]
-        if off:
-            yield f"{name} is enabled, but depends on features that are disabled: [{' '.join(off)}]"
+    for name in sorted(enabled_gates):
+        disabled = [dependency for dependency in version.gates[name].needs if dependency not in enabled_gates]
+        if disabled:
+            yield f"{name} is enabled, but depends on features that are disabled: [{' '.join(disabled)}]"
 
 
-def _check_change(version: Version, name: str, value: bool) -> None:
+def _check_override(version: Version, name: str, value: bool) -> None:
     gate = version.gates.get(name)
     if gate is None:
-        raise UsageError(_unknown(version, name), hint=_similar(version.gates, name))
+        raise UsageError(_unknown_gate_message(version, name), hint=_suggest_gate(version.gates, name))
     if gate.locked and value != gate.default:
         state = "on" if gate.default else "off"
         raise UsageError(f"feature gate {name} is locked: it is always {state} in kube-scheduler {version}")
 
 
-def _unknown(version: Version, name: str) -> str:
-    if name in _OF_ANY_VERSION:
+def _unknown_gate_message(version: Version, name: str) -> str:
+    if name in _ALL_GATE_NAMES:
         return f"feature gate {name} does not exist in kube-scheduler {version}"
     return f"feature gate {name!r} is unknown or does not affect scheduling"
 
 
-def _similar(known: Iterable[str], name: str) -> str:
+def _suggest_gate(gate_names: Iterable[str], name: str) -> str:
     """Suggest the closest gate name, or list all of them."""
     from difflib import get_close_matches
 
-    close = get_close_matches(name, known, n=1, cutoff=0.8)
-    return f"Did you mean {close[0]}?" if close else f"Known gates: {_listing(known)}."
+    close_matches = get_close_matches(name, gate_names, n=1, cutoff=0.8)
+    return (
+        f"Did you mean {close_matches[0]}?" if close_matches else f"Known gates: {_join_sorted(gate_names)}."
+    )
 
 
-def _listing(names: Iterable[str]) -> str:
+def _join_sorted(names: Iterable[str]) -> str:
     return ", ".join(sorted(names))

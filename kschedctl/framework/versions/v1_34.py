@@ -4,85 +4,85 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.gates import AdmissionFacts
-from kschedctl.dra.rules import (
+from kschedctl.admission.feature_gates import ValidationVersionRules
+from kschedctl.dra.version_rules import (
     AllocatorImplementation,
     AllocatorRules,
-    CapacityRefusal,
+    CapacityRejectionMode,
     CounterScope,
     DeviceRules,
     DistinctValues,
     ExtendedResourceRules,
-    SharedUse,
+    SharedCounterUse,
 )
 from kschedctl.framework.extension_points import ExtensionPoint as P
+from kschedctl.framework.versions.behavior import GroupCycle, ImageVolumes, VersionBehavior
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.framework.versions.facts import Facts, GroupCycle, ImageVolumes
-from kschedctl.framework.versions.gates import LOCKED, OFF_ALPHA, OFF_BETA, OFF_DEPRECATED, ON_BETA, ON_GA
+from kschedctl.framework.versions.gate_spec import LOCKED, OFF_ALPHA, OFF_BETA, OFF_DEPRECATED, ON_BETA, ON_GA
 from kschedctl.framework.versions.version import PatchRelease, Version
 
-_INCUBATING: Final = AllocatorRules(
-    sees_whole_pools=False,
+_INCUBATING_ALLOCATOR: Final = AllocatorRules(
+    counts_other_nodes_slices=False,
     uses_incomplete_pools=True,
     invalid_pools_are_fatal=True,
-    slices_go_by_name=False,
+    sorts_slices_by_name=False,
     conditional_slices_last=False,
     counter_scope=CounterScope.SLICE,
     counters_reach_every_node=False,
     shared_devices_hold_counters=False,
-    shared_use=SharedUse.NEVER,
-    search_goes_on=False,
-    alternatives_are_mixed_up=True,
+    shared_use=SharedCounterUse.NEVER,
+    resumes_after_last_device=False,
+    confuses_all_mode_subrequests=True,
     refusals_leave_no_trace=False,
     every_taint_blocks=True,
     distinct_values=DistinctValues.UNSUPPORTED,
     selectors_see_sharing=False,
     selectors_see_lists=False,
     lists_are_sets=False,
-    capacity_refusal=CapacityRefusal.IGNORED,
+    capacity_rejection_mode=CapacityRejectionMode.IGNORED,
     devices_bind_to_nodes=False,
     all_counts_used_up_devices=False,
-    capacity_is_of_the_nth_device=False,
+    checks_nth_device_capacity=False,
     capacity_is_checked=False,
     limit_names_the_request=False,
     selector_errors_name_the_device=False,
     looks_at_node_operations=False,
 )
-_EXPERIMENTAL: Final = replace(
-    _INCUBATING,
+_EXPERIMENTAL_ALLOCATOR: Final = replace(
+    _INCUBATING_ALLOCATOR,
     conditional_slices_last=True,
     selectors_see_sharing=True,
     distinct_values=DistinctValues.NOTHING,
-    capacity_refusal=CapacityRefusal.BY_REQUEST,
-    capacity_is_of_the_nth_device=True,
+    capacity_rejection_mode=CapacityRejectionMode.BY_REQUEST,
+    checks_nth_device_capacity=True,
     devices_bind_to_nodes=True,
 )
-_DEVICES: Final = DeviceRules(
+_DEVICE_RULES: Final = DeviceRules(
     allocators=(
         AllocatorImplementation(
-            lacks=frozenset(
+            unsupported_gates=frozenset(
                 {"DRAConsumableCapacity", "DRADeviceBindingConditions", "DRAResourceClaimDeviceStatus"}
             ),
-            rules=_INCUBATING,
+            rules=_INCUBATING_ALLOCATOR,
         ),
-        AllocatorImplementation(lacks=frozenset(), rules=_EXPERIMENTAL),
+        AllocatorImplementation(unsupported_gates=frozenset(), rules=_EXPERIMENTAL_ALLOCATOR),
     ),
     extended=ExtendedResourceRules(
         scores_count_devices=False,
         implicit_names=False,
-        explicit_name_is_the_only_one=True,
-        an_entry_is_an_offer=True,
-        own_offers_are_requested=True,
-        containers_share=False,
-        scalars_pass_where_none_is_extended=True,
+        explicit_name_hides_implicit=True,
+        zero_allocatable_counts=True,
+        requests_node_provided_too=True,
+        init_containers_reuse_devices=False,
+        ignores_unlisted_scalars=True,
     ),
     results_are_paired_by_position=None,
-    scores_ask_the_gate=True,
-    owner_is_capitalised=False,
+    score_requires_prioritized_list=True,
+    capitalizes_owner_error=False,
     taint_rules_gate="DRADeviceTaints",
     mapped_claims_have_overhead=False,
     alpha_fields_exist=False,
-    rule_needs_a_selector=False,
+    taint_rule_requires_selector=False,
 )
 
 VERSION: Final = Version(
@@ -192,7 +192,7 @@ VERSION: Final = Version(
         "TopologyPlacementGenerator": None,
         "PodGroupPodsCount": None,
     },
-    facts=Facts(
+    facts=VersionBehavior(
         ties_are_random=True,
         node_order_is_random=False,
         taint_reason_names_the_taint=False,
@@ -211,7 +211,7 @@ VERSION: Final = Version(
             "VolumeAttributesClass": ("v1", "v1beta1", "v1alpha1"),
             "Workload": (),
         },
-        devices=_DEVICES,
+        devices=_DEVICE_RULES,
         deallocation_is_told=True,
         preemption_is_told=False,
         strategy_needs_its_curve=False,
@@ -236,24 +236,24 @@ VERSION: Final = Version(
         nominations_wake_by_topology=False,
         repelled_pods_wake=False,
         terminating_victims_are_left_alone=False,
-        admission=AdmissionFacts(
+        admission=ValidationVersionRules(
             label_limits_in_bytes=False,
-            ordered_operators_exist=False,
-            missing_driver_is_told_twice=True,
-            restart_policy_is_of_the_pod=False,
-            plain_init_containers_resize_in_place=False,
-            restart_actions_are_all_told=False,
-            group_is_a_label=False,
-            owners_are_told_by_position=False,
-            projected_files_have_a_user=False,
-            shared_processes_are_told_at_spec=False,
+            has_comparison_operators=False,
+            reports_missing_driver_twice=True,
+            resize_error_says_pod=False,
+            forbids_init_restart_on_resize=False,
+            lists_all_restart_actions=False,
+            uses_workload_ref=False,
+            owner_errors_have_index=False,
+            projected_sources_have_user=False,
+            share_process_error_under_spec=False,
         ),
         nominated_pods_take_hints=True,
         batches_score_the_last_node_again=False,
     ),
     patches=(
         PatchRelease(
-            until=1,
+            last_patch=1,
             facts={"taint_reason_names_the_taint": True},
             gates={"SchedulerAsyncAPICalls": ON_BETA},
         ),

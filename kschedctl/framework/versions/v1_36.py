@@ -4,99 +4,104 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.dra.rules import AllocatorImplementation, CounterScope
+from kschedctl.dra.version_rules import AllocatorImplementation, CounterScope
 from kschedctl.framework.extension_points import ExtensionPoint as P
+from kschedctl.framework.versions.behavior import GroupCycle, ImageVolumes
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.framework.versions.facts import GroupCycle, ImageVolumes
-from kschedctl.framework.versions.gates import LOCKED, LOCKED_OFF, OFF_ALPHA, OFF_BETA, ON_BETA, ON_GA
+from kschedctl.framework.versions.gate_spec import LOCKED, LOCKED_OFF, OFF_ALPHA, OFF_BETA, ON_BETA, ON_GA
 from kschedctl.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.framework.versions.version import PatchRelease
 
 
-def _plugins(before: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     return (
-        *before,
+        *previous,
         DefaultPlugin("TopologyPlacementGenerator", gate="TopologyAwareWorkloadScheduling"),
         DefaultPlugin("PodGroupPodsCount", 1, gate="TopologyAwareWorkloadScheduling"),
     )
 
 
 _INCUBATING_1_35, _EXPERIMENTAL_1_35 = (allocator.rules for allocator in V1_35.facts.devices.allocators)
-_STABLE: Final = replace(
+_STABLE_ALLOCATOR: Final = replace(
     _INCUBATING_1_35,
-    alternatives_are_mixed_up=False,
+    confuses_all_mode_subrequests=False,
     shared_devices_hold_counters=True,
     refusals_leave_no_trace=True,
 )
-_INCUBATING: Final = replace(
+_INCUBATING_ALLOCATOR: Final = replace(
     _EXPERIMENTAL_1_35,
-    alternatives_are_mixed_up=False,
+    confuses_all_mode_subrequests=False,
     shared_devices_hold_counters=True,
     refusals_leave_no_trace=True,
     conditional_slices_last=False,
-    slices_go_by_name=True,
-    search_goes_on=True,
+    sorts_slices_by_name=True,
+    resumes_after_last_device=True,
 )
-_DEVICES: Final = replace(
+_DEVICE_RULES: Final = replace(
     V1_35.facts.devices,
     allocators=(
         AllocatorImplementation(
-            lacks=frozenset({"DRAConsumableCapacity", "DRADeviceBindingConditions"}), rules=_STABLE
+            unsupported_gates=frozenset({"DRAConsumableCapacity", "DRADeviceBindingConditions"}),
+            rules=_STABLE_ALLOCATOR,
         ),
-        AllocatorImplementation(lacks=frozenset(), rules=_INCUBATING),
+        AllocatorImplementation(unsupported_gates=frozenset(), rules=_INCUBATING_ALLOCATOR),
     ),
-    owner_is_capitalised=True,
+    capitalizes_owner_error=True,
 ).with_allocator_rules(counter_scope=CounterScope.POOL)
-_DEVICES_TO_7: Final = _DEVICES.with_allocator_rules(admin_access_holds_devices=True)
-_DEVICES_TO_4: Final = _DEVICES_TO_7.with_allocator_rules(limit_names_the_request=False)
-_DEVICES_TO_3: Final = _DEVICES_TO_4.with_allocator_rules(counter_scope=CounterScope.POOL_NAME)
-_DEVICES_TO_2: Final = _DEVICES_TO_3.with_allocator_rules(refusals_leave_no_trace=False)
-_DEVICES_TO_1: Final = replace(
-    _DEVICES_TO_2.with_allocator_rules(shared_devices_hold_counters=False),
+_DEVICES_UNTIL_PATCH_7: Final = _DEVICE_RULES.with_allocator_rules(admin_access_holds_devices=True)
+_DEVICES_UNTIL_PATCH_4: Final = _DEVICES_UNTIL_PATCH_7.with_allocator_rules(limit_names_the_request=False)
+_DEVICES_UNTIL_PATCH_3: Final = _DEVICES_UNTIL_PATCH_4.with_allocator_rules(
+    counter_scope=CounterScope.POOL_NAME
+)
+_DEVICES_UNTIL_PATCH_2: Final = _DEVICES_UNTIL_PATCH_3.with_allocator_rules(refusals_leave_no_trace=False)
+_DEVICES_UNTIL_PATCH_1: Final = replace(
+    _DEVICES_UNTIL_PATCH_2.with_allocator_rules(shared_devices_hold_counters=False),
     results_are_paired_by_position=V1_35.at_patch(0).facts.devices.results_are_paired_by_position,
-    scores_ask_the_gate=False,
+    score_requires_prioritized_list=False,
 )
 
-_INFERRED: Final = frozenset({"RestartAllContainersOnContainerExits", "UserNamespacesHostNetworkSupport"})
+_INFERRED_NODE_FEATURES: Final = frozenset(
+    {"RestartAllContainersOnContainerExits", "UserNamespacesHostNetworkSupport"}
+)
 
 VERSION: Final = V1_35.successor(
     "1.36",
     gates={
-        "ExtendWebSocketsToKubelet": ON_BETA.needing("NodeDeclaredFeatures"),
+        "ExtendWebSocketsToKubelet": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "CSIServiceAccountTokenSecrets": LOCKED,
-        "DRAAdminAccess": LOCKED.needing("DynamicResourceAllocation"),
-        "DRAConsumableCapacity": ON_BETA.needing("DynamicResourceAllocation"),
-        "DRADeviceBindingConditions": ON_BETA.needing(
+        "DRAAdminAccess": LOCKED.depends_on("DynamicResourceAllocation"),
+        "DRAConsumableCapacity": ON_BETA.depends_on("DynamicResourceAllocation"),
+        "DRADeviceBindingConditions": ON_BETA.depends_on(
             "DynamicResourceAllocation", "DRAResourceClaimDeviceStatus"
         ),
-        "DRADeviceTaintRules": OFF_BETA.needing("DRADeviceTaints"),
-        "DRADeviceTaints": ON_BETA.needing("DynamicResourceAllocation"),
-        "DRAExtendedResource": ON_BETA.needing("DynamicResourceAllocation"),
-        "DRAListTypeAttributes": OFF_ALPHA.needing("DynamicResourceAllocation"),
-        "DRANodeAllocatableResources": OFF_ALPHA.needing("DynamicResourceAllocation"),
-        "DRAPartitionableDevices": ON_BETA.needing("DynamicResourceAllocation"),
-        "DRAPrioritizedList": ON_GA.needing("DynamicResourceAllocation"),
-        "DRAResourceClaimGranularStatusAuthorization": ON_BETA.needing(
+        "DRADeviceTaintRules": OFF_BETA.depends_on("DRADeviceTaints"),
+        "DRADeviceTaints": ON_BETA.depends_on("DynamicResourceAllocation"),
+        "DRAExtendedResource": ON_BETA.depends_on("DynamicResourceAllocation"),
+        "DRAListTypeAttributes": OFF_ALPHA.depends_on("DynamicResourceAllocation"),
+        "DRANodeAllocatableResources": OFF_ALPHA.depends_on("DynamicResourceAllocation"),
+        "DRAPartitionableDevices": ON_BETA.depends_on("DynamicResourceAllocation"),
+        "DRAPrioritizedList": ON_GA.depends_on("DynamicResourceAllocation"),
+        "DRAResourceClaimGranularStatusAuthorization": ON_BETA.depends_on(
             "DynamicResourceAllocation", "DRAResourceClaimDeviceStatus"
         ),
-        "DRAWorkloadResourceClaims": OFF_ALPHA.needing("DynamicResourceAllocation", "GenericWorkload"),
+        "DRAWorkloadResourceClaims": OFF_ALPHA.depends_on("DynamicResourceAllocation", "GenericWorkload"),
         "GitRepoVolumeDriver": LOCKED_OFF,
         "ImageVolume": LOCKED,
-        "ImageVolumeWithDigest": OFF_ALPHA.needing("ImageVolume"),
-        "InPlacePodLevelResourcesVerticalScaling": ON_BETA.needing(
+        "ImageVolumeWithDigest": OFF_ALPHA.depends_on("ImageVolume"),
+        "InPlacePodLevelResourcesVerticalScaling": ON_BETA.depends_on(
             "InPlacePodVerticalScaling", "PodLevelResources", "NodeDeclaredFeatures"
         ),
-        "InPlacePodVerticalScalingInitContainers": ON_BETA.needing(
+        "InPlacePodVerticalScalingInitContainers": ON_BETA.depends_on(
             "InPlacePodVerticalScaling", "NodeDeclaredFeatures"
         ),
         "MutableCSINodeAllocatableCount": LOCKED,
         "MutablePodResourcesForSuspendedJobs": ON_BETA,
         "MutableSchedulingDirectivesForSuspendedJobs": ON_BETA,
         "NodeDeclaredFeatures": ON_BETA,
-        "ProcMountType": LOCKED.needing("UserNamespacesSupport"),
-        "ResourceHealthStatus": ON_BETA.needing("DynamicResourceAllocation"),
-        "ResourceHealthStatusMessage": ON_BETA.needing("ResourceHealthStatus"),
-        "RestartAllContainersOnContainerExits": ON_BETA.needing(
+        "ProcMountType": LOCKED.depends_on("UserNamespacesSupport"),
+        "ResourceHealthStatus": ON_BETA.depends_on("DynamicResourceAllocation"),
+        "ResourceHealthStatusMessage": ON_BETA.depends_on("ResourceHealthStatus"),
+        "RestartAllContainersOnContainerExits": ON_BETA.depends_on(
             "ContainerRestartRules", "NodeDeclaredFeatures"
         ),
         "SELinuxChangePolicy": LOCKED,
@@ -105,18 +110,18 @@ VERSION: Final = V1_35.successor(
         "StaleControllerConsistencyJob": ON_BETA,
         "StaleControllerConsistencyStatefulSet": ON_BETA,
         "StrictIPCIDRValidation": ON_BETA,
-        "TopologyAwareWorkloadScheduling": OFF_ALPHA.needing("GenericWorkload"),
-        "UserNamespacesHostNetworkSupport": OFF_ALPHA.needing(
+        "TopologyAwareWorkloadScheduling": OFF_ALPHA.depends_on("GenericWorkload"),
+        "UserNamespacesHostNetworkSupport": OFF_ALPHA.depends_on(
             "UserNamespacesSupport", "NodeDeclaredFeatures"
         ),
         "UserNamespacesSupport": LOCKED,
         "VolumeAttributesClass": LOCKED,
-        "WorkloadAwarePreemption": OFF_ALPHA.needing("GangScheduling"),
-        "WorkloadWithJob": OFF_ALPHA.needing("GenericWorkload"),
+        "WorkloadAwarePreemption": OFF_ALPHA.depends_on("GangScheduling"),
+        "WorkloadWithJob": OFF_ALPHA.depends_on("GenericWorkload"),
     },
     without_gates=("CSIMigrationPortworx",),
-    plugins=_plugins,
-    lacking={
+    plugins=_update_default_plugins,
+    missing_points={
         "NodeName": frozenset({P.PRE_FILTER}),
         "NodeUnschedulable": frozenset({P.PRE_FILTER}),
         "TaintToleration": frozenset({P.PRE_FILTER}),
@@ -126,27 +131,27 @@ VERSION: Final = V1_35.successor(
         "DeferredPodScheduling": None,
     },
     patches=(
-        PatchRelease(until=7, facts={"devices": _DEVICES_TO_7}),
-        PatchRelease(until=5, facts={"terms_keep_their_namespace_selector": True}),
-        PatchRelease(until=4, facts={"devices": _DEVICES_TO_4}),
-        PatchRelease(until=3, facts={"devices": _DEVICES_TO_3}),
-        PatchRelease(until=2, facts={"devices": _DEVICES_TO_2}),
-        PatchRelease(until=1, facts={"devices": _DEVICES_TO_1}),
+        PatchRelease(last_patch=7, facts={"devices": _DEVICES_UNTIL_PATCH_7}),
+        PatchRelease(last_patch=5, facts={"terms_keep_their_namespace_selector": True}),
+        PatchRelease(last_patch=4, facts={"devices": _DEVICES_UNTIL_PATCH_4}),
+        PatchRelease(last_patch=3, facts={"devices": _DEVICES_UNTIL_PATCH_3}),
+        PatchRelease(last_patch=2, facts={"devices": _DEVICES_UNTIL_PATCH_2}),
+        PatchRelease(last_patch=1, facts={"devices": _DEVICES_UNTIL_PATCH_1}),
     ),
     balance_is_relative=True,
-    devices=_DEVICES,
+    devices=_DEVICE_RULES,
     image_volumes=ImageVolumes.SUMMED,
     every_csi_driver_must_be_present=False,
     portworx_by_annotation=False,
     declared_features_reason_lists_them=False,
-    declared_features=_INFERRED,
+    declared_features=_INFERRED_NODE_FEATURES,
     api_versions={
         **V1_35.facts.api_versions,
         "DeviceTaintRule": ("v1beta2", "v1alpha3"),
         "PodGroup": ("v1alpha2",),
         "Workload": ("v1alpha2",),
     },
-    known_features=_INFERRED
+    known_features=_INFERRED_NODE_FEATURES
     | {
         "ExtendWebSocketsToKubelet",
         "InPlacePodLevelResourcesVerticalScaling",
@@ -162,9 +167,9 @@ VERSION: Final = V1_35.successor(
     repelled_pods_wake=True,
     admission=replace(
         V1_35.facts.admission,
-        restart_policy_is_of_the_pod=True,
-        plain_init_containers_resize_in_place=True,
-        restart_actions_are_all_told=True,
-        group_is_a_label=False,
+        resize_error_says_pod=True,
+        forbids_init_restart_on_resize=True,
+        lists_all_restart_actions=True,
+        uses_workload_ref=False,
     ),
 )

@@ -4,44 +4,50 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.dra.rules import AllocatorImplementation, DistinctValues, SharedUse
+from kschedctl.dra.version_rules import AllocatorImplementation, DistinctValues, SharedCounterUse
 from kschedctl.framework.extension_points import ExtensionPoint as P
+from kschedctl.framework.versions.behavior import GroupCycle, ImageVolumes
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.framework.versions.facts import GroupCycle, ImageVolumes
-from kschedctl.framework.versions.gates import LOCKED, OFF_ALPHA, OFF_BETA, ON_BETA, ON_GA
+from kschedctl.framework.versions.gate_spec import LOCKED, OFF_ALPHA, OFF_BETA, ON_BETA, ON_GA
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 
-_NAME: Final = DefaultPlugin("NodeName")
-_DEFERRED: Final = DefaultPlugin("DeferredPodScheduling", gate="InPlacePodVerticalScalingSchedulerPreemption")
-_GANGS: Final = DefaultPlugin("GangScheduling", gate="GenericWorkload")
+_NODE_NAME_PLUGIN: Final = DefaultPlugin("NodeName")
+_DEFERRED_POD_PLUGIN: Final = DefaultPlugin(
+    "DeferredPodScheduling", gate="InPlacePodVerticalScalingSchedulerPreemption"
+)
+_GANG_PLUGIN: Final = DefaultPlugin("GangScheduling", gate="GenericWorkload")
 
 
-def _plugins(before: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     """Move NodeName first, add DeferredPodScheduling before NodeResourcesFit, and change the gang gate."""
-    found: list[DefaultPlugin] = []
-    for plugin in before:
+    plugins: list[DefaultPlugin] = []
+    for plugin in previous:
         if plugin.name == "NodeUnschedulable":
-            found.append(_NAME)
+            plugins.append(_NODE_NAME_PLUGIN)
         elif plugin.name == "NodeResourcesFit":
-            found.append(_DEFERRED)
-        if plugin.name != _NAME.name:
-            found.append(_GANGS if plugin.name == _GANGS.name else plugin)
-    return tuple(found)
+            plugins.append(_DEFERRED_POD_PLUGIN)
+        if plugin.name != _NODE_NAME_PLUGIN.name:
+            plugins.append(_GANG_PLUGIN if plugin.name == _GANG_PLUGIN.name else plugin)
+    return tuple(plugins)
 
 
 _STABLE_1_36, _INCUBATING_1_36 = (allocator.rules for allocator in V1_36.facts.devices.allocators)
-_CHANGES: Final[dict[str, Any]] = {
+_ALLOCATOR_CHANGES: Final[dict[str, Any]] = {
     "admin_access_holds_devices": True,  # 1.37.3 lacks the fix of 1.35.12 and 1.36.8
     "counters_reach_every_node": False,
-    "shared_use": SharedUse.BY_SHARE,
+    "shared_use": SharedCounterUse.BY_SHARE,
     "selectors_see_lists": True,
     "all_counts_used_up_devices": True,
     "capacity_is_checked": True,
     "selector_errors_name_the_device": True,
 }
-_INCUBATING: Final = replace(_INCUBATING_1_36, distinct_values=DistinctValues.EVERY_DEVICE, **_CHANGES)
-_EXPERIMENTAL: Final = replace(_INCUBATING, lists_are_sets=True, looks_at_node_operations=True)
-_ALPHA: Final = frozenset(
+_INCUBATING_ALLOCATOR: Final = replace(
+    _INCUBATING_1_36, distinct_values=DistinctValues.EVERY_DEVICE, **_ALLOCATOR_CHANGES
+)
+_EXPERIMENTAL_ALLOCATOR: Final = replace(
+    _INCUBATING_ALLOCATOR, lists_are_sets=True, looks_at_node_operations=True
+)
+_ALPHA_DRA_GATES: Final = frozenset(
     {
         "DRADerivedAttributes",
         "DRADeviceCompatibilityGroups",
@@ -49,19 +55,22 @@ _ALPHA: Final = frozenset(
         "DRAOptionalNodeOperations",
     }
 )
-_BETA: Final = frozenset(
+_BETA_DRA_GATES: Final = frozenset(
     {"DRAConsumableCapacity", "DRADeviceBindingConditions", "DRAFractionalCapacityRange"}
 )
-_DEVICES: Final = replace(
+_DEVICE_RULES: Final = replace(
     V1_36.facts.devices,
     allocators=(
-        AllocatorImplementation(lacks=_ALPHA | _BETA, rules=replace(_STABLE_1_36, **_CHANGES)),
-        AllocatorImplementation(lacks=_ALPHA, rules=_INCUBATING),
-        AllocatorImplementation(lacks=frozenset(), rules=_EXPERIMENTAL),
+        AllocatorImplementation(
+            unsupported_gates=_ALPHA_DRA_GATES | _BETA_DRA_GATES,
+            rules=replace(_STABLE_1_36, **_ALLOCATOR_CHANGES),
+        ),
+        AllocatorImplementation(unsupported_gates=_ALPHA_DRA_GATES, rules=_INCUBATING_ALLOCATOR),
+        AllocatorImplementation(unsupported_gates=frozenset(), rules=_EXPERIMENTAL_ALLOCATOR),
     ),
     mapped_claims_have_overhead=True,
     alpha_fields_exist=True,
-    rule_needs_a_selector=True,
+    taint_rule_requires_selector=True,
 )
 
 VERSION: Final = V1_36.successor(
@@ -69,23 +78,25 @@ VERSION: Final = V1_36.successor(
     gates={
         "AtomicWriteVolumeUserFields": OFF_ALPHA,
         "ClusterTrustBundle": ON_GA,
-        "ClusterTrustBundleProjection": ON_GA.needing("ClusterTrustBundle"),
-        "CompositePodGroup": OFF_ALPHA.needing("GenericWorkload", "TopologyAwareWorkloadScheduling"),
-        "DRADerivedAttributes": OFF_ALPHA.needing("DynamicResourceAllocation"),
-        "DRADeviceCompatibilityGroups": OFF_ALPHA.needing(
+        "ClusterTrustBundleProjection": ON_GA.depends_on("ClusterTrustBundle"),
+        "CompositePodGroup": OFF_ALPHA.depends_on("GenericWorkload", "TopologyAwareWorkloadScheduling"),
+        "DRADerivedAttributes": OFF_ALPHA.depends_on("DynamicResourceAllocation"),
+        "DRADeviceCompatibilityGroups": OFF_ALPHA.depends_on(
             "DynamicResourceAllocation", "DRAPartitionableDevices"
         ),
-        "DRADeviceTaintRules": ON_GA.needing("DRADeviceTaints"),
-        "DRADeviceTaints": ON_GA.needing("DynamicResourceAllocation"),
-        "DRAExtendedResource": LOCKED.needing("DynamicResourceAllocation"),
-        "DRAFractionalCapacityRange": OFF_BETA.needing("DRAConsumableCapacity"),
-        "DRAOptionalNodeOperations": OFF_ALPHA.needing("DynamicResourceAllocation", "NodeDeclaredFeatures"),
-        "DRAPartitionableDevicesType": OFF_ALPHA.needing(
+        "DRADeviceTaintRules": ON_GA.depends_on("DRADeviceTaints"),
+        "DRADeviceTaints": ON_GA.depends_on("DynamicResourceAllocation"),
+        "DRAExtendedResource": LOCKED.depends_on("DynamicResourceAllocation"),
+        "DRAFractionalCapacityRange": OFF_BETA.depends_on("DRAConsumableCapacity"),
+        "DRAOptionalNodeOperations": OFF_ALPHA.depends_on(
+            "DynamicResourceAllocation", "NodeDeclaredFeatures"
+        ),
+        "DRAPartitionableDevicesType": OFF_ALPHA.depends_on(
             "DynamicResourceAllocation", "DRAPartitionableDevices", "DRAResourcePoolStatus"
         ),
-        "DRAPrioritizedList": LOCKED.needing("DynamicResourceAllocation"),
+        "DRAPrioritizedList": LOCKED.depends_on("DynamicResourceAllocation"),
         "DRAResourceClaimDeviceStatus": LOCKED,
-        "DRAWorkloadResourceClaims": OFF_BETA.needing("DynamicResourceAllocation", "GenericWorkload"),
+        "DRAWorkloadResourceClaims": OFF_BETA.depends_on("DynamicResourceAllocation", "GenericWorkload"),
         "EmptyDirVolumeMode": OFF_ALPHA,
         "EvictionRequestAPI": OFF_ALPHA,
         "GRPCContainerProbeTLS": OFF_ALPHA,
@@ -95,21 +106,21 @@ VERSION: Final = V1_36.successor(
         "HPAGeneration": ON_BETA,
         "HPAScaleToZero": ON_BETA,
         "HostnameOverride": LOCKED,
-        "InPlacePodVerticalScalingInitContainers": LOCKED.needing(
+        "InPlacePodVerticalScalingInitContainers": LOCKED.depends_on(
             "InPlacePodVerticalScaling", "NodeDeclaredFeatures"
         ),
-        "InPlacePodVerticalScalingMemoryBackedVolumes": OFF_ALPHA.needing(
+        "InPlacePodVerticalScalingMemoryBackedVolumes": OFF_ALPHA.depends_on(
             "InPlacePodVerticalScaling", "NodeDeclaredFeatures"
         ),
-        "InPlacePodVerticalScalingSchedulerPreemption": OFF_ALPHA.needing("InPlacePodVerticalScaling"),
+        "InPlacePodVerticalScalingSchedulerPreemption": OFF_ALPHA.depends_on("InPlacePodVerticalScaling"),
         "InterPodAffinityHostnameFastPath": OFF_ALPHA,
         "KubeletInUserNamespace": ON_BETA,
         "MaxUnavailableStatefulSet": ON_BETA,
         "NodeDeclaredFeatures": LOCKED,
         "PodCertificateRequest": ON_GA,
-        "PodGroupPreemptionPolicy": OFF_ALPHA.needing("GenericWorkload"),
-        "PodLevelResourcesFixDefaulting": ON_BETA.needing("PodLevelResources"),
-        "PodLevelResourcesFixKubeletQOSClass": ON_BETA.needing("PodLevelResources"),
+        "PodGroupPreemptionPolicy": OFF_ALPHA.depends_on("GenericWorkload"),
+        "PodLevelResourcesFixDefaulting": ON_BETA.depends_on("PodLevelResources"),
+        "PodLevelResourcesFixKubeletQOSClass": ON_BETA.depends_on("PodLevelResources"),
         "SELinuxMount": ON_GA,
         "SchedulerPreQueueingHints": OFF_ALPHA,
         "StatefulSetRecreateStrategy": OFF_ALPHA,
@@ -130,8 +141,8 @@ VERSION: Final = V1_36.successor(
         "SidecarContainers",
         "WorkloadAwarePreemption",
     ),
-    plugins=_plugins,
-    lacking={
+    plugins=_update_default_plugins,
+    missing_points={
         "DefaultPreemption": frozenset({P.RESERVE}),
         "DeferredPodScheduling": frozenset({P.BIND}),
         "GangScheduling": frozenset({P.RESERVE, P.PLACEMENT_FEASIBLE}),
@@ -146,7 +157,7 @@ VERSION: Final = V1_36.successor(
         "InPlacePodVerticalScalingMemoryBackedVolumes",
         "VolumeBindMountOptions",
     },
-    devices=_DEVICES,
+    devices=_DEVICE_RULES,
     deallocation_is_told=False,
     api_versions={
         "CompositePodGroup": ("v1alpha3",),
@@ -170,9 +181,9 @@ VERSION: Final = V1_36.successor(
     deleted_claims_wake=True,
     admission=replace(
         V1_36.facts.admission,
-        owners_are_told_by_position=True,
-        projected_files_have_a_user=True,
-        shared_processes_are_told_at_spec=True,
+        owner_errors_have_index=True,
+        projected_sources_have_user=True,
+        share_process_error_under_spec=True,
     ),
     nominated_pods_take_hints=False,
     batches_score_the_last_node_again=True,

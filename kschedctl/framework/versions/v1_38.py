@@ -5,20 +5,22 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.framework.extension_points import ExtensionPoint as P
+from kschedctl.framework.versions.behavior import GroupRules
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.framework.versions.facts import GroupRules
-from kschedctl.framework.versions.gates import LOCKED, NOT_SIMULATED, OFF_BETA, ON_BETA, ON_GA
+from kschedctl.framework.versions.gate_spec import LOCKED, NOT_SIMULATED, OFF_BETA, ON_BETA, ON_GA
 from kschedctl.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.objects.pod_requests import ResizeRules
 
-_PREEMPTION: Final = DefaultPlugin("DefaultPreemption", reserve_gate="GenericWorkload")
+_PREEMPTION_PLUGIN: Final = DefaultPlugin("DefaultPreemption", reserve_gate="GenericWorkload")
 
 
-def _plugins(before: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
-    return tuple(_PREEMPTION if plugin.name == _PREEMPTION.name else plugin for plugin in before)
+def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+    return tuple(
+        _PREEMPTION_PLUGIN if plugin.name == _PREEMPTION_PLUGIN.name else plugin for plugin in previous
+    )
 
 
-_DEVICES: Final = replace(
+_DEVICE_RULES: Final = replace(
     V1_37.facts.devices,
     # The incubating allocator became the stable one, and the experimental one became incubating.
     allocators=V1_37.facts.devices.allocators[1:],
@@ -45,52 +47,52 @@ VERSION: Final = V1_37.successor(
         "CSIControllerGetNodeInfo": NOT_SIMULATED,
         "CgroupNamespacesSupport": NOT_SIMULATED,
         "CgroupOptions": NOT_SIMULATED,
-        "CompositePodGroup": OFF_BETA.needing("GenericWorkload", "TopologyAwareWorkloadScheduling"),
+        "CompositePodGroup": OFF_BETA.depends_on("GenericWorkload", "TopologyAwareWorkloadScheduling"),
         "ContainerStopSignals": ON_BETA,
         "DRAConsumableCapacity": ON_GA,
-        "DRADeviceBindingConditions": LOCKED.needing("DRAResourceClaimDeviceStatus"),
-        "DRADeviceTaintRules": LOCKED.needing("DRADeviceTaints"),
+        "DRADeviceBindingConditions": LOCKED.depends_on("DRAResourceClaimDeviceStatus"),
+        "DRADeviceTaintRules": LOCKED.depends_on("DRADeviceTaints"),
         "DRADeviceTaints": LOCKED,
-        "DRAExtendedResourceCapacity": NOT_SIMULATED.needing("DRAConsumableCapacity"),
-        "DRAFractionalCapacityRange": ON_GA.needing("DRAConsumableCapacity"),
+        "DRAExtendedResourceCapacity": NOT_SIMULATED.depends_on("DRAConsumableCapacity"),
+        "DRAFractionalCapacityRange": ON_GA.depends_on("DRAConsumableCapacity"),
         "DRAListTypeAttributes": ON_BETA,
         "DRANodeAllocatableResources": OFF_BETA,
-        "DRAOptionalNodeOperations": ON_BETA.needing("NodeDeclaredFeatures"),
+        "DRAOptionalNodeOperations": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "DRAPartitionableDevices": LOCKED,
         "DRAPreemption": NOT_SIMULATED,
-        "DRASharedConsumableCapacity": NOT_SIMULATED.needing(
+        "DRASharedConsumableCapacity": NOT_SIMULATED.depends_on(
             "DRAPartitionableDevices", "DRAConsumableCapacity"
         ),
-        "DynamicContainers": NOT_SIMULATED.needing(
+        "DynamicContainers": NOT_SIMULATED.depends_on(
             "InPlacePodLevelResourcesVerticalScaling", "NodeDeclaredFeatures"
         ),
-        "DynamicNodeLocalEphemeralVolumes": NOT_SIMULATED.needing("NodeDeclaredFeatures"),
+        "DynamicNodeLocalEphemeralVolumes": NOT_SIMULATED.depends_on("NodeDeclaredFeatures"),
         "EmptyDirVolumeMode": ON_BETA,
-        "ExtendWebSocketsToKubelet": LOCKED.needing("NodeDeclaredFeatures"),
+        "ExtendWebSocketsToKubelet": LOCKED.depends_on("NodeDeclaredFeatures"),
         "GRPCContainerProbeTLS": ON_BETA,
-        "H2CContainerProbe": ON_BETA.needing("NodeDeclaredFeatures"),
+        "H2CContainerProbe": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "HPAGeneration": LOCKED,
-        "InPlacePodLevelResourcesVerticalScaling": LOCKED.needing(
+        "InPlacePodLevelResourcesVerticalScaling": LOCKED.depends_on(
             "PodLevelResources", "NodeDeclaredFeatures"
         ),
-        "InPlacePodVerticalScalingMemoryBackedVolumes": ON_BETA.needing("NodeDeclaredFeatures"),
+        "InPlacePodVerticalScalingMemoryBackedVolumes": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "InPlacePodVerticalScalingSchedulerPreemption": ON_BETA,
-        "NetworkIsolatedPods": NOT_SIMULATED.needing("NodeDeclaredFeatures"),
-        "PerPodPIDLimit": NOT_SIMULATED.needing("PodLevelResources"),
+        "NetworkIsolatedPods": NOT_SIMULATED.depends_on("NodeDeclaredFeatures"),
+        "PerPodPIDLimit": NOT_SIMULATED.depends_on("PodLevelResources"),
         "PodCertificateMLDSA": OFF_BETA,
         "PodCertificateRequest": LOCKED,
         "PodLevelResources": LOCKED,
-        "PodLevelResourcesFixDefaulting": LOCKED.needing("PodLevelResources"),
-        "PodLevelResourcesFixInitContainerLimits": ON_BETA.needing("PodLevelResources"),
-        "PodLevelResourcesFixKubeletQOSClass": LOCKED.needing("PodLevelResources"),
+        "PodLevelResourcesFixDefaulting": LOCKED.depends_on("PodLevelResources"),
+        "PodLevelResourcesFixInitContainerLimits": ON_BETA.depends_on("PodLevelResources"),
+        "PodLevelResourcesFixKubeletQOSClass": LOCKED.depends_on("PodLevelResources"),
         "SchedulerPreQueueingHints": ON_BETA,
         "SecurityProfileOCI": NOT_SIMULATED,
         "StatefulSetRecreateStrategy": ON_BETA,
         "StrictIPCIDRValidation": LOCKED,
-        "TopologyAwareWorkloadScheduling": OFF_BETA.needing("GenericWorkload"),
+        "TopologyAwareWorkloadScheduling": OFF_BETA.depends_on("GenericWorkload"),
         "WorkloadControlledSwap": NOT_SIMULATED,
-        "WorkloadWithDeployment": NOT_SIMULATED.needing("GenericWorkload"),
-        "WorkloadWithJob": OFF_BETA.needing("GenericWorkload"),
+        "WorkloadWithDeployment": NOT_SIMULATED.depends_on("GenericWorkload"),
+        "WorkloadWithJob": OFF_BETA.depends_on("GenericWorkload"),
     },
     graduated=(
         "DynamicResourceAllocation",
@@ -102,8 +104,8 @@ VERSION: Final = V1_37.successor(
         "RelaxedEnvironmentVariableValidation",
         "SupplementalGroupsPolicy",
     ),
-    plugins=_plugins,
-    lacking={
+    plugins=_update_default_plugins,
+    missing_points={
         "DeferredPodScheduling": frozenset({P.PERMIT}),
         "GangScheduling": frozenset({P.RESERVE, P.PERMIT}),
         "NodeUnschedulable": frozenset({P.PRE_FILTER}),
@@ -130,11 +132,11 @@ VERSION: Final = V1_37.successor(
         "PodCertificateMLDSA",
         "SecurityProfileOCI",
     },
-    devices=_DEVICES,
+    devices=_DEVICE_RULES,
     requests=ResizeRules(
         status_includes_overhead=True,
-        allocated_is_enough=True,
-        removed_containers=True,
+        reads_allocated_alone=True,
+        counts_removed_containers=True,
         always_defaults=True,
         saturates=True,
     ),
@@ -151,7 +153,7 @@ VERSION: Final = V1_37.successor(
     groups=GroupRules(
         validates_hierarchy=True,
         children_by_age=True,
-        failures_name_the_parent=True,
+        failure_messages_name_parent=True,
         failures_clear_nominations=True,
         preemption_clears_nominations=True,
         victims_keep_pod_priority=True,

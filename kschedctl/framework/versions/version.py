@@ -8,22 +8,22 @@ from typing import Any
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.framework.extension_points import ExtensionPoint, Points, PointsByPlugin
+from kschedctl.framework.extension_points import ExtensionPoint, ExtensionPoints, PointsByPlugin
+from kschedctl.framework.versions.behavior import VersionBehavior
 from kschedctl.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.framework.versions.facts import Facts
-from kschedctl.framework.versions.gates import FeatureGate
+from kschedctl.framework.versions.gate_spec import FeatureGate
 
 
 class PatchRelease(Struct, frozen=True):
     """How the early patch releases of a minor version differ from the latest.
 
     Attributes:
-        until: The last patch release that this holds for.
+        last_patch: The last patch release that this holds for.
         facts: The facts that differed, by name.
         gates: The gates that differed.
     """
 
-    until: int
+    last_patch: int
     facts: Mapping[str, Any] = field(default_factory=dict)
     gates: Mapping[str, FeatureGate] = field(default_factory=dict)
 
@@ -49,8 +49,8 @@ class Version(Struct, frozen=True, eq=False):
     minor: str
     gates: Mapping[str, FeatureGate]
     plugins: tuple[DefaultPlugin, ...]
-    lacking: Mapping[str, Points | None]
-    facts: Facts
+    lacking: Mapping[str, ExtensionPoints | None]
+    facts: VersionBehavior
     patches: tuple[PatchRelease, ...] = ()
     patch: int | None = None
     asked: str = ""
@@ -68,14 +68,14 @@ class Version(Struct, frozen=True, eq=False):
         return hash(self._key)
 
     def __str__(self) -> str:
-        own = self.minor if self.patch is None else f"{self.minor}.{self.patch}"
-        return f"{own} emulating {self.emulated}" if self.emulated else own
+        number = self.minor if self.patch is None else f"{self.minor}.{self.patch}"
+        return f"{number} emulating {self.emulated}" if self.emulated else number
 
     @property
     def _key(self) -> tuple[str, int | None, str, str]:
         return self.minor, self.patch, self.asked, self.emulated
 
-    def answers_for(self, running: Version) -> bool:
+    def matches_cluster_version(self, running: Version) -> bool:
         """Return whether this matches a cluster's version, ignoring patches, or is the substitute for it."""
         if running.asked:
             return running.asked == self.asked
@@ -87,7 +87,7 @@ class Version(Struct, frozen=True, eq=False):
         Only gates known to both versions remain. Their dependencies come from this version.
         """
         gates = {
-            name: gate.needing(*self.gates[name].needs)
+            name: gate.depends_on(*self.gates[name].needs)
             for name, gate in older.gates.items()
             if name in self.gates
         }
@@ -95,13 +95,15 @@ class Version(Struct, frozen=True, eq=False):
 
     def at_patch(self, patch: int | None) -> Version:
         """Return this version at a given patch release."""
-        found = self
-        for older in self.patches if patch is not None else ():
-            if patch is not None and patch <= older.until:
-                found = replace(
-                    found, gates={**found.gates, **older.gates}, facts=replace(found.facts, **older.facts)
+        version = self
+        for release in self.patches if patch is not None else ():
+            if patch is not None and patch <= release.last_patch:
+                version = replace(
+                    version,
+                    gates={**version.gates, **release.gates},
+                    facts=replace(version.facts, **release.facts),
                 )
-        return replace(found, patch=patch)
+        return replace(version, patch=patch)
 
     def successor(
         self,
@@ -110,7 +112,7 @@ class Version(Struct, frozen=True, eq=False):
         gates: Mapping[str, FeatureGate] | None = None,
         without_gates: Iterable[str] = (),
         plugins: Callable[[tuple[DefaultPlugin, ...]], tuple[DefaultPlugin, ...]] = lambda before: before,
-        lacking: Mapping[str, Points | None] | None = None,
+        missing_points: Mapping[str, ExtensionPoints | None] | None = None,
         patches: tuple[PatchRelease, ...] = (),
         graduated: Iterable[str] = (),
         prerelease: str = "",
@@ -123,25 +125,25 @@ class Version(Struct, frozen=True, eq=False):
             gates: New or changed feature gates.
             without_gates: Removed feature gates.
             plugins: Builds the new default plugin list from the old one.
-            lacking: Replaces `lacking`, if given.
+            missing_points: Replaces `missing_points`, if given.
             patches: Differences in its early patch releases.
             graduated: Removed feature gates whose features stay on.
             prerelease: The release candidate, if there is no final release yet.
             facts: The changed facts, by name.
         """
         always_on = self.graduated.union(graduated)
-        gone = always_on.union(without_gates)
+        removed_gates = always_on.union(without_gates)
         return Version(
             minor=minor,
             gates={
                 name: gate
                 if always_on.isdisjoint(gate.needs)
-                else gate.needing(*(n for n in gate.needs if n not in always_on))
+                else gate.depends_on(*(n for n in gate.needs if n not in always_on))
                 for name, gate in {**self.gates, **(gates or {})}.items()
-                if name not in gone
+                if name not in removed_gates
             },
             plugins=plugins(self.plugins),
-            lacking=self.lacking if lacking is None else lacking,
+            lacking=self.lacking if missing_points is None else missing_points,
             facts=replace(self.facts, **facts),
             patches=patches,
             graduated=always_on,
@@ -152,11 +154,11 @@ class Version(Struct, frozen=True, eq=False):
         """Return the default `multiPoint` list without the plugins whose feature gate is off."""
         return tuple(plugin for plugin in self.plugins if not plugin.gate or enabled(plugin.gate))
 
-    def points(self, plugins: PointsByPlugin) -> PointsByPlugin:
+    def available_points(self, plugins: PointsByPlugin) -> PointsByPlugin:
         """Restrict `plugins` to the plugins and extension points that exist in this version."""
-        found: dict[str, Points] = {}
+        available: dict[str, ExtensionPoints] = {}
         for name, points in plugins.items():
-            lacking = self.lacking.get(name, frozenset[ExtensionPoint]())
-            if lacking is not None:
-                found[name] = points - lacking
-        return found
+            missing = self.lacking.get(name, frozenset[ExtensionPoint]())
+            if missing is not None:
+                available[name] = points - missing
+        return available

@@ -6,109 +6,123 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
-from kschedctl.framework.status import Background, BackgroundOf, Cell, Detail
-from kschedctl.objects.phrases import and_more, names_text, plural
-from kschedctl.plugins.explanations.one_row import only
-from kschedctl.plugins.explanations.wording import selector_text
+from kschedctl.framework.rejection_cause import Cause, CauseCode
+from kschedctl.framework.status import Background, BackgroundPhase, Cell, Detail
+from kschedctl.objects.phrases import format_names, join_with_remainder, plural
+from kschedctl.plugins.explanations.formatting import selector_text
+from kschedctl.plugins.explanations.single_row import select_row
 from kschedctl.plugins.node_affinity import required_node_mask
 from kschedctl.plugins.spread_constraints import SpreadConstraint
 from kschedctl.plugins.spread_counts import (
-    PLUGIN,
-    REASON_LABEL,
+    PLUGIN_NAME,
+    REASON_MISSING_LABEL,
     REASON_SKEW,
-    HardCounts,
+    HardConstraintCounts,
     Mask,
-    SoftCounts,
-    SoftState,
+    SoftConstraintCounts,
     SpreadRowCounts,
+    SpreadScoreState,
 )
 
-_HOLDERS = 2
+_MAX_NAMED_DOMAINS = 2
 """How many of the emptiest domains to name."""
 
 
-def spread_details(state: Sequence[HardCounts], rows: Rows, row: int) -> Iterator[Detail]:
+def spread_details(state: Sequence[HardConstraintCounts], rows: Rows, row: int) -> Iterator[Detail]:
     """Yield each DoNotSchedule constraint that a row violates."""
-    one = only(rows, row)
-    changed: SpreadRowCounts | None = one.row_states.get(PLUGIN)
+    single_row = select_row(rows, row)
+    row_counts: SpreadRowCounts | None = single_row.row_states.get(PLUGIN_NAME)
     for i, hard in enumerate(state):
         constraint = hard.constraint
-        code = int(one.column(constraint.column.codes)[0])
+        code = int(single_row.column(constraint.column.codes)[0])
         if code < 0:
-            text = f"Missing node label {constraint.key}, required by topology spread"
+            text = f"Missing node label {constraint.topology_key}, required by topology spread"
             yield Detail(
-                PLUGIN, REASON_LABEL, text, text, cause=Cause(CauseCode.SPREAD_LABEL, constraint.key)
+                PLUGIN_NAME,
+                REASON_MISSING_LABEL,
+                text,
+                text,
+                cause=Cause(CauseCode.SPREAD_LABEL, constraint.topology_key),
             )
             continue
-        delta = None if changed is None else changed.deltas[:, i]
-        skew = int(hard.skew(one, delta)[0])
+        delta = None if row_counts is None else row_counts.deltas[:, i]
+        skew = int(hard.skew(single_row, delta)[0])
         if skew > constraint.max_skew:
             count = int(hard.counts[code]) + (0 if delta is None else int(delta[0]))
             yield _skew_detail(hard, code, count, skew)
 
 
-def _skew_detail(hard: HardCounts, code: int, count: int, skew: int) -> Detail:
+def _skew_detail(hard: HardConstraintCounts, code: int, count: int, skew: int) -> Detail:
     constraint = hard.constraint
-    least = count + hard.own - skew
-    here = f"{constraint.column.values[code]} has {_pods(count, constraint)}"
-    then = "skew would be" if hard.own else "this pod is not counted, but skew is already"
-    subject = f"Topology spread over {constraint.key} exceeds maxSkew {constraint.max_skew}"
+    min_count = count + hard.self_match - skew
+    domain_text = f"{constraint.column.values[code]} has {_format_matching_pods(count, constraint)}"
+    skew_phrase = "skew would be" if hard.self_match else "this pod is not counted, but skew is already"
+    subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
     return Detail(
-        plugin=PLUGIN,
+        plugin=PLUGIN_NAME,
         reason=REASON_SKEW,
         cause=Cause(
-            CauseCode.SPREAD_MIN_DOMAINS if _needs_domain(hard) else CauseCode.SPREAD_SKEW, constraint.key
+            CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard) else CauseCode.SPREAD_SKEW,
+            constraint.topology_key,
         ),
         subject=subject,
-        text=f"{subject}: {here}, {_least(hard, least)}, {then} {skew}",
+        text=f"{subject}: {domain_text}, {_describe_minimum(hard, min_count)}, {skew_phrase} {skew}",
     )
 
 
-def _needs_domain(hard: HardCounts) -> bool:
+def _is_blocked_by_min_domains(hard: HardConstraintCounts) -> bool:
     """Check whether minDomains rules out even the emptiest domain."""
-    if _too_few(hard) is None or not hard.present.any():
+    if _min_domains_shortfall(hard) is None or not hard.eligible_domains.any():
         return False
-    return int(hard.counts[hard.present].min()) + hard.own > hard.constraint.max_skew
+    return int(hard.counts[hard.eligible_domains].min()) + hard.self_match > hard.constraint.max_skew
 
 
-def _pods(count: int, constraint: SpreadConstraint) -> str:
+def _format_matching_pods(count: int, constraint: SpreadConstraint) -> str:
     return f"{plural(count, 'pod')} matching {selector_text(constraint.selector)}"
 
 
-def _least(hard: HardCounts, least: int) -> str:
-    if (few := _too_few(hard)) is not None:
-        return f"compared with 0 in a missing domain ({few})"
-    return f"compared with {least} in {_holders(hard, least) or 'the emptiest domain'}"
+def _describe_minimum(hard: HardConstraintCounts, min_count: int) -> str:
+    if (shortfall := _min_domains_shortfall(hard)) is not None:
+        return f"compared with 0 in a missing domain ({shortfall})"
+    return (
+        f"compared with {min_count} in {_format_domains_with_count(hard, min_count) or 'the emptiest domain'}"
+    )
 
 
-def _minimum_note(hard: HardCounts, barred: Mask) -> str:
+def _minimum_note(hard: HardConstraintCounts, unusable: Mask) -> str:
     """Name the emptiest domain, and say if the pod cannot use it (a common inclusion policy mistake)."""
-    if (few := _too_few(hard)) is not None:
-        return f"Missing domains count as empty ({few})"
-    least = hard.minimum
+    if (shortfall := _min_domains_shortfall(hard)) is not None:
+        return f"Missing domains count as empty ({shortfall})"
+    min_count = hard.minimum
     codes = hard.constraint.column.codes
-    holders = hard.eligible & np.append(hard.counts == least, False)[codes]
-    closed = ", which the pod cannot use" if barred[holders].all() else ""
-    return f"The emptiest domain has {plural(least, 'matching pod')} ({_holders(hard, least)}{closed})"
+    emptiest_nodes = hard.eligible & np.append(hard.counts == min_count, False)[codes]
+    unusable_suffix = ", which the pod cannot use" if unusable[emptiest_nodes].all() else ""
+    return (
+        f"The emptiest domain has {plural(min_count, 'matching pod')} "
+        f"({_format_domains_with_count(hard, min_count)}{unusable_suffix})"
+    )
 
 
-def _too_few(hard: HardCounts) -> str | None:
+def _min_domains_shortfall(hard: HardConstraintCounts) -> str | None:
     """Explain a minimum of 0 that is forced by minDomains."""
-    domains, wanted = int(hard.present.sum()), max(hard.constraint.min_domains, 1)
-    return f"minDomains is {wanted}, but nodes exist in {domains}" if domains < wanted else None
+    domains, min_domains = int(hard.eligible_domains.sum()), max(hard.constraint.min_domains, 1)
+    return f"minDomains is {min_domains}, but nodes exist in {domains}" if domains < min_domains else None
 
 
-def _holders(hard: HardCounts, least: int) -> str:
-    """Name a few of the domains that have `least` pods."""
-    codes = np.flatnonzero(hard.present & (hard.counts == least))
-    return and_more([hard.constraint.column.values[code] for code in codes[:_HOLDERS]], len(codes))
+def _format_domains_with_count(hard: HardConstraintCounts, pod_count: int) -> str:
+    """Name a few of the domains that have `pod_count` pods."""
+    codes = np.flatnonzero(hard.eligible_domains & (hard.counts == pod_count))
+    return join_with_remainder(
+        [hard.constraint.column.values[code] for code in codes[:_MAX_NAMED_DOMAINS]], len(codes)
+    )
 
 
-def hard_background(hard: HardCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask) -> Background:
+def hard_constraint_table(
+    hard: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask
+) -> Background:
     """Tabulate a DoNotSchedule constraint's domains, emptiest first.
 
     `tolerated` is bool (N,): the nodes whose NoSchedule and NoExecute taints the pod tolerates.
@@ -121,34 +135,40 @@ def hard_background(hard: HardCounts, pod: PodRecord, cluster: ClusterState, tol
     for code, (domain, count, nodes) in enumerate(
         zip(column.values, hard.counts.tolist(), eligible.tolist(), strict=True)
     ):
-        skew = count + hard.own - minimum
-        rows.append((domain, count, nodes, bool(hard.present[code]), skew, skew <= constraint.max_skew))
+        skew = count + hard.self_match - minimum
+        rows.append(
+            (domain, count, nodes, bool(hard.eligible_domains[code]), skew, skew <= constraint.max_skew)
+        )
     rows.sort(key=lambda row: (not row[3], row[1], row[0]))
-    barred = ~tolerated | ~required_node_mask(pod.pod.spec, cluster)
+    unusable = ~tolerated | ~required_node_mask(pod.pod.spec, cluster)
     return Background(
-        plugin=PLUGIN,
-        asked=BackgroundOf.FILTER,
-        title=f"{_subject(constraint, pod)}, maxSkew {constraint.max_skew}",
+        plugin=PLUGIN_NAME,
+        phase=BackgroundPhase.FILTER,
+        title=f"{_constraint_title(constraint, pod)}, maxSkew {constraint.max_skew}",
         columns=("domain", "pods", "nodes", "counted", "skew", "fits"),
         rows=tuple(rows),
         notes=(
-            *([f"{_minimum_note(hard, barred)}; {_own(hard)}."] if hard.present.any() else []),
+            *(
+                [f"{_minimum_note(hard, unusable)}; {_self_match_note(hard)}."]
+                if hard.eligible_domains.any()
+                else []
+            ),
             *_selector_notes(constraint),
-            *_let_in(hard, pod, cluster, tolerated),
-            *_left_out(hard, pod, cluster, tolerated),
+            *_unusable_counted_node_notes(hard, pod, cluster, tolerated),
+            *_excluded_node_notes(hard, pod, cluster, tolerated),
             *_default_notes(pod),
         ),
     )
 
 
-def _subject(constraint: SpreadConstraint, pod: PodRecord) -> str:
-    return f"Topology spread of {selector_text(constraint.selector)} in {pod.namespace} over {constraint.key}"
+def _constraint_title(constraint: SpreadConstraint, pod: PodRecord) -> str:
+    return f"Topology spread of {selector_text(constraint.selector)} in {pod.namespace} over {constraint.topology_key}"
 
 
-def _own(hard: HardCounts) -> str:
+def _self_match_note(hard: HardConstraintCounts) -> str:
     return (
         "this pod would add 1 to its domain's count"
-        if hard.own
+        if hard.self_match
         else "this pod does not match the selector and adds nothing"
     )
 
@@ -156,7 +176,7 @@ def _own(hard: HardCounts) -> str:
 def _selector_notes(constraint: SpreadConstraint) -> Iterator[str]:
     if constraint.counts_nothing:
         yield "The selector is empty: kube-scheduler counts no running pod for it."
-    elif constraint.selector.everything:
+    elif constraint.selector.matches_everything:
         yield "The selector is empty: kube-scheduler counts every pod in the namespace."
 
 
@@ -165,33 +185,37 @@ def _default_notes(pod: PodRecord) -> Iterator[str]:
         yield "This is a default constraint. Its selector comes from the pod's Services and controller."
 
 
-def _left_out(hard: HardCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask) -> Iterator[str]:
+def _excluded_node_notes(
+    hard: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask
+) -> Iterator[str]:
     """List the nodes that are not counted, each under its first cause."""
     constraint = hard.constraint
-    rest = ~hard.eligible
+    unreported = ~hard.eligible
     causes = [
-        ("no label " + constraint.key, constraint.column.codes < 0),
-        ("lacks the key of another hard constraint", ~hard.labelled),
+        ("no label " + constraint.topology_key, constraint.column.codes < 0),
+        ("lacks the key of another hard constraint", ~hard.has_all_keys),
     ]
-    if "nodeAffinity" in constraint.honors:
+    if "nodeAffinity" in constraint.honored_policies:
         causes.append(
             (
                 "the pod's node selector or affinity, nodeAffinityPolicy Honor",
                 ~required_node_mask(pod.pod.spec, cluster),
             )
         )
-    if "nodeTaints" in constraint.honors:
+    if "nodeTaints" in constraint.honored_policies:
         causes.append(("taints that the pod does not tolerate, nodeTaintsPolicy Honor", ~tolerated))
     for cause, mask in causes:
-        if (rest & mask).any():
-            yield f"Not counted for skew: {_nodes(rest & mask, cluster)} ({cause})."
-        rest = rest & ~mask
+        if (unreported & mask).any():
+            yield f"Not counted for skew: {_format_node_names(unreported & mask, cluster)} ({cause})."
+        unreported = unreported & ~mask
 
 
-def _let_in(hard: HardCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask) -> Iterator[str]:
+def _unusable_counted_node_notes(
+    hard: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask
+) -> Iterator[str]:
     """List the nodes that the pod cannot use but that count because of an Ignore policy."""
-    honors = hard.constraint.honors
-    barred = [
+    honors = hard.constraint.honored_policies
+    exclusions = [
         (
             "nodeAffinity",
             "its node selector or affinity, nodeAffinityPolicy Ignore",
@@ -199,18 +223,23 @@ def _let_in(hard: HardCounts, pod: PodRecord, cluster: ClusterState, tolerated: 
         ),
         ("nodeTaints", "taints, nodeTaintsPolicy Ignore", ~tolerated),
     ]
-    for policy, cause, mask in barred:
+    for policy, cause, mask in exclusions:
         if policy not in honors and (hard.eligible & mask).any():
-            yield f"Counted for skew but unusable by the pod: {_nodes(hard.eligible & mask, cluster)} ({cause})."
+            yield (
+                "Counted for skew but unusable by the pod: "
+                f"{_format_node_names(hard.eligible & mask, cluster)} ({cause})."
+            )
 
 
-def _nodes(mask: Mask, cluster: ClusterState) -> str:
-    return names_text(sorted(cluster.nodes.names[row] for row in np.flatnonzero(mask)))
+def _format_node_names(mask: Mask, cluster: ClusterState) -> str:
+    return format_names(sorted(cluster.nodes.names[row] for row in np.flatnonzero(mask)))
 
 
-def soft_backgrounds(state: SoftState, pod: PodRecord, cluster: ClusterState) -> Iterator[Background]:
+def soft_constraint_tables(
+    state: SpreadScoreState, pod: PodRecord, cluster: ClusterState
+) -> Iterator[Background]:
     """Tabulate what each domain adds to the raw score for ScheduleAnyway constraints. Lower is better."""
-    ignored = _nodes(state.ignored, cluster) if state.ignored.any() else ""
+    ignored = _format_node_names(state.ignored_nodes, cluster) if state.ignored_nodes.any() else ""
     for soft in state.counts:
         constraint = soft.constraint
         column = constraint.column
@@ -230,32 +259,32 @@ def soft_backgrounds(state: SoftState, pod: PodRecord, cluster: ClusterState) ->
         if ignored:
             notes.append(f"Score 0: {ignored} (missing a topology label).")
         yield Background(
-            plugin=PLUGIN,
-            asked=BackgroundOf.SCORE,
-            title=f"{_subject(constraint, pod)}, ScheduleAnyway",
+            plugin=PLUGIN_NAME,
+            phase=BackgroundPhase.SCORE,
+            title=f"{_constraint_title(constraint, pod)}, ScheduleAnyway",
             columns=("domain", "pods", "adds"),
             rows=tuple(sorted(rows, key=lambda row: (row[1], row[0]))),
             notes=tuple(notes),
         )
 
 
-def spread_gap(state: SoftState, row: int, other: int, cluster: ClusterState) -> str:
+def spread_score_gap(state: SpreadScoreState, row: int, other: int, cluster: ClusterState) -> str:
     """Compare the matching pod counts behind two nodes' scores."""
     names = cluster.nodes.names
     parts: list[str] = []
     for soft in state.counts:
         codes = soft.constraint.column.codes
-        lacking = [names[r] for r in (row, other) if codes[r] < 0]
-        if lacking:
-            parts.append(f"{' and '.join(lacking)} without label {soft.constraint.key}")
+        unlabeled_nodes = [names[r] for r in (row, other) if codes[r] < 0]
+        if unlabeled_nodes:
+            parts.append(f"{' and '.join(unlabeled_nodes)} without label {soft.constraint.topology_key}")
         elif soft.counts[row] != soft.counts[other]:
-            own, rival = (_count_at(soft, r, names[r]) for r in (row, other))
-            parts.append(f"{own} matching {selector_text(soft.constraint.selector)}, {rival}")
+            row_text, other_text = (_describe_domain_count(soft, r, names[r]) for r in (row, other))
+            parts.append(f"{row_text} matching {selector_text(soft.constraint.selector)}, {other_text}")
     return "; ".join(parts)
 
 
-def _count_at(soft: SoftCounts, row: int, name: str) -> str:
+def _describe_domain_count(soft: SoftConstraintCounts, row: int, name: str) -> str:
     column = soft.constraint.column
     domain = column.values[int(column.codes[row])]
-    where = name if domain == name else f"{domain} ({name})"
-    return f"{where} has {plural(int(soft.counts[row]), 'pod')}"
+    domain_text = name if domain == name else f"{domain} ({name})"
+    return f"{domain_text} has {plural(int(soft.counts[row]), 'pod')}"

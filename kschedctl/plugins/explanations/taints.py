@@ -9,7 +9,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 
-_WORDS = {"Lt": "below ", "Gt": "above "}
+_OPERATOR_WORDS = {"Lt": "below ", "Gt": "above "}
 
 
 def untolerated_text(taint: Taint, tolerations: Sequence[Toleration]) -> str:
@@ -20,20 +20,20 @@ def untolerated_text(taint: Taint, tolerations: Sequence[Toleration]) -> str:
         UNREACHABLE_TAINT,
     ):  # every pod tolerates NoExecute, and should not do more
         return text
-    near = dict.fromkeys(
-        _meant(toleration, taint) for toleration in tolerations if toleration.key == taint.key
+    near_misses = dict.fromkeys(
+        _describe_difference(toleration, taint) for toleration in tolerations if toleration.key == taint.key
     )
-    return f"{text} (the pod only tolerates {' or '.join(near)})" if near else text
+    return f"{text} (the pod only tolerates {' or '.join(near_misses)})" if near_misses else text
 
 
-def _meant(toleration: Toleration, taint: Taint) -> str:
+def _describe_difference(toleration: Toleration, taint: Taint) -> str:
     """Describe how a toleration differs from the taint."""
     if toleration.effect and toleration.effect != taint.effect:
         return f"effect {toleration.effect}"
-    return f"value {_WORDS.get(toleration.operator, '')}{toleration.value or '(empty)'}"
+    return f"value {_OPERATOR_WORDS.get(toleration.operator, '')}{toleration.value or '(empty)'}"
 
 
-def soft_taints_gap(tolerations: Sequence[Toleration], nodes: Sequence[Node]) -> str:
+def soft_taint_score_gap(tolerations: Sequence[Toleration], nodes: Sequence[Node]) -> str:
     """List each node's untolerated PreferNoSchedule taints."""
     parts = []
     for node in nodes:

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cause import Cause, CauseCode
-from kschedctl.volumes.advice import claim_without_volume
+from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.pod_volumes import UnusableClaim, sort_claims
+from kschedctl.volumes.hints import first_claim_with_missing_pv
+from kschedctl.volumes.pod_volumes import UnusableClaim, classify_claims
 
 
 def storage_cause(pod: PodRecord, cluster: ClusterState) -> Cause:
     """Name the PVC that blocks the pod on every node."""
     catalog = ClusterStorage.of(cluster).catalog
-    claims = sort_claims(pod.pod, catalog)
+    claims = classify_claims(pod.pod, catalog)
     if isinstance(claims, UnusableClaim):
         return Cause.of_pvc(CauseCode.PVC_UNUSABLE, pod.namespace, claims.use.key.name)
-    if (claim := claim_without_volume(pod.pod, catalog)) is not None:
+    if (claim := first_claim_with_missing_pv(pod.pod, catalog)) is not None:
         return Cause.of_pvc(CauseCode.VOLUME_NOT_FOUND, claim.namespace, claim.name)
     return Cause(CauseCode.VOLUME_TOPOLOGY)

@@ -6,21 +6,21 @@ from collections.abc import Sequence
 
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.capacity.model import AskedPod, Capacity, DaemonsFirst, NodeCapacity, Target
-from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, ReasonGroup
-from kschedctl.reports.explain.reasons import group_reasons
+from kschedctl.reports.explain.rejection_reasons import group_reasons
+from kschedctl.reports.free_capacity.build import node_capacities_before_after
+from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
 from kschedctl.reports.quota_increases import quota_increases
-from kschedctl.reports.rooms.build import rooms_of
-from kschedctl.reports.rooms.fragmentation import fragmentation_of
-from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
-from kschedctl.whatif.capacity import capacity as whatif
-from kschedctl.whatif.capacity.capacity import FillingQuestion, MissingNodes
+from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
+from kschedctl.whatif.capacity import fill_cluster as whatif
+from kschedctl.whatif.capacity.fill_cluster import FillRequest, MissingNodes
 
 
 def capacity_report(
-    question: FillingQuestion,
-    found: whatif.CapacityResult,
-    head: ReportHead,
+    request: FillRequest,
+    result: whatif.CapacityResult,
+    header: ReportHeader,
     *,
     changes: Sequence[str] = (),
     target: Target | None = None,
@@ -30,68 +30,84 @@ def capacity_report(
 
     `group` names the PodGroup that each set copies, if any.
     """
-    filling = found.filling
-    blocking = None if filling.blocking is None else question.wanted[filling.blocking]
-    rooms = rooms_of(found.before, found.after, found.session.cluster)
+    fill_result = result.fill_result
+    blocking_source = (
+        None if fill_result.blocking_supply is None else request.wanted[fill_result.blocking_supply]
+    )
+    node_capacities = node_capacities_before_after(
+        result.utilization_before, result.utilization_after, result.session.cluster
+    )
     return Capacity(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         changes=list(changes),
-        headroom=[str(kept) for kept in question.headroom],
+        headroom=[str(reservation) for reservation in request.headroom],
         pods=[
-            AskedPod(source=str(ask.key), share=ask.share, fits=filling.sets * ask.share)
-            for ask in question.wanted
+            AskedPod(
+                source=str(replica_source.key),
+                share=replica_source.pods_per_set,
+                fits=fill_result.sets * replica_source.pods_per_set,
+            )
+            for replica_source in request.wanted
         ],
-        sets=filling.sets,
-        limit=found.limit if blocking is None else None,
-        blocking=None if blocking is None else str(blocking.key),
-        message=filling.message,
-        blocked_by_quota=filling.blocked_by_quota,
-        blocked_by=blocked_by(filling.reason),
-        quota_increases=quota_increases(found.exceeded),
-        reasons=reasons_of(found),
-        nodes=_nodes(question, found),
+        sets=fill_result.sets,
+        limit=result.max_sets if blocking_source is None else None,
+        blocking=None if blocking_source is None else str(blocking_source.key),
+        message=fill_result.message,
+        blocked_by_quota=fill_result.blocked_by_quota,
+        blocked_by=blocked_by(fill_result.reason),
+        quota_increases=quota_increases(result.exceeded_quotas),
+        reasons=blocking_reasons(result),
+        nodes=_node_capacities(request, result),
         daemons=[
             DaemonsFirst(workload=str(key), placed=placed, wanted=wanted)
-            for key, (placed, wanted) in found.daemons.items()
+            for key, (placed, wanted) in result.daemon_set_pod_counts.items()
         ],
-        left_out=found.pending,
+        left_out=result.pending,
         target=target,
         group=group,
-        load=load_changes(found.before, found.after),
-        not_counted=closed_nodes(found.before, found.after),
-        rooms=rooms,
-        fragmentation=fragmentation_of(rooms, found.session.cluster),
+        load=utilization_changes(result.utilization_before, result.utilization_after),
+        not_counted=unschedulable_node_reports(result.utilization_before, result.utilization_after),
+        rooms=node_capacities,
+        fragmentation=measure_fragmentation(node_capacities, result.session.cluster),
     )
 
 
-def target_report(wanted: int, fits: int, shapes: Sequence[str], missing: MissingNodes | None) -> Target:
+def target_report(
+    target_sets: int, fitting_sets: int, node_types: Sequence[str], missing_nodes: MissingNodes | None
+) -> Target:
     """Compare the number that fits with a target."""
-    full = missing.full if missing else None
+    result_at_max = missing_nodes.result_at_max if missing_nodes else None
     return Target(
-        wanted=wanted,
-        missing=max(wanted - fits, 0),
-        shapes=list(shapes),
-        nodes=missing.nodes if missing else None,
-        tried=missing.tried if missing else 0,
-        reasons=reasons_of(full) if full else [],
+        wanted=target_sets,
+        missing=max(target_sets - fitting_sets, 0),
+        shapes=list(node_types),
+        nodes=missing_nodes.nodes if missing_nodes else None,
+        tried=missing_nodes.max_tried if missing_nodes else 0,
+        reasons=blocking_reasons(result_at_max) if result_at_max else [],
     )
 
 
-def reasons_of(found: whatif.CapacityResult) -> list[ReasonGroup]:
+def blocking_reasons(result: whatif.CapacityResult) -> list[ReasonGroup]:
     """Return why nodes reject the next pod, most common reason first."""
-    inspected = found.filling.inspected
+    inspected = result.fill_result.inspected
     return list(inspected.reasons) if isinstance(inspected, Explanation) else []
 
 
-def _nodes(question: FillingQuestion, found: whatif.CapacityResult) -> list[NodeCapacity]:
-    inspected = found.filling.inspected
-    limits: dict[str, list[str]] = {}
+def _node_capacities(request: FillRequest, result: whatif.CapacityResult) -> list[NodeCapacity]:
+    inspected = result.fill_result.inspected
+    limiting_reasons: dict[str, list[str]] = {}
     if isinstance(inspected, Explanation):
-        limits = {node.name: [group.text for group in group_reasons([node])] for node in inspected.nodes}
-    nothing = [0] * len(question.wanted)
+        limiting_reasons = {
+            node.name: [group.text for group in group_reasons([node])] for node in inspected.nodes
+        }
+    zero_counts = [0] * len(request.wanted)
     nodes = [
-        NodeCapacity(name=name, fits=found.filling.by_node.get(name, nothing), limits=limits.get(name, []))
-        for name in found.session.cluster.nodes.names
+        NodeCapacity(
+            name=name,
+            fits=result.fill_result.by_node.get(name, zero_counts),
+            limits=limiting_reasons.get(name, []),
+        )
+        for name in result.session.cluster.nodes.names
     ]
     return sorted(nodes, key=lambda node: -node.total)

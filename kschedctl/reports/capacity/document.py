@@ -8,33 +8,33 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity, NodeCapacity
+from kschedctl.reports.charts import NodeGrid, NodeGroup
 from kschedctl.reports.document import (
     Block,
-    Context,
+    DocumentContext,
     FactList,
     Headline,
-    Only,
-    Reasons,
+    MediaSpecificBlock,
+    ReasonsTable,
     ReportDocument,
 )
-from kschedctl.reports.figures import NodeGrid, NodeGroup
-from kschedctl.reports.head import head
+from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
+from kschedctl.reports.free_capacity.node_grid import capacity_grid
+from kschedctl.reports.free_capacity.utilization_charts import utilization_strips
+from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import capacity_key_figures
-from kschedctl.reports.medium import FULL, UNLIMITED, Medium
-from kschedctl.reports.rooms.eligible import eligible_nodes
-from kschedctl.reports.rooms.grid import room_grid
-from kschedctl.reports.rooms.strips import room_strips
+from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED, OutputMedium
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.simulate.load import load_blocks
+from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
-_SHOWN: Final = 20
-_SHOWN_IN_MARKDOWN: Final = 100
+_MAX_ROWS: Final = 20
+_MAX_MARKDOWN_ROWS: Final = 100
 
 
-def documents(reports: Iterable[Capacity], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Capacity], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return (document(report, context) for report in reports)
 
@@ -46,17 +46,17 @@ def names(reports: Iterable[Capacity]) -> Iterator[str]:
             yield " ".join([node.name, *map(str, node.fits)])
 
 
-def document(report: Capacity, context: Context) -> ReportDocument:
+def document(report: Capacity, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    enough = report.sets > 0 and not (report.target and report.target.missing)
+    meets_target = report.sets > 0 and not (report.target and report.target.missing)
     layout = ReportDocument(
-        Headline(Tone.YES if enough else Tone.NO, sentences.verdict(report)),
-        head=head(report, context.now),
+        Headline(Tone.YES if meets_target else Tone.NO, sentences.verdict(report)),
+        header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
-        figures=lambda: [
-            *([_grid(report)] if report.nodes else []),
-            *room_strips(report.rooms, _eligible(report)),
+        build_charts=lambda: [
+            *([_node_grid(report)] if report.nodes else []),
+            *utilization_strips(report.rooms, _eligible_node_names(report)),
         ],
         key_figures=capacity_key_figures(report),
         blocks=list(_blocks(report)),
@@ -66,32 +66,38 @@ def document(report: Capacity, context: Context) -> ReportDocument:
 
 def _blocks(report: Capacity) -> Iterator[Block]:
     if report.reasons:
-        yield Reasons.plain("why no more fit", report.reasons, len(report.nodes))
+        yield ReasonsTable.single_group("why no more fit", report.reasons, len(report.nodes))
     elif report.message:
-        counted = ", counting the pods that fit" if report.sets and report.blocked_by_quota else ""
-        yield FactList.of([("next pod", report.message + counted)])
+        quota_note = ", counting the pods that fit" if report.sets and report.blocked_by_quota else ""
+        yield FactList.from_pairs([("next pod", report.message + quota_note)])
     if report.target and report.target.reasons:
-        yield Reasons.plain(f"with {plural(report.target.tried, 'more node')}", report.target.reasons)
-    yield FactList.of(sentences.notes(report))
-    if len(report.pods) > sentences.MOST_NAMED:
-        yield _kinds(report)
+        yield ReasonsTable.single_group(
+            f"with {plural(report.target.tried, 'more node')}", report.target.reasons
+        )
+    yield FactList.from_pairs(sentences.notes(report))
+    if len(report.pods) > sentences.MAX_WORKLOAD_COLUMNS:
+        yield _workloads_table(report)
     if report.nodes:
         # If nothing fits, the table only repeats the reasons.
-        yield _nodes(report) if report.sets else Only(FULL, lambda: _nodes(report))
-    yield from load_blocks(report)
+        yield (
+            _nodes_table(report)
+            if report.sets
+            else MediaSpecificBlock(FULL_MEDIA, lambda: _nodes_table(report))
+        )
+    yield from utilization_blocks(report)
 
 
-def _eligible(report: Capacity) -> set[str]:
+def _eligible_node_names(report: Capacity) -> set[str]:
     return eligible_nodes(report.reasons) | {node.name for node in report.nodes if node.total}
 
 
-def _grid(report: Capacity) -> NodeGrid:
+def _node_grid(report: Capacity) -> NodeGrid:
     """Chart the nodes by how many more pods fit."""
     groups: dict[int, list[tuple[str, str]]] = {}
     for node in report.nodes:
         limits = f", then {'; '.join(node.limits)}" if node.limits else ""
         groups.setdefault(node.total, []).append((node.name, f"{node.total} more{limits}"))
-    return room_grid(
+    return capacity_grid(
         "nodes by additional pods that fit",
         [
             NodeGroup(f"{total} more" if total else "none", total > 0, nodes)
@@ -102,7 +108,7 @@ def _grid(report: Capacity) -> NodeGrid:
     )
 
 
-def _kinds(report: Capacity) -> Table:
+def _workloads_table(report: Capacity) -> Table:
     """Tabulate the workloads when there are too many for one column each."""
     columns = [
         Column("workload", CellKind.NAME_CUT),
@@ -111,31 +117,36 @@ def _kinds(report: Capacity) -> Table:
         Column("nodes", CellKind.NUMBER),
     ]
     rows = [
-        Row([pod.source, pod.share, pod.fits, sum(node.fits[at] > 0 for node in report.nodes)])
-        for at, pod in enumerate(report.pods)
+        Row([pod.source, pod.share, pod.fits, sum(node.fits[index] > 0 for node in report.nodes)])
+        for index, pod in enumerate(report.pods)
     ]
-    return Table(columns, rows, noun="workload", limits=UNLIMITED)
+    return Table(columns, rows, row_noun="workload", limits=UNLIMITED)
 
 
-def _nodes(report: Capacity) -> Table:
+def _nodes_table(report: Capacity) -> Table:
     """Tabulate the nodes. Brief formats omit those on which nothing fits."""
-    taking = sum(node.total > 0 for node in report.nodes) or len(report.nodes)
-    many = len(report.pods) > sentences.MOST_NAMED
-    each = len(report.pods) > 1 and not many
-    if each:
-        fits = [
-            Column(pod.source.rpartition("/")[2], CellKind.NUMBER, long=pod.source, verbatim=True)
+    nodes_with_capacity = sum(node.total > 0 for node in report.nodes) or len(report.nodes)
+    has_many_workloads = len(report.pods) > sentences.MAX_WORKLOAD_COLUMNS
+    has_column_per_workload = len(report.pods) > 1 and not has_many_workloads
+    if has_column_per_workload:
+        count_columns = [
+            Column(
+                pod.source.rpartition("/")[2], CellKind.NUMBER, long_title=pod.source, keep_title_case=True
+            )
             for pod in report.pods
         ]
     else:
-        fits = [Column("pods" if many else "fits", CellKind.NUMBER)]
-    columns = [Column("node", CellKind.NAME_CUT), *fits]
+        count_columns = [Column("pods" if has_many_workloads else "fits", CellKind.NUMBER)]
+    columns = [Column("node", CellKind.NAME_CUT), *count_columns]
     columns += [Column("limited by")] if any(node.limits for node in report.nodes) else []
 
     def row(node: NodeCapacity) -> Row:
-        counts = node.fits if each else [node.total]
+        counts = node.fits if has_column_per_workload else [node.total]
         cells: list[str | int] = [node.name, *counts, "; ".join(node.limits)]
         return Row(cells[: len(columns)])
 
-    limits = {Medium.TABLE: min(_SHOWN, taking), Medium.MARKDOWN: min(_SHOWN_IN_MARKDOWN, taking)}
-    return Table(columns, LazyRows(report.nodes, row), noun="node", limits=limits)
+    limits = {
+        OutputMedium.TABLE: min(_MAX_ROWS, nodes_with_capacity),
+        OutputMedium.MARKDOWN: min(_MAX_MARKDOWN_ROWS, nodes_with_capacity),
+    }
+    return Table(columns, LazyRows(report.nodes, row), row_noun="node", limits=limits)

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.reports.free_capacity.fragmentation import FragmentationField
+from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -24,8 +26,6 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.rooms.fragmentation import UseOfRoom
-from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
 
 
@@ -131,8 +131,8 @@ class Capacity(Report, frozen=True, kw_only=True):
     ] = None
     load: Annotated[list[ResourceLoad], doc("Utilization by resource, before and after adding the pods.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
-    rooms: NodeRooms = field(default_factory=list)
-    fragmentation: UseOfRoom = None
+    rooms: NodeCapacitiesField = field(default_factory=list)
+    fragmentation: FragmentationField = None
 
     def brief(self) -> Capacity:
         """Return a copy without per-node data."""

@@ -6,62 +6,67 @@ from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
-from kschedctl.reports.head import cluster_facts
+from kschedctl.reports.header import cluster_facts
 from kschedctl.reports.quota_increases import quota_advice
-from kschedctl.reports.sentences import listed
-from kschedctl.reports.suggest.unverified import next_steps
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.suggest.general_advice import next_steps
 
-MOST_NAMED: Final = 4
+MAX_WORKLOAD_COLUMNS: Final = 4
 """With more workloads than this, they get their own table."""
 
 
 def verdict(report: Capacity) -> str:
     """Summarize the result in one sentence."""
     nodes = sum(node.total > 0 for node in report.nodes)
-    where = f"on {f'{nodes} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
-    what, where = what_fits(report), "within the ResourceQuota" if report.blocked_by_quota else where
+    location_text = f"on {f'{nodes} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
+    unit_text, location_text = (
+        counted_unit_text(report),
+        "within the ResourceQuota" if report.blocked_by_quota else location_text,
+    )
     if not report.sets:
-        text = f"No more {what} fit {where}"
+        text = f"No more {unit_text} fit {location_text}"
     elif report.limit is not None:
-        text = f"At least {report.sets} more {what} fit {where}"
+        text = f"At least {report.sets} more {unit_text} fit {location_text}"
     else:
-        text = f"{report.sets} more {what} {'fits' if report.sets == 1 else 'fit'} {where}"
-    return f"{text}; {target(report.target)}" if report.target else text
+        text = f"{report.sets} more {unit_text} {'fits' if report.sets == 1 else 'fit'} {location_text}"
+    return f"{text}; {target_text(report.target)}" if report.target else text
 
 
-def in_sets(report: Capacity) -> bool:
+def counts_pod_sets(report: Capacity) -> bool:
     """Whether sets of several pods are counted."""
     return report.group is None and (len(report.pods) > 1 or report.pods[0].share > 1)
 
 
-def what_fits(report: Capacity) -> str:
+def counted_unit_text(report: Capacity) -> str:
     """Name the unit that is counted: pods, sets or pod groups."""
     first = report.pods[0]
     if report.group is not None:
         pods = plural(sum(pod.share for pod in report.pods), "pod")
-        several = report.sets != 1
-        return f"pod group{'s' if several else ''} like {report.group} ({pods}{' each' if several else ''})"
+        is_plural = report.sets != 1
+        return (
+            f"pod group{'s' if is_plural else ''} like {report.group} ({pods}{' each' if is_plural else ''})"
+        )
     if len(report.pods) == 1 and first.share == 1:
         return f"{'pod' if report.sets == 1 else 'pods'} of {first.source}"
     sets = "set" if report.sets == 1 else "sets"
-    if len(report.pods) > MOST_NAMED:
-        together = sum(pod.share for pod in report.pods)
-        return f"{sets} of {plural(together, 'pod')} ({len(report.pods)} workloads)"
+    if len(report.pods) > MAX_WORKLOAD_COLUMNS:
+        pods_per_set = sum(pod.share for pod in report.pods)
+        return f"{sets} of {plural(pods_per_set, 'pod')} ({len(report.pods)} workloads)"
     parts = [f"{pod.share} {pod.source}" for pod in report.pods]
-    return f"{sets} of {listed(parts, len(parts))}"
+    return f"{sets} of {join_names(parts, len(parts))}"
 
 
-def target(found: Target) -> str:
+def target_text(target_result: Target) -> str:
     """Say whether the target is met, or how many nodes it needs."""
-    if not found.missing:
-        return f"the target of {found.wanted} is met"
-    missing = f"{found.missing} short of the target of {found.wanted} more"
-    if not found.shapes:
-        return missing
-    shapes = listed(found.shapes)
-    if found.nodes is None:
-        return f"{missing}, and adding nodes {shapes} is not enough"
-    return f"{missing}: add {plural(found.nodes, 'node')} {shapes}"
+    if not target_result.missing:
+        return f"the target of {target_result.wanted} is met"
+    shortfall_text = f"{target_result.missing} short of the target of {target_result.wanted} more"
+    if not target_result.shapes:
+        return shortfall_text
+    node_types = join_names(target_result.shapes)
+    if target_result.nodes is None:
+        return f"{shortfall_text}, and adding nodes {node_types} is not enough"
+    return f"{shortfall_text}: add {plural(target_result.nodes, 'node')} {node_types}"
 
 
 def notes(report: Capacity) -> list[tuple[str, str]]:
@@ -69,12 +74,12 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
     rows: list[tuple[str, str]] = []
     if report.blocking is not None and len(report.pods) > 1:
         rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
-    missing = report.target is not None and report.target.missing > 0
-    if report.blocked_by_quota and (missing or not report.sets):
+    misses_target = report.target is not None and report.target.missing > 0
+    if report.blocked_by_quota and (misses_target or not report.sets):
         rows.append(
             ("next step", f"{quota_advice(report.quota_increases)}. Then check whether the nodes suffice")
         )
-    elif missing and report.target and not report.target.shapes and report.blocked_by is None:
+    elif misses_target and report.target and not report.target.shapes and report.blocked_by is None:
         rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
     elif not report.sets and report.target is None:
         rows += [("next step", text) for text in next_steps(report.reasons)]

@@ -9,18 +9,18 @@ import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.objects.units import amount_text
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.compare.model import Balance, MovedPod, Side, SideBySide, WhyThere
-from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, NodeReport
-from kschedctl.reports.explain.reasons import group_reasons
+from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.bulk.pod_limit import most_to_make
-from kschedctl.simulation.task import Task, pod_count
+from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS, Utilization
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 ABSENT: Final = "Absent"
 
@@ -28,26 +28,30 @@ ABSENT: Final = "Absent"
 class ComparedSide(Struct, frozen=True):
     """One side's simulation result and report header."""
 
-    found: SimulationResult
-    head: ReportHead
+    result: SimulationResult
+    head: ReportHeader
 
     @property
-    def most_to_make(self) -> int | None:
+    def max_equivalent_pods(self) -> int | None:
         """The number of equivalent pods beyond which they are only counted. None means no limit."""
-        return most_to_make(self.found.world.nodes, self.found.session.scheduler.configuration)
+        return max_pods_to_create(self.result.api_state.nodes, self.result.session.scheduler.configuration)
 
     @property
-    def ends_of_counted(self) -> dict[WorkloadKey, tuple[int, str]]:
+    def counted_pod_outcomes(self) -> dict[WorkloadKey, tuple[int, str]]:
         """The number and outcome of the pods that were only counted, by workload."""
-        return {task.workload: (task.counted, _outcome(task)) for task in self.found.tasks if task.counted}
+        return {
+            tracked_pod.workload: (tracked_pod.extra_copies, _outcome_name(tracked_pod))
+            for tracked_pod in self.result.tasks
+            if tracked_pod.extra_copies
+        }
 
 
-def side_by_side(
+def comparison_report(
     first: ComparedSide,
     second: ComparedSide,
     *,
     changes: Sequence[str],
-    anew: bool,
+    reschedule_running: bool,
     labels: tuple[str, str],
 ) -> SideBySide:
     """Build the report. Pods whose results differ should already be explained."""
@@ -59,8 +63,8 @@ def side_by_side(
             *second.head.cluster.caveats,
         ),
         changes=list(changes),
-        anew=anew,
-        sides=[_side(side, label) for side, label in zip((first, second), labels, strict=True)],
+        anew=reschedule_running,
+        sides=[_side_report(side, label) for side, label in zip((first, second), labels, strict=True)],
         same=not moved,
         moved=moved,
     )
@@ -68,122 +72,150 @@ def side_by_side(
 
 def moved_pods(first: ComparedSide, second: ComparedSide) -> Iterator[MovedPod]:
     """Yield the pods whose results differ, in order of arrival."""
-    tasks = [{task.name: task for task in side.found.tasks} for side in (first, second)]
-    victims = {eviction.victim for side in (first, second) for eviction in side.found.evictions}
-    for name in dict.fromkeys((*tasks[0], *tasks[1])):
-        pair = [by_name.get(name) for by_name in tasks]
-        ends = [(_outcome(task), task.node if task else None) for task in pair]
-        for at, side in enumerate((first, second)):
-            if pair[at] is None and name in victims and (node := _still_on(side, name)):
-                ends[at] = ("Scheduled", node)
-        if ends[0] == ends[1]:
+    tracked_pods = [
+        {tracked_pod.name: tracked_pod for tracked_pod in side.result.tasks} for side in (first, second)
+    ]
+    victims = {eviction.victim for side in (first, second) for eviction in side.result.evictions}
+    for name in dict.fromkeys((*tracked_pods[0], *tracked_pods[1])):
+        pair = [by_name.get(name) for by_name in tracked_pods]
+        results = [
+            (_outcome_name(tracked_pod), tracked_pod.node if tracked_pod else None) for tracked_pod in pair
+        ]
+        for side_index, side in enumerate((first, second)):
+            if pair[side_index] is None and name in victims and (node := _current_node(side, name)):
+                results[side_index] = ("Scheduled", node)
+        if results[0] == results[1]:
             continue
-        known = next(task for task in pair if task is not None)
+        any_pod = next(tracked_pod for tracked_pod in pair if tracked_pod is not None)
         yield MovedPod(
             pod=name,
-            workload=str(known.workload),
-            outcomes=[outcome for outcome, _ in ends],
-            nodes=[node for _, node in ends],
-            messages=["" if task is None or task.placed else task.why for task in pair],
-            why=list(_whys(pair)),
+            workload=str(any_pod.workload),
+            outcomes=[outcome for outcome, _ in results],
+            nodes=[node for _, node in results],
+            messages=[
+                "" if tracked_pod is None or tracked_pod.placed else tracked_pod.unbound_reason
+                for tracked_pod in pair
+            ],
+            why=list(_placement_reasons(pair)),
         )
 
 
-def _still_on(side: ComparedSide, name: str) -> str | None:
+def _current_node(side: ComparedSide, name: str) -> str | None:
     """Return the node of an existing pod that the simulation left running."""
-    session = side.found.session
+    session = side.result.session
     namespace, _, pod = name.partition("/")
     record = session.find(namespace, pod)
     return record.pod.node_name if record is not None and session.cluster.pods.node[record.id] >= 0 else None
 
 
-def _outcome(task: Task | None) -> str:
-    if task is None:
+def _outcome_name(tracked_pod: TrackedPod | None) -> str:
+    if tracked_pod is None:
         return ABSENT
-    return "Scheduled" if task.placed else (task.outcome.value if task.outcome else "NotCreated")
+    return (
+        "Scheduled"
+        if tracked_pod.placed
+        else (tracked_pod.outcome.value if tracked_pod.outcome else "NotCreated")
+    )
 
 
-def _whys(pair: Sequence[Task | None]) -> Iterator[WhyThere]:
-    for at, (task, other) in enumerate(zip(pair, reversed(pair), strict=True)):
-        explained = task.inspected if task else None
-        if not isinstance(explained, Explanation) or task is None or task.node is None:
+def _placement_reasons(pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
+    for side_index, (tracked_pod, other) in enumerate(zip(pair, reversed(pair), strict=True)):
+        explanation = tracked_pod.inspected if tracked_pod else None
+        if not isinstance(explanation, Explanation) or tracked_pod is None or tracked_pod.node is None:
             continue
-        nodes = {node.name: node for node in explained.nodes}
-        mine, rival = nodes.get(task.node), nodes.get(other.node or "") if other else None
-        if mine is None or rival is None:
+        nodes = {node.name: node for node in explanation.nodes}
+        own_node, other_node = nodes.get(tracked_pod.node), nodes.get(other.node or "") if other else None
+        if own_node is None or other_node is None:
             continue
-        if not rival.feasible:
-            texts = [group.text for group in group_reasons([rival])]
-            yield WhyThere(side=at, rejected="; ".join(texts), ahead=None, plugins={})
-        elif mine.total is not None and rival.total is not None:
-            yield WhyThere(side=at, rejected="", ahead=mine.total - rival.total, plugins=_ahead(mine, rival))
+        if not other_node.feasible:
+            texts = [group.text for group in group_reasons([other_node])]
+            yield WhyThere(side=side_index, rejected="; ".join(texts), ahead=None, plugins={})
+        elif own_node.total is not None and other_node.total is not None:
+            yield WhyThere(
+                side=side_index,
+                rejected="",
+                ahead=own_node.total - other_node.total,
+                plugins=_score_differences(own_node, other_node),
+            )
 
 
-def _ahead(mine: NodeReport, rival: NodeReport) -> dict[str, int]:
+def _score_differences(own_node: NodeReport, other_node: NodeReport) -> dict[str, int]:
     """Return the nonzero weighted score differences by plugin, largest first."""
-    found = {
-        plugin: score.weighted - rival.scores[plugin].weighted
-        for plugin, score in mine.scores.items()
-        if plugin in rival.scores and score.weighted != rival.scores[plugin].weighted
+    differences = {
+        plugin: score.weighted - other_node.scores[plugin].weighted
+        for plugin, score in own_node.scores.items()
+        if plugin in other_node.scores and score.weighted != other_node.scores[plugin].weighted
     }
-    return dict(sorted(found.items(), key=lambda item: -abs(item[1])))
+    return dict(sorted(differences.items(), key=lambda item: -abs(item[1])))
 
 
-def _side(side: ComparedSide, label: str) -> Side:
-    found = side.found
-    cluster = found.session.cluster
-    busy = {
+def _side_report(side: ComparedSide, label: str) -> Side:
+    result = side.result
+    cluster = result.session.cluster
+    used_node_rows = {
         int(cluster.pods.node[record.id])
         for record in cluster.pods.records
-        if cluster.pods.node[record.id] >= 0 and not (record.pod.source and is_daemon(record.pod.source))
+        if cluster.pods.node[record.id] >= 0
+        and not (record.pod.source and is_daemon_set_pod(record.pod.source))
     }
     return Side(
         label=label,
         scheduler=side.head.scheduler,
         cluster=side.head.cluster,
-        wanted=pod_count(found.tasks),
-        placed=sum(task.placed for task in found.tasks),
-        evicted=len(found.evictions),
+        wanted=pod_count(result.tasks),
+        placed=sum(tracked_pod.placed for tracked_pod in result.tasks),
+        evicted=len(result.evictions),
         scale_up=side.head.cluster.scale_up,
         nodes=cluster.nodes.count,
-        nodes_used=len(busy),
-        balance=_balance(found.after),
+        nodes_used=len(used_node_rows),
+        balance=_resource_balance(result.utilization_after),
     )
 
 
-def _balance(after: Utilization) -> list[Balance]:
+def _resource_balance(after: Utilization) -> list[Balance]:
     total, zones, pools = after.total(), after.by_label(ZONE_KEYS), after.by_label(POOL_KEYS)
     balance = []
-    for at, name in enumerate(after.resources):
-        room, used = after.allocatable[after.counted, at], after.requested[after.counted, at]
-        there = room > 0
-        if not there.any() or not used.any():
+    for column, name in enumerate(after.resources):
+        allocatable, used = (
+            after.allocatable[after.is_schedulable, column],
+            after.requested[after.is_schedulable, column],
+        )
+        has_resource = allocatable > 0
+        if not has_resource.any() or not used.any():
             continue
-        free = int((room - used)[there].max())
+        free = int((allocatable - used)[has_resource].max())
         balance.append(
             Balance(
                 resource=name,
-                used=round(total[name].share, 4),
-                deviation=round(float(np.std(used[there] / room[there])), 4),
-                zones=_extremes(
-                    {zone: use[name].share for zone, use in zones.items() if use[name].allocatable}
+                used=round(total[name].requested_fraction, 4),
+                deviation=round(float(np.std(used[has_resource] / allocatable[has_resource])), 4),
+                zones=_min_and_max(
+                    {
+                        zone: usage[name].requested_fraction
+                        for zone, usage in zones.items()
+                        if usage[name].allocatable
+                    }
                 ),
-                pools=_extremes(
-                    {pool: use[name].share for pool, use in pools.items() if use[name].allocatable}
+                pools=_min_and_max(
+                    {
+                        pool: usage[name].requested_fraction
+                        for pool, usage in pools.items()
+                        if usage[name].allocatable
+                    }
                 ),
                 largest_free=free,
-                largest_free_text=amount_text(name, free),
+                largest_free_text=format_resource_amount(name, free),
             )
         )
     return balance
 
 
-def _extremes(shares: Mapping[str, float]) -> list[float]:
+def _min_and_max(shares: Mapping[str, float]) -> list[float]:
     return [round(min(shares.values()), 4), round(max(shares.values()), 4)] if shares else []
 
 
-def pairs(sides: Sequence[Side]) -> Iterator[tuple[Balance | None, Balance | None]]:
+def paired_balances(sides: Sequence[Side]) -> Iterator[tuple[Balance | None, Balance | None]]:
     """Pair both sides' balance by resource."""
-    both = [{one.resource: one for one in side.balance} for side in sides]
-    for name in dict.fromkeys((*both[0], *both[1])):
-        yield both[0].get(name), both[1].get(name)
+    by_resource = [{balance.resource: balance for balance in side.balance} for side in sides]
+    for name in dict.fromkeys((*by_resource[0], *by_resource[1])):
+        yield by_resource[0].get(name), by_resource[1].get(name)

@@ -10,23 +10,23 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.compare.build import ABSENT, pairs
-from kschedctl.reports.compare.figures import figures
+from kschedctl.reports.compare.build import ABSENT, paired_balances
+from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
-from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
-from kschedctl.reports.head import cluster_facts
+from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument
+from kschedctl.reports.header import cluster_facts
 from kschedctl.reports.key_figures import compare_key_figures
-from kschedctl.reports.medium import Medium
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.placeholders import placeholder
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
-_MOST: Final = {Medium.TABLE: 12, Medium.MARKDOWN: 50}
-_MOST_PLUGINS: Final = 3
+_ROW_LIMITS: Final = {OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 50}
+_MAX_PLUGINS: Final = 3
 _MAX_CAUSES: Final = 5
-_ONE: Final = {
+_SINGULAR_PHRASES: Final = {
     "can no longer be scheduled": "can no longer be scheduled",
     "can now be scheduled": "can now be scheduled",
     "change nodes": "changes nodes",
@@ -35,7 +35,7 @@ _ONE: Final = {
 """Plural and singular phrases for each kind of difference, worst first."""
 
 
-def documents(reports: Iterable[SideBySide], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[SideBySide], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return (document(report, context) for report in reports)
 
@@ -46,39 +46,39 @@ def names(reports: Iterable[SideBySide]) -> Iterator[str]:
         yield from (moved.pod for moved in report.moved)
 
 
-def document(report: SideBySide, context: Context) -> ReportDocument:
+def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    worse = any(moved.nodes[0] is not None and moved.nodes[1] is None for moved in report.moved)
-    tone = Tone.YES if report.same else Tone.NO if worse else Tone.MIXED
+    has_regression = any(moved.nodes[0] is not None and moved.nodes[1] is None for moved in report.moved)
+    tone = Tone.YES if report.same else Tone.NO if has_regression else Tone.MIXED
     layout = ReportDocument(
-        Headline(tone, _verdict(report)),
-        head=_head(report),
+        Headline(tone, _verdict_text(report)),
+        header_line=_header_line(report),
         changes=report.changes,
         nodes=[
             NamedNode(name) for name in sorted({node for pod in report.moved for node in pod.nodes if node})
         ],
-        figures=lambda: figures(report),
+        build_charts=lambda: build_charts(report),
         key_figures=compare_key_figures(report),
         blocks=list(_blocks(report, context.registry or IN_TREE)),
     )
     return with_findings(layout, report.cluster.caveats)
 
 
-def _verdict(report: SideBySide) -> str:
+def _verdict_text(report: SideBySide) -> str:
     first, second = report.sides
     if report.same:
         return f"No difference in the placement of {plural(first.wanted, 'pod')}"
-    kinds = Counter(_kind(moved) for moved in report.moved)
+    kinds = Counter(_difference_kind(moved) for moved in report.moved)
     parts = [
-        f"{plural(kinds[kind], 'pod')} {_ONE[kind] if kinds[kind] == 1 else kind}"
-        for kind in _ONE
+        f"{plural(kinds[kind], 'pod')} {_SINGULAR_PHRASES[kind] if kinds[kind] == 1 else kind}"
+        for kind in _SINGULAR_PHRASES
         if kinds[kind]
     ]
     pending = f"{second.wanted - second.placed:,} of {plural(second.wanted, 'pod')}"
     return f"{', '.join(parts)}; {pending} pending"
 
 
-def _kind(moved: MovedPod) -> str:
+def _difference_kind(moved: MovedPod) -> str:
     before, after = moved.nodes
     if ABSENT in moved.outcomes:
         return "differ in status"
@@ -89,7 +89,7 @@ def _kind(moved: MovedPod) -> str:
     return "can now be scheduled" if after else "differ in status"
 
 
-def _head(report: SideBySide) -> str:
+def _header_line(report: SideBySide) -> str:
     heads = [
         f"kube-scheduler {side.scheduler.version}"
         + (f", cluster {', '.join(side.cluster.source)}" if side.cluster.source else "")
@@ -100,7 +100,7 @@ def _head(report: SideBySide) -> str:
     return " | ".join(f"{side.label}: {head}" for side, head in zip(report.sides, heads, strict=True))
 
 
-def _causes(report: SideBySide) -> Iterator[tuple[str, str]]:
+def _cause_rows(report: SideBySide) -> Iterator[tuple[str, str]]:
     """Say why differing pods are not scheduled, starting with the second side."""
     counts = Counter(
         (report.sides[side].label, pod.workload, without_post_filter(pod.messages[side]))
@@ -116,25 +116,27 @@ def _causes(report: SideBySide) -> Iterator[tuple[str, str]]:
 
 def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     labels = [side.label for side in report.sides]
-    yield FactList.of(_causes(report))
+    yield FactList.from_pairs(_cause_rows(report))
     if report.moved:
-        explained = any(pod.why for pod in report.moved)
+        has_reasons = any(pod.why for pod in report.moved)
         columns = [
             Column("pod", CellKind.NAME_CUT),
-            *(Column(label, CellKind.NAME_CUT, verbatim=True) for label in labels),
-            *([Column("reason")] if explained else []),
+            *(Column(label, CellKind.NAME_CUT, keep_title_case=True) for label in labels),
+            *([Column("reason")] if has_reasons else []),
         ]
         rows = [
             Row(
-                [moved.pod, *(_end(moved, at) for at in (0, 1)), _why(moved, labels, registry)][
-                    : len(columns)
-                ]
+                [
+                    moved.pod,
+                    *(_node_or_outcome(moved, side_index) for side_index in (0, 1)),
+                    _placement_reasons_text(moved, labels, registry),
+                ][: len(columns)]
             )
             for moved in report.moved
         ]
-        yield Table(columns, rows, noun="pod", limits=_MOST)
-    yield _sums(report)
-    yield FactList.of(
+        yield Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS)
+    yield _totals_table(report)
+    yield FactList.from_pairs(
         [
             *(
                 [("note", "Running pods were rescheduled on both sides, in order of age")]
@@ -146,27 +148,35 @@ def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     )
 
 
-def _end(moved: MovedPod, at: int) -> str:
-    return moved.nodes[at] or placeholder(moved.outcomes[at])
+def _node_or_outcome(moved: MovedPod, side_index: int) -> str:
+    return moved.nodes[side_index] or node_placeholder(moved.outcomes[side_index])
 
 
-def _why(moved: MovedPod, labels: list[str], registry: Registry) -> str:
-    texts = [f"{labels[why.side]}: {_sentence(why, moved, registry)}" for why in moved.why]
+def _placement_reasons_text(moved: MovedPod, labels: list[str], registry: Registry) -> str:
+    texts = [
+        f"{labels[reason.side]}: {_placement_reason_text(reason, moved, registry)}" for reason in moved.why
+    ]
     return "; ".join(texts)
 
 
-def _sentence(why: WhyThere, moved: MovedPod, registry: Registry) -> str:
-    other = moved.nodes[1 - why.side]
-    if why.rejected:
-        return f"{other} is filtered out: {why.rejected}"
-    told = list(why.plugins.items())[:_MOST_PLUGINS]
-    points = ", ".join(f"{registry.score_title(plugin)} {more:+}" for plugin, more in told)
-    if not why.ahead:
-        return f"tied with {other}" + (f" ({points})" if points else "")
-    return f"scores {why.ahead:+} over {other} ({points})" if points else f"scores {why.ahead:+} over {other}"
+def _placement_reason_text(reason: WhyThere, moved: MovedPod, registry: Registry) -> str:
+    other_node = moved.nodes[1 - reason.side]
+    if reason.rejected:
+        return f"{other_node} is filtered out: {reason.rejected}"
+    top_plugins = list(reason.plugins.items())[:_MAX_PLUGINS]
+    scores_text = ", ".join(
+        f"{registry.score_title(plugin)} {difference:+}" for plugin, difference in top_plugins
+    )
+    if not reason.ahead:
+        return f"tied with {other_node}" + (f" ({scores_text})" if scores_text else "")
+    return (
+        f"scores {reason.ahead:+} over {other_node} ({scores_text})"
+        if scores_text
+        else f"scores {reason.ahead:+} over {other_node}"
+    )
 
 
-def _sums(report: SideBySide) -> Table:
+def _totals_table(report: SideBySide) -> Table:
     first, second = report.sides
     rows = [
         Row(["pods scheduled", f"{first.placed} of {first.wanted}", f"{second.placed} of {second.wanted}"]),
@@ -177,21 +187,25 @@ def _sums(report: SideBySide) -> Table:
     ]
     if first.scale_up and second.scale_up:
         rows.append(Row(["new nodes", str(first.scale_up.count), str(second.scale_up.count)]))
-    for pair in pairs(report.sides):
-        told = [_balance_rows(one) for one in pair]
-        titles = dict.fromkeys(title for one in told for title in one)
-        rows += [Row([title, *(one.get(title, "") for one in told)]) for title in titles]
-    return Table([Column(""), *(Column(side.label, verbatim=True) for side in report.sides)], rows, limits={})
+    for pair in paired_balances(report.sides):
+        rows_by_side = [_balance_rows(side_entry) for side_entry in pair]
+        titles = dict.fromkeys(title for side_entry in rows_by_side for title in side_entry)
+        rows += [
+            Row([title, *(side_entry.get(title, "") for side_entry in rows_by_side)]) for title in titles
+        ]
+    return Table(
+        [Column(""), *(Column(side.label, keep_title_case=True) for side in report.sides)], rows, limits={}
+    )
 
 
-def _balance_rows(one: Balance | None) -> dict[str, str]:
-    if one is None:
+def _balance_rows(balance: Balance | None) -> dict[str, str]:
+    if balance is None:
         return {}
-    found = {f"{one.resource} requested": f"{one.used:.0%}"}
-    if one.resource != "pods":
-        found[f"{one.resource}: std. deviation"] = f"± {one.deviation:.0%}"
-        for title, shares in (("zones", one.zones), ("pools", one.pools)):
+    rows = {f"{balance.resource} requested": f"{balance.used:.0%}"}
+    if balance.resource != "pods":
+        rows[f"{balance.resource}: std. deviation"] = f"± {balance.deviation:.0%}"
+        for title, shares in (("zones", balance.zones), ("pools", balance.pools)):
             if shares and shares[0] != shares[1]:
-                found[f"{one.resource}: {title}"] = f"{shares[0]:.0%} to {shares[1]:.0%}"
-        found[f"{one.resource}: largest free"] = one.largest_free_text
-    return found
+                rows[f"{balance.resource}: {title}"] = f"{shares[0]:.0%} to {shares[1]:.0%}"
+        rows[f"{balance.resource}: largest free"] = balance.largest_free_text
+    return rows

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kschedctl.reports.config.model import ConfigurationVerdict
-from kschedctl.reports.document import Context, Headline, ReportDocument
+from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
 from kschedctl.reports.tone import Tone
 
 
-def documents(reports: Iterable[ConfigurationVerdict], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[ConfigurationVerdict], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return map(_document, reports)
 
@@ -19,8 +19,8 @@ def _document(report: ConfigurationVerdict) -> ReportDocument:
     scheduler = f"kube-scheduler {report.version}"
     if report.valid:
         warnings = [f"warning: {text}" for text in report.warnings]
-        return ReportDocument(Headline(Tone.YES, f"{scheduler} accepts {name}"), lead=warnings)
-    at = f", line {report.line}" if report.line else ""
+        return ReportDocument(Headline(Tone.YES, f"{scheduler} accepts {name}"), lead_lines=warnings)
+    line_text = f", line {report.line}" if report.line else ""
     hints = [f"hint: {report.hint}"] if report.hint else []
-    answer = Headline(Tone.NO, f"{scheduler} rejects {name}{at}")
-    return ReportDocument(answer, lead=[*report.problems, *hints])
+    headline = Headline(Tone.NO, f"{scheduler} rejects {name}{line_text}")
+    return ReportDocument(headline, lead_lines=[*report.problems, *hints])

@@ -23,23 +23,25 @@ class ConfigurationVerdict(ReportObject, frozen=True, kw_only=True):
     warnings: Annotated[list[str], doc("Settings that kube-scheduler accepts but that make scheduling fail.")]
 
 
-def verdict_on(configuration: SchedulerConfiguration) -> ConfigurationVerdict:
+def accepted_config_report(configuration: SchedulerConfiguration) -> ConfigurationVerdict:
     """Report a valid configuration, with warnings about partly enabled plugins."""
-    several = len(configuration.profiles) > 1
+    has_several_profiles = len(configuration.profiles) > 1
     return ConfigurationVerdict(
         configuration=configuration.origin,
         version=str(configuration.version),
         valid=True,
         problems=[],
         warnings=[
-            f"profile {profile.scheduler_name}: {text}" if several else text
+            f"profile {profile.scheduler_name}: {text}" if has_several_profiles else text
             for profile in configuration.profiles
             for text in inconsistencies(profile, configuration.registry)
         ],
     )
 
 
-def refusal(configuration: str | None, version: str, error: ConfigurationError) -> ConfigurationVerdict:
+def rejected_config_report(
+    configuration: str | None, version: str, error: ConfigurationError
+) -> ConfigurationVerdict:
     """Report a configuration that kube-scheduler rejects."""
     return ConfigurationVerdict(
         configuration=configuration,

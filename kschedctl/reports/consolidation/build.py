@@ -7,114 +7,131 @@ from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
-from kschedctl.reports.explain.build import ReportHead
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, NodeReport
-from kschedctl.reports.explain.reasons import natural_key
-from kschedctl.reports.least import least_of
-from kschedctl.reports.rooms.build import rooms_of
-from kschedctl.reports.rooms.fragmentation import fragmentation_of
+from kschedctl.reports.explain.rejection_reasons import natural_key
+from kschedctl.reports.free_capacity.build import node_capacities_before_after
+from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
+from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
-from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
+from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.whatif.changes.utilization import PODS, POOL_KEYS, ZONE_KEYS
-from kschedctl.whatif.fleet.consolidation import ConsolidationWish, Removal, ShrunkCluster
-from kschedctl.whatif.fleet.fixed_nodes import Held
+from kschedctl.whatif.node_planning.consolidation import (
+    ConsolidationRequirements,
+    ConsolidationResult,
+    NodeRemoval,
+)
+from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason
 
 
 def consolidation_report(
-    shrunk: ShrunkCluster,
-    wish: ConsolidationWish,
-    head: ReportHead,
+    result: ConsolidationResult,
+    requirements: ConsolidationRequirements,
+    header: ReportHeader,
     *,
     path: str | None,
-    priced: bool,
+    has_prices: bool,
     changes: Sequence[str],
 ) -> Consolidation:
-    """Build the report. `path` is the catalog file, if any, and `priced` says whether it has prices."""
-    found, after = shrunk.found, shrunk.after
-    moved = [one.pod.full_name for removal in shrunk.removed for one in removal.moved]
-    saved = accumulate(removal.price for removal in shrunk.removed)
-    rooms = rooms_of(shrunk.before, after, shrunk.session.cluster)
+    """Build the report. `path` is the catalog file, if any, and `has_prices` says whether it has prices."""
+    simulation, after = result.simulation, result.utilization_after
+    moved = [entry.pod.full_name for removal in result.removals for entry in removal.evicted_pods]
+    cumulative_savings = accumulate(removal.price for removal in result.removals)
+    node_capacities = node_capacities_before_after(result.utilization_before, after, result.session.cluster)
     return Consolidation(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         changes=list(changes),
         catalogue=path,
-        headroom=[str(kept) for kept in wish.headroom],
-        survives={"nodes": wish.survival.nodes, "zones": wish.survival.zones},
-        possible=bool(shrunk.removed),
-        priced=priced,
-        total=found.session.cluster.nodes.count,
-        cost=round(shrunk.cost, 6),
-        cost_after=round(shrunk.cost - shrunk.saved, 6),
-        bound=least_of(shrunk.bound, priced=priced),
-        nodes=[_removed(one, total) for one, total in zip(shrunk.removed, saved, strict=True)],
-        stays=_staying(shrunk),
-        given_back=_given_back(shrunk),
-        rounds=len(shrunk.drains),
+        headroom=[str(reservation) for reservation in requirements.headroom],
+        survives={"nodes": requirements.survival.nodes, "zones": requirements.survival.zones},
+        possible=bool(result.removals),
+        priced=has_prices,
+        total=simulation.session.cluster.nodes.count,
+        cost=round(result.cost, 6),
+        cost_after=round(result.cost - result.savings, 6),
+        bound=round_lower_bound(result.lower_bound, has_prices=has_prices),
+        nodes=[
+            _removed_node_report(entry, total)
+            for entry, total in zip(result.removals, cumulative_savings, strict=True)
+        ],
+        stays=_kept_node_groups(result),
+        given_back=_freed_resources(result),
+        rounds=len(result.drains),
         moved=len(set(moved)),
         moves=len(moved),
-        waves=sum(drained.waves for drained in shrunk.drains),
-        seconds=sum(drained.seconds for drained in shrunk.drains),
-        failed=list(shrunk.failed.failed) if shrunk.failed else [],
-        blocker=shrunk.failed.untested if shrunk.failed else "",
-        fail_mode=wish.survival.mode.value,
-        lacking=pending_groups(shrunk.lacking),
-        not_created=not_created_groups(shrunk.lacking),
-        pending=pending_groups(task for task in found.tasks if task not in shrunk.lacking),
-        load=load_changes(shrunk.before, after),
-        not_counted=closed_nodes(shrunk.before, after),
-        rooms=rooms,
-        fragmentation=fragmentation_of(rooms, shrunk.session.cluster),
-        trials=shrunk.walks,
-        all_tried=shrunk.all_tried,
+        waves=sum(drained.waves for drained in result.drains),
+        seconds=sum(drained.seconds for drained in result.drains),
+        failed=list(result.failed.failed) if result.failed else [],
+        blocker=result.failed.skip_reason if result.failed else "",
+        fail_mode=requirements.survival.mode.value,
+        lacking=pending_groups(result.unscheduled_pods),
+        not_created=not_created_groups(result.unscheduled_pods),
+        pending=pending_groups(
+            tracked_pod for tracked_pod in simulation.tasks if tracked_pod not in result.unscheduled_pods
+        ),
+        load=utilization_changes(result.utilization_before, after),
+        not_counted=unschedulable_node_reports(result.utilization_before, after),
+        rooms=node_capacities,
+        fragmentation=measure_fragmentation(node_capacities, result.session.cluster),
+        trials=result.orders_tried,
+        all_tried=result.search_finished,
     )
 
 
-def _removed(removal: Removal, saved: float) -> RemovedNode:
-    moved = removal.moved
-    going = Counter(one.task.node for one in moved if one.task is not None and one.task.node is not None)
+def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> RemovedNode:
+    moved = removal.evicted_pods
+    destinations = Counter(
+        drained_pod.task.node
+        for drained_pod in moved
+        if drained_pod.task is not None and drained_pod.task.node is not None
+    )
     return RemovedNode(
         name=removal.node.name,
-        shape=None if removal.shape is None else removal.shape.name,
+        shape=None if removal.node_type is None else removal.node_type.name,
         zone=removal.node.metadata.first_label(ZONE_KEYS),
         pool=removal.node.metadata.first_label(POOL_KEYS),
         round=removal.round,
         price_per_hour=removal.price,
-        saved=round(saved, 6),
+        saved=round(cumulative_savings, 6),
         pods=len(moved),
-        waves=len({one.wave for one in moved}),
-        waited_for=list(dict.fromkeys(budget.name for one in moved for budget in one.waited_for)),
-        destinations=dict(sorted(going.items(), key=lambda item: (-item[1], natural_key(item[0])))),
+        waves=len({drained_pod.wave for drained_pod in moved}),
+        waited_for=list(
+            dict.fromkeys(budget.name for drained_pod in moved for budget in drained_pod.blocking_pdbs)
+        ),
+        destinations=dict(sorted(destinations.items(), key=lambda item: (-item[1], natural_key(item[0])))),
     )
 
 
-def _staying(shrunk: ShrunkCluster) -> list[StayingNodes]:
-    groups: dict[tuple[str, str], list[tuple[str, Held]]] = {}
-    for name, held in sorted(shrunk.held.items(), key=lambda item: natural_key(item[0])):
-        groups.setdefault((held.hold.value, _why(held, name)), []).append((name, held))
-    found = [
+def _kept_node_groups(result: ConsolidationResult) -> list[StayingNodes]:
+    groups: dict[tuple[str, str], list[tuple[str, KeepReason]]] = {}
+    for name, entry in sorted(result.keep_reasons.items(), key=lambda item: natural_key(item[0])):
+        groups.setdefault((entry.code.value, _keep_reason_text(entry, name)), []).append((name, entry))
+    kept_groups = [
         StayingNodes(
-            hold=held[0][1].hold.value,
+            hold=entry[0][1].code.value,
             text=text,
-            nodes=[name for name, _ in held],
-            pods=[pod for _, one in held for pod in one.pods],
+            nodes=[name for name, _ in entry],
+            pods=[pod for _, reason in entry for pod in reason.pods],
         )
-        for (_, text), held in groups.items()
+        for (_, text), entry in groups.items()
     ]
-    return sorted(found, key=lambda group: -len(group.nodes))
+    return sorted(kept_groups, key=lambda group: -len(group.nodes))
 
 
-def _why(held: Held, own: str) -> str:
+def _keep_reason_text(keep_reason: KeepReason, node_name: str) -> str:
     """Say why a node is kept, adding the most common filter reason of its first unschedulable pod."""
-    inspected = held.inspected
+    inspected = keep_reason.inspection
     nodes = inspected.nodes if isinstance(inspected, Explanation) else []
-    told = Counter(text for node in nodes if node.name != own for text in _obstacles(node))
-    return f"{held.text}: {told.most_common(1)[0][0]}" if told else held.text
+    reason_counts = Counter(
+        text for node in nodes if node.name != node_name for text in _filter_reasons(node)
+    )
+    return f"{keep_reason.text}: {reason_counts.most_common(1)[0][0]}" if reason_counts else keep_reason.text
 
 
-def _obstacles(node: NodeReport) -> Iterator[str]:
+def _filter_reasons(node: NodeReport) -> Iterator[str]:
     """Yield a node's filter reasons without amounts, so that they can be counted."""
     for failure in node.all_failures:
         yield from (
@@ -125,10 +142,12 @@ def _obstacles(node: NodeReport) -> Iterator[str]:
             yield from failure.reasons
 
 
-def _given_back(shrunk: ShrunkCluster) -> dict[str, int]:
+def _freed_resources(result: ConsolidationResult) -> dict[str, int]:
     totals: Counter[str] = Counter()
-    for removal in shrunk.removed:
+    for removal in result.removals:
         for name, raw in default_node(removal.node).status.allocatable.items():
             if name != PODS:
-                totals[name] += parse(raw).milli_value() if name == "cpu" else parse(raw).value()
+                totals[name] += (
+                    parse_quantity(raw).milli_value() if name == "cpu" else parse_quantity(raw).value()
+                )
     return {name: total for name, total in totals.items() if total}

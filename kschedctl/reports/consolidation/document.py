@@ -7,32 +7,40 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import amount_text
+from kschedctl.objects.units import format_resource_amount
+from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode
-from kschedctl.reports.document import Block, Context, FactList, Headline, Only, Reasons, ReportDocument
-from kschedctl.reports.figures import Figure
-from kschedctl.reports.head import cluster_facts, head
+from kschedctl.reports.document import (
+    Block,
+    DocumentContext,
+    FactList,
+    Headline,
+    MediaSpecificBlock,
+    ReasonsTable,
+    ReportDocument,
+)
+from kschedctl.reports.free_capacity.node_grid import capacity_charts
+from kschedctl.reports.header import cluster_facts, header_line
 from kschedctl.reports.key_figures import consolidation_key_figures
-from kschedctl.reports.least import above_least, least_text
-from kschedctl.reports.medium import Medium
-from kschedctl.reports.money import money
+from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import FAILURE_ADVICE, failure_command
 from kschedctl.reports.node_names import failure_phrase
-from kschedctl.reports.rooms.grid import room_figures
-from kschedctl.reports.sentences import listed
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.prices import format_price
+from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.causes import quota_fixes
 from kschedctl.reports.simulate.document import placement_blocks
-from kschedctl.reports.simulate.load import load_blocks
-from kschedctl.reports.simulate.sentences import not_created
+from kschedctl.reports.simulate.sentences import not_created_rows
+from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 from kschedctl.simulation.modes import FailMode
 
-_NARROW = frozenset({Medium.TABLE})
+_NARROW_MEDIA = frozenset({OutputMedium.TABLE})
 
 
-def documents(reports: Iterable[Consolidation], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Consolidation], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return (document(report, context) for report in reports)
 
@@ -42,94 +50,107 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
     return (node.name for report in reports for node in report.nodes)
 
 
-def document(report: Consolidation, context: Context) -> ReportDocument:
+def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        Headline(Tone.YES if report.possible else Tone.NO, _verdict(report)),
-        lead=list(_lead(report)),
-        head=head(report, context.now),
+        Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report)),
+        lead_lines=list(_lower_bound_lines(report)),
+        header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
-        figures=lambda: _figures(report),
+        build_charts=lambda: _build_charts(report),
         key_figures=consolidation_key_figures(report),
         blocks=list(_blocks(report)),
     )
     return with_findings(layout, report.cluster.caveats)
 
 
-def _figures(report: Consolidation) -> list[Figure]:
+def _build_charts(report: Consolidation) -> list[Chart]:
     """Chart removed nodes by round and kept nodes by reason."""
     rounds: dict[str, dict[str, str]] = {}
     for node in report.nodes:
         label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
         rounds.setdefault(label, {})[node.name] = f"{label}, {plural(node.pods, 'pod')} to move"
-    stays = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in report.stays}
-    return room_figures("removed and kept nodes", [*rounds.items(), *stays.items()], report.rooms, bad=stays)
+    kept_groups = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in report.stays}
+    return capacity_charts(
+        "removed and kept nodes",
+        [*rounds.items(), *kept_groups.items()],
+        report.rooms,
+        bad_labels=kept_groups,
+    )
 
 
-def _verdict(report: Consolidation) -> str:
-    if left := sum(group.count for group in (*report.lacking, *report.not_created)):
-        return f"No node can be removed: {plural(left, 'pod')} cannot be scheduled even with all nodes"
+def _verdict_text(report: Consolidation) -> str:
+    if unscheduled_count := sum(group.count for group in (*report.lacking, *report.not_created)):
+        return f"No node can be removed: {plural(unscheduled_count, 'pod')} cannot be scheduled even with all nodes"
     if report.blocker:
         return f"No node can be removed: {report.blocker}"
     if report.failed:
-        lost = failure_phrase(report.failed, report.rooms)
-        return f"No node can be removed: the cluster already cannot survive the loss of {lost}"
+        failed_text = failure_phrase(report.failed, report.rooms)
+        return f"No node can be removed: the cluster already cannot survive the loss of {failed_text}"
     if not report.nodes:
         return f"0 of {plural(report.total, 'node')} can be removed"
     text = f"{len(report.nodes)} of {plural(report.total, 'node')} can be removed"
     if report.priced:
-        text += f", saving {money(report.cost - report.cost_after)} of {money(report.cost)} per hour"
+        text += f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
     text += f"; {plural(report.moved, 'pod')} move{'s' * (report.moved == 1)}"
     if report.moves > report.moved:
         return f"{text} ({report.moves} evictions)"
     return text
 
 
-def _lead(report: Consolidation) -> Iterator[str]:
+def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
     if report.bound is None or not report.total:
         return
-    above = above_least(report.cost_after, report.bound, report.survives, priced=report.priced)
-    if above is None:
-        least = least_text(report.bound, priced=report.priced)
-        yield f"Remaining: {least}, which matches the lower bound"
+    gap_text = gap_to_lower_bound_text(
+        report.cost_after, report.bound, report.survives, has_prices=report.priced
+    )
+    if gap_text is None:
+        bound_text = lower_bound_text(report.bound, has_prices=report.priced)
+        yield f"Remaining: {bound_text}, which matches the lower bound"
     else:
-        kept = least_text(report.cost_after, priced=report.priced)
-        yield f"Remaining: {kept}, {above}"
+        remaining_text = lower_bound_text(report.cost_after, has_prices=report.priced)
+        yield f"Remaining: {remaining_text}, {gap_text}"
 
 
 def _blocks(report: Consolidation) -> Iterator[Block]:
-    yield FactList.of([*not_created(report.not_created), *quota_fixes(report.not_created)])
+    yield FactList.from_pairs([*not_created_rows(report.not_created), *quota_fixes(report.not_created)])
     if report.failed:
-        command = failure_command(report.failed, {room.zone for room in report.rooms}, report.fail_mode)
-        yield FactList.of([("next step", FAILURE_ADVICE), ("", command)])
+        command = failure_command(
+            report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.fail_mode
+        )
+        yield FactList.from_pairs([("next step", FAILURE_ADVICE), ("", command)])
     if report.nodes:
-        yield Only(_NARROW, lambda: _table(report, wide=False))
-        yield Only(frozenset(Medium) - _NARROW, lambda: _table(report, wide=True))
+        yield MediaSpecificBlock(_NARROW_MEDIA, lambda: _removals_table(report, wide=False))
+        yield MediaSpecificBlock(
+            frozenset(OutputMedium) - _NARROW_MEDIA, lambda: _removals_table(report, wide=True)
+        )
     yield from placement_blocks(report.lacking, [])
     if report.stays:
-        yield Reasons.plain("why nodes are kept", [_Why(group.text, group.nodes) for group in report.stays])
-    yield FactList.of([*_facts(report), *cluster_facts(report.cluster)])
-    yield from load_blocks(report)
+        yield ReasonsTable.single_group(
+            "why nodes are kept", [_KeepReasonRow(group.text, group.nodes) for group in report.stays]
+        )
+    yield FactList.from_pairs([*_note_rows(report), *cluster_facts(report.cluster)])
+    yield from utilization_blocks(report)
 
 
-class _Why(Struct, frozen=True):
+class _KeepReasonRow(Struct, frozen=True):
     text: str
     nodes: list[str]
 
 
-def _table(report: Consolidation, *, wide: bool) -> Table:
+def _removals_table(report: Consolidation, *, wide: bool) -> Table:
     """Tabulate the removals. With cloud node names, the `wide` columns do not fit in 80 characters."""
-    shaped = any(node.shape for node in report.nodes)
-    pooled = not shaped and any(node.pool for node in report.nodes)
-    zoned = any(node.zone for node in report.nodes)
+    has_node_types = any(node.shape for node in report.nodes)
+    has_pools = not has_node_types and any(node.pool for node in report.nodes)
+    has_zones = any(node.zone for node in report.nodes)
     columns = [
         *([Column("round", CellKind.NUMBER)] if report.rounds > 1 else []),
         Column("step", CellKind.NUMBER),
         Column("node", CellKind.NAME_CUT),
-        *([Column("node type", CellKind.NAME_CUT)] if shaped else []),
-        *([Column("pool", CellKind.NAME_CUT)] if pooled else []),
-        *([Column("zone", CellKind.NAME_CUT)] if zoned else []),
+        *([Column("node type", CellKind.NAME_CUT)] if has_node_types else []),
+        *([Column("pool", CellKind.NAME_CUT)] if has_pools else []),
+        *([Column("zone", CellKind.NAME_CUT)] if has_zones else []),
         *([Column("saves", CellKind.NUMBER)] if report.priced else []),
         *([Column("total", CellKind.NUMBER)] if report.priced and wide else []),
         Column("pods", CellKind.NUMBER),
@@ -139,44 +160,53 @@ def _table(report: Consolidation, *, wide: bool) -> Table:
     def row(step: int, node: RemovedNode) -> Row:
         cells: list[str | int | NodeNames] = [node.round] if report.rounds > 1 else []
         cells += [step, node.name]
-        cells += [node.shape or ""] if shaped else []
-        cells += [node.pool or ""] if pooled else []
-        cells += [node.zone or ""] if zoned else []
-        cells += [money(node.price_per_hour)] if report.priced else []
-        cells += [money(node.saved)] if report.priced and wide else []
-        going = NodeNames([(name, f":{count}") for name, count in node.destinations.items()])
-        cells += [node.pods, node.waves, going] if wide else [node.pods]
+        cells += [node.shape or ""] if has_node_types else []
+        cells += [node.pool or ""] if has_pools else []
+        cells += [node.zone or ""] if has_zones else []
+        cells += [format_price(node.price_per_hour)] if report.priced else []
+        cells += [format_price(node.saved)] if report.priced and wide else []
+        destinations = NodeNames([(name, f":{count}") for name, count in node.destinations.items()])
+        cells += [node.pods, node.waves, destinations] if wide else [node.pods]
         return Row(cells)
 
-    return Table(columns, [row(at, node) for at, node in enumerate(report.nodes, 1)], noun="node")
+    return Table(
+        columns, [row(step_number, node) for step_number, node in enumerate(report.nodes, 1)], row_noun="node"
+    )
 
 
-def _facts(report: Consolidation) -> Iterator[tuple[str, str]]:
+def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
     if report.nodes:
-        which = "all nodes to be removed" if report.rounds == 1 else "all nodes of a round"
+        nodes_text = "all nodes to be removed" if report.rounds == 1 else "all nodes of a round"
         yield (
             "next step",
-            f"Cordon {which}, then drain them one at a time in the order shown",
+            f"Cordon {nodes_text}, then drain them one at a time in the order shown",
         )
-        freed = (f"{amount_text(name, amount)} {name}" for name, amount in report.given_back.items())
+        freed = (
+            f"{format_resource_amount(name, amount)} {name}" for name, amount in report.given_back.items()
+        )
         yield "frees", ", ".join(freed)
-        waited = {budget for node in report.nodes for budget in node.waited_for}
-        if waited:
-            yield "PDBs", f"Some evictions wait for {listed(sorted(waited), 4)}"
-    survived = [plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count]
-    if survived and report.possible:
+        delaying_pdbs = {budget for node in report.nodes for budget in node.waited_for}
+        if delaying_pdbs:
+            yield "PDBs", f"Some evictions wait for {join_names(sorted(delaying_pdbs), 4)}"
+    tolerated_failures = [
+        plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count
+    ]
+    if tolerated_failures and report.possible:
         yield (
             "survives",
-            f"the loss of any {' or '.join(survived)} ({FailMode(report.fail_mode).assumption}) after the removals",
+            (
+                f"the loss of any {' or '.join(tolerated_failures)} "
+                f"({FailMode(report.fail_mode).assumption}) after the removals"
+            ),
         )
     if report.headroom:
         yield "headroom", f"{', '.join(report.headroom)} stays free on every node"
     if report.pending:
-        left = sum(group.count for group in report.pending)
-        yield "note", f"Ignored {plural(left, 'pod')} that cannot be scheduled even with all nodes"
+        pending_count = sum(group.count for group in report.pending)
+        yield "note", f"Ignored {plural(pending_count, 'pod')} that cannot be scheduled even with all nodes"
     if report.trials:
-        end = "" if report.all_tried else "; raise --trials to search further"
+        limit_note = "" if report.all_tried else "; raise --trials to search further"
         yield (
             "search",
-            f"{plural(report.trials, 'removal order')} simulated{end}",
+            f"{plural(report.trials, 'removal order')} simulated{limit_note}",
         )

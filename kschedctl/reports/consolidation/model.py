@@ -8,6 +8,8 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.free_capacity.fragmentation import FragmentationField
+from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -21,8 +23,6 @@ from kschedctl.reports.model import (
     doc,
     failure,
 )
-from kschedctl.reports.rooms.fragmentation import UseOfRoom
-from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
 
 HoldName = Literal[
@@ -133,8 +133,8 @@ class Consolidation(Report, frozen=True, kw_only=True):
     ]
     load: Annotated[list[ResourceLoad], doc("By resource, before and after.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
-    rooms: NodeRooms = field(default_factory=list)
-    fragmentation: UseOfRoom = None
+    rooms: NodeCapacitiesField = field(default_factory=list)
+    fragmentation: FragmentationField = None
     trials: Annotated[int, doc("Number of removal orders simulated.")]
     all_tried: Annotated[bool, doc("Whether the search finished before its limit.")]
 

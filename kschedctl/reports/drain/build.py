@@ -4,157 +4,175 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
-from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.rooms.build import rooms_of
-from kschedctl.reports.rooms.fragmentation import fragmentation_of
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.free_capacity.build import node_capacities_before_after
+from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
 from kschedctl.reports.simulate.build import (
-    evicted_victim,
+    kubelet_rejected_groups,
     not_created_groups,
     pending_groups,
-    refused_groups,
     stuck_reasons,
     timeline_event,
+    victim_report,
     with_blockers,
     workload_placements,
 )
-from kschedctl.reports.simulate.groups import groups_of_pods
-from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
-from kschedctl.simulation.controllers.node_drainer import Drained
-from kschedctl.simulation.disruption_budgets import Budget
+from kschedctl.reports.simulate.pod_groups import pod_group_reports
+from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
+from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
+from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.task import Task
-from kschedctl.whatif.disruption.after_removal import AfterRemoval
-from kschedctl.whatif.disruption.drain import Deadlock, DrainPlan
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation
+from kschedctl.whatif.disruption.pending_until_node_removal import PendingUntilNodeRemoval
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 
 
 def drain_report(
-    plan: DrainPlan,
-    head: ReportHead,
+    drain_result: DrainSimulation,
+    header: ReportHeader,
     changes: Sequence[str] = (),
-    not_judged: Sequence[str] = (),
+    unevaluated_pods: Sequence[str] = (),
     *,
     timeline: bool = False,
-    after_removal: Sequence[AfterRemoval] = (),
+    after_removal: Sequence[PendingUntilNodeRemoval] = (),
 ) -> Drain:
     """Build the report. Failures must have been inspected with an `Inspector`."""
-    rooms = rooms_of(plan.before, plan.after, plan.session.cluster)
-    held = {drained.pod.full_name: drained for drained in plan.held}
+    node_capacities = node_capacities_before_after(
+        drain_result.utilization_before, drain_result.utilization_after, drain_result.session.cluster
+    )
+    blocked_pods = {drained.pod.full_name: drained for drained in drain_result.pdb_blocked_pods}
     return Drain(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         changes=list(changes),
-        nodes=list(plan.nodes),
-        possible=plan.possible,
-        effects=plan.effects.value,
-        waves=plan.waves,
-        pods=[_pod(drained) for drained in plan.pods],
-        workloads=with_blockers(workload_placements(_tasks(plan), {}, _other_reasons(plan)), head.cluster),
-        deadlocks=[_held(deadlock, [held[name] for name in deadlock.pods]) for deadlock in plan.deadlocks],
-        groups=groups_of_pods(plan.tasks, plan.session.cluster, plan.group_messages),
-        pending=pending_groups(plan.unscheduled),
+        nodes=list(drain_result.nodes),
+        possible=drain_result.succeeds,
+        effects=drain_result.effects.value,
+        waves=drain_result.waves,
+        pods=[_drained_pod_report(drained) for drained in drain_result.pods],
+        workloads=with_blockers(
+            workload_placements(_tasks(drain_result), {}, _other_reasons(drain_result)), header.cluster
+        ),
+        deadlocks=[
+            _blocking_pdb_report(blocking_pdb, [blocked_pods[name] for name in blocking_pdb.pods])
+            for blocking_pdb in drain_result.blocking_pdbs
+        ],
+        groups=pod_group_reports(
+            drain_result.tasks, drain_result.session.cluster, drain_result.group_messages
+        ),
+        pending=pending_groups(drain_result.unscheduled),
         waits_for_removal=[
             WaitsForRemoval(
-                pod=one.pod, node=one.node, topology_keys=list(one.keys), avoided_by_honor=one.honored
+                pod=entry.pod,
+                node=entry.node,
+                topology_keys=list(entry.topology_keys),
+                avoided_by_honor=entry.fits_when_honoring_taints,
             )
-            for one in after_removal
+            for entry in after_removal
         ],
-        not_created=not_created_groups(plan.unscheduled),
-        refused=refused_groups(plan.tasks),
-        not_judged=list(not_judged),
-        returning=[task.name for task in plan.returning],
-        evictions=[evicted_victim(eviction) for eviction in plan.evictions],
-        load=load_changes(plan.before, plan.after),
-        not_counted=closed_nodes(plan.before, plan.after),
-        rooms=rooms,
-        fragmentation=fragmentation_of(rooms, plan.session.cluster, plan.tasks),
-        seconds=plan.seconds,
-        timeline=[timeline_event(event) for event in plan.story] if timeline else None,
+        not_created=not_created_groups(drain_result.unscheduled),
+        refused=kubelet_rejected_groups(drain_result.tasks),
+        not_judged=list(unevaluated_pods),
+        returning=[tracked_pod.name for tracked_pod in drain_result.returning_pods],
+        evictions=[victim_report(eviction) for eviction in drain_result.evictions],
+        load=utilization_changes(drain_result.utilization_before, drain_result.utilization_after),
+        not_counted=unschedulable_node_reports(
+            drain_result.utilization_before, drain_result.utilization_after
+        ),
+        rooms=node_capacities,
+        fragmentation=measure_fragmentation(
+            node_capacities, drain_result.session.cluster, drain_result.tasks
+        ),
+        seconds=drain_result.seconds,
+        timeline=[timeline_event(event) for event in drain_result.event_log] if timeline else None,
     )
 
 
-def _tasks(plan: DrainPlan) -> list[Task]:
+def _tasks(plan: DrainSimulation) -> list[TrackedPod]:
     """Return the pods that count for the verdict."""
     unscheduled = set(plan.unscheduled)
     return [task for task in plan.tasks if task.placed or task in unscheduled]
 
 
-def _other_reasons(plan: DrainPlan) -> dict[WorkloadKey, BlockReason]:
+def _other_reasons(plan: DrainSimulation) -> dict[WorkloadKey, BlockReason]:
     """Return what blocks workloads even if every new pod is bound. Later entries take precedence."""
-    reasons = stuck_reasons(plan.stuck)
-    for task in plan.returning:
+    reasons = stuck_reasons(plan.stuck_rollouts)
+    for task in plan.returning_pods:
         node, text = (
             WorkloadKey("Node", "", task.node or ""),
             f"{task.name} returns to the drained node {task.node}",
         )
         reasons[task.workload] = BlockReason(Stage.SCHEDULE, BlockCode.RETURNS_TO_NODE, node, text)
-    for drained in plan.unmanaged:
+    for drained in plan.unmanaged_pods:
         pod = WorkloadKey("Pod", drained.pod.namespace, drained.pod.name)
         text = f"{drained.pod.full_name} has no controller; --force would delete it permanently"
         reasons[drained.workload] = BlockReason(Stage.EVICT, BlockCode.NO_CONTROLLER, pod, text)
-    for drained in plan.held:
-        for budget in drained.waited_for[:1]:
+    for drained in plan.pdb_blocked_pods:
+        for budget in drained.blocking_pdbs[:1]:
             pdb = WorkloadKey("PodDisruptionBudget", budget.source.namespace, budget.source.name)
-            text = SEVERAL_BUDGETS if drained.waited_for[1:] else f"PDB {budget.name} allows no disruption"
+            text = SEVERAL_BUDGETS if drained.blocking_pdbs[1:] else f"PDB {budget.name} allows no disruption"
             reasons[drained.workload] = BlockReason(Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb, text)
     return reasons
 
 
-def _pod(drained: Drained) -> DrainedPod:
+def _drained_pod_report(drained: PodOnDrainedNode) -> DrainedPod:
     return DrainedPod(
         namespace=drained.pod.namespace,
         name=drained.pod.name,
         workload=str(drained.workload),
         node=drained.node,
-        treatment=drained.treatment.value,
+        treatment=drained.action.value,
         wave=drained.wave or None,
-        waited_for=[budget.name for budget in drained.waited_for],
+        waited_for=[pdb_state.name for pdb_state in drained.blocking_pdbs],
         placed_on=drained.task.node if drained.task else None,
         not_created=drained.task is not None and drained.task.not_created,
-        refused=drained.task is not None and drained.task.refusal is not None,
+        refused=drained.task is not None and drained.task.kubelet_rejection is not None,
     )
 
 
-def _held(deadlock: Deadlock, held: Sequence[Drained]) -> HeldByBudget:
-    why = f"allows no disruption: {deadlock.state}"
-    budget, owner = (
-        next(b for b in held[0].waited_for if b.name == deadlock.budget),
-        held[0].pod.metadata.controller,
+def _blocking_pdb_report(blocking_pdb: BlockingPdb, blocked_pods: Sequence[PodOnDrainedNode]) -> HeldByBudget:
+    reason = f"allows no disruption: {blocking_pdb.status_text}"
+    pdb_state, owner = (
+        next(b for b in blocked_pods[0].blocking_pdbs if b.name == blocking_pdb.pdb_name),
+        blocked_pods[0].pod.metadata.controller,
     )
-    if budget.needs_scale and not budget.expected:
+    if pdb_state.needs_scale and not pdb_state.expected_pods:
         source = f"their owner, {owner.kind} {owner.name}, reports none" if owner else "they have no owner"
-        why += f". That rule needs the pods' replica count (scale subresource), but {source}"
-    if unready := [drained.pod.name for drained in held if not is_ready(drained.pod)]:
-        why += f". {names_text(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected"
+        reason += f". That rule needs the pods' replica count (scale subresource), but {source}"
+    if unready := [drained.pod.name for drained in blocked_pods if not is_ready(drained.pod)]:
+        reason += f". {format_names(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected"
     return HeldByBudget(
-        budget=deadlock.budget,
-        pods=list(deadlock.pods),
-        why=SEVERAL_BUDGETS if deadlock.several else why,
-        waits_for=list(deadlock.waiting),
-        overlapping=deadlock.several,
-        next_step=_next_step(deadlock, held[0].waited_for),
+        budget=blocking_pdb.pdb_name,
+        pods=list(blocking_pdb.pods),
+        why=SEVERAL_BUDGETS if blocking_pdb.overlaps_other_pdbs else reason,
+        waits_for=list(blocking_pdb.pending_pods),
+        overlapping=blocking_pdb.overlaps_other_pdbs,
+        next_step=_pdb_next_step(blocking_pdb, blocked_pods[0].blocking_pdbs),
     )
 
 
-def _next_step(deadlock: Deadlock, blocking: Sequence[Budget]) -> str:
-    if deadlock.several:
-        return f"Change PDBs {names_text([b.name for b in blocking])} so that only one selects each pod"
-    budget = next(budget for budget in blocking if budget.name == deadlock.budget)
-    spec, pdb = budget.source.spec, f"PDB {budget.name}"
-    if deadlock.waiting:
+def _pdb_next_step(blocking_pdb: BlockingPdb, covering_pdbs: Sequence[PdbState]) -> str:
+    if blocking_pdb.overlaps_other_pdbs:
+        return (
+            f"Change PDBs {format_names([b.name for b in covering_pdbs])} so that only one selects each pod"
+        )
+    pdb_state = next(pdb_state for pdb_state in covering_pdbs if pdb_state.name == blocking_pdb.pdb_name)
+    spec, pdb = pdb_state.source.spec, f"PDB {pdb_state.name}"
+    if blocking_pdb.pending_pods:
         return "Before draining, fix what would keep pods pending; their PDBs then allow the other evictions"
     if spec.min_available is None and spec.max_unavailable is None:
         return f"Ask the owner of {pdb} to set minAvailable or maxUnavailable"
-    if not budget.expected:
+    if not pdb_state.expected_pods:
         return f"Ask the owner of {pdb} to check its events, and to set minAvailable to a number of pods"
-    if budget.healthy > budget.desired:
+    if pdb_state.healthy > pdb_state.desired_healthy:
         return f"Check the status of {pdb} for recent evictions, then try again"
-    if budget.healthy < budget.expected:
+    if pdb_state.healthy < pdb_state.expected_pods:
         return f"Find out why some pods of {pdb} are missing or not ready, and repair them first"
-    if budget.expected == 1:
+    if pdb_state.expected_pods == 1:
         return (
             f"{pdb} protects a single pod. If it is a primary, switch over to a replica on another node first. "
             "Otherwise, agree on downtime with its owner"

@@ -10,33 +10,40 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.reports.document import Block, Context, FactList, Headline, Only, ReportDocument
+from kschedctl.reports.document import (
+    Block,
+    DocumentContext,
+    FactList,
+    Headline,
+    MediaSpecificBlock,
+    ReportDocument,
+)
 from kschedctl.reports.drain import sentences
-from kschedctl.reports.drain.figures import figures
+from kschedctl.reports.drain.charts import build_charts
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.drain.scale_down import scale_down_facts
-from kschedctl.reports.head import head
+from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import drain_key_figures
-from kschedctl.reports.medium import BRIEF, FULL, Medium
+from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, OutputMedium
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.causes import admission_fixes, pending_fixes, pending_reasons, rejection_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
-from kschedctl.reports.simulate.groups import group_blocks, group_fixes
-from kschedctl.reports.simulate.load import load_blocks
 from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
+from kschedctl.reports.simulate.pod_groups import group_blocks, group_fixes
 from kschedctl.reports.simulate.timeline import timeline_blocks
-from kschedctl.reports.suggest.sentences import fits_if
+from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import step_table, upgrade_facts, upgrade_outlook
 from kschedctl.reports.verdicts import with_findings
 
-_LIMITS: Final = MappingProxyType({Medium.TABLE: 24, Medium.MARKDOWN: 100})
-_NOT_WIDE: Final = frozenset(Medium) - {Medium.WIDE}
+_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 24, OutputMedium.MARKDOWN: 100})
+_NON_WIDE_MEDIA: Final = frozenset(OutputMedium) - {OutputMedium.WIDE}
 
 
-def documents(reports: Iterable[Drain], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Drain], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return (document(report, context) for report in reports)
 
@@ -48,14 +55,14 @@ def names(reports: Iterable[Drain]) -> Iterator[str]:
             yield f"{pod.full_name} {pod.placed_on or '<none>'}"
 
 
-def document(report: Drain, context: Context) -> ReportDocument:
+def document(report: Drain, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, sentences.verdict(report)),
-        head=head(report, context.now),
+        header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
-        figures=lambda: figures(report),
+        build_charts=lambda: build_charts(report),
         key_figures=drain_key_figures(report),
         blocks=list(_blocks(report)),
     )
@@ -64,43 +71,51 @@ def document(report: Drain, context: Context) -> ReportDocument:
 
 def _blocks(report: Drain) -> Iterator[Block]:
     upgrade = list(upgrade_facts(report.upgrade))
-    yield Only(BRIEF, lambda: FactList.of([*upgrade, *sentences.blockers(report, brief=True)]))
-    yield Only(FULL, lambda: FactList.of([*upgrade, *sentences.blockers(report)]))
+    yield MediaSpecificBlock(
+        BRIEF_MEDIA, lambda: FactList.from_pairs([*upgrade, *sentences.blocker_rows(report, brief=True)])
+    )
+    yield MediaSpecificBlock(
+        FULL_MEDIA, lambda: FactList.from_pairs([*upgrade, *sentences.blocker_rows(report)])
+    )
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending, {entry.pod for entry in report.waits_for_removal})
-    yield FactList.of([*upgrade_outlook(report.upgrade), *drain_fixes(report)])
-    yield FactList.of(sentences.notes(report))
+    yield FactList.from_pairs([*upgrade_outlook(report.upgrade), *drain_fixes(report)])
+    yield FactList.from_pairs(sentences.notes(report))
     if report.scale_down:
         yield scale_down_facts(report.scale_down, len(report.nodes))
     if report.upgrade:
         yield step_table(report.upgrade)
     elif report.evicted:
-        yield Only(_NOT_WIDE, lambda: _waves(report))
+        yield MediaSpecificBlock(_NON_WIDE_MEDIA, lambda: _waves_table(report))
     if report.evicted:
-        yield Only(FULL, lambda: _pods(report))
+        yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report))
     yield from preemption_blocks(report.evictions)
     if report.timeline is not None:
         yield from timeline_blocks(report.timeline, report.seconds)
     if not report.blocked:  # the figures would omit the pods that stay on the cordoned nodes
-        yield from load_blocks(report)
+        yield from utilization_blocks(report)
 
 
 def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
     """Yield labeled rows with the fixes and next steps."""
     for _, fixes in groupby(report.suggestions, lambda fix: fix.unblocks):
-        yield from fits_if(list(fixes))
+        yield from fix_rows(list(fixes))
     yield from admission_fixes(report.not_created)
     yield from rejection_fixes(report.refused)
     yield from group_fixes(report.groups)
     yield from (("next step", text) for text in sentences.next_steps(report))
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
-    waiting = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
+    waiting_pods = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
     yield from pending_fixes(
-        [_with_timing(group) for group in report.pending if not waiting.issuperset(group.pods)]
+        [
+            _with_before_drain_hint(group)
+            for group in report.pending
+            if not waiting_pods.issuperset(group.pods)
+        ]
     )
 
 
-def _with_timing(group: PendingGroup) -> PendingGroup:
+def _with_before_drain_hint(group: PendingGroup) -> PendingGroup:
     """Say that a spread constraint has to change first, as pods that are already pending keep the old one."""
     fixes = [
         replace(fix, text=f"{fix.text} before draining")
@@ -111,17 +126,17 @@ def _with_timing(group: PendingGroup) -> PendingGroup:
     return replace(group, suggestions=fixes)
 
 
-def _waves(report: Drain) -> Table:
+def _waves_table(report: Drain) -> Table:
     """Tabulate evictions by wave and workload."""
-    moves = sentences.moves(report)
-    waited = any(move.waited_for for move in moves)
+    moves = sentences.eviction_groups(report)
+    has_pdb_delays = any(move.delaying_pdbs for move in moves)
     columns = [
-        Column("wave", CellKind.NUMBER, merged=True),
+        Column("wave", CellKind.NUMBER, merge_repeats=True),
         Column("workload", CellKind.NAME_CUT),
         Column("pods", CellKind.NUMBER),
-        Column("from", CellKind.NAMES, detail=True),
+        Column("from", CellKind.NAMES, is_detail=True),
         Column("to", CellKind.NAMES),
-        *([Column("delayed by PDB", CellKind.NAME_CUT)] if waited else []),
+        *([Column("delayed by PDB", CellKind.NAME_CUT)] if has_pdb_delays else []),
     ]
     rows = [
         Row(
@@ -131,27 +146,39 @@ def _waves(report: Drain) -> Table:
                 move.pods,
                 NodeNames(move.origins),
                 NodeNames(move.destinations),
-                *([", ".join(move.waited_for)] if waited else []),
+                *([", ".join(move.delaying_pdbs)] if has_pdb_delays else []),
             ]
         )
         for move in moves
     ]
-    return Table(columns, rows, limits=_LIMITS)
+    return Table(columns, rows, limits=_ROW_LIMITS)
 
 
-def _pods(report: Drain) -> Table:
+def _pods_table(report: Drain) -> Table:
     """Tabulate evictions by pod."""
     columns = [
         Column("wave", CellKind.NUMBER),
         *(Column(title, CellKind.NAME) for title in ("pod", "from", "to", "delayed by PDB")),
     ]
     pods: Sequence[DrainedPod] = sorted(report.evicted, key=lambda pod: pod.wave or 0)
-    theirs = frozenset(other_scheduler_pods(report.pending))
-    return Table(columns, LazyRows(pods, partial(_pod, theirs)), noun="pod", limits=_LIMITS)
+    other_scheduler_pod_names = frozenset(other_scheduler_pods(report.pending))
+    return Table(
+        columns,
+        LazyRows(pods, partial(_pod_row, other_scheduler_pod_names)),
+        row_noun="pod",
+        limits=_ROW_LIMITS,
+    )
 
 
-def _pod(theirs: frozenset[str], pod: DrainedPod) -> Row:
-    budgets, destination = ", ".join(pod.waited_for), sentences.destination(pod, theirs)
-    waited = f", delayed by PDB {budgets}" if budgets else ""
-    told = [f"{pod.full_name} in wave {pod.wave}{waited}", f"  from {pod.node}", f"  to   {destination}"]
-    return Row([pod.wave or 0, pod.full_name, pod.node, destination, budgets], told=told)
+def _pod_row(other_scheduler_pod_names: frozenset[str], pod: DrainedPod) -> Row:
+    pdbs_text, destination = (
+        ", ".join(pod.waited_for),
+        sentences.destination_text(pod, other_scheduler_pod_names),
+    )
+    delay_text = f", delayed by PDB {pdbs_text}" if pdbs_text else ""
+    narrow_lines = [
+        f"{pod.full_name} in wave {pod.wave}{delay_text}",
+        f"  from {pod.node}",
+        f"  to   {destination}",
+    ]
+    return Row([pod.wave or 0, pod.full_name, pod.node, destination, pdbs_text], told=narrow_lines)

@@ -9,6 +9,8 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.reports.drain.scale_down import ScaleDownReport
+from kschedctl.reports.free_capacity.fragmentation import FragmentationField
+from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -22,9 +24,6 @@ from kschedctl.reports.model import (
     doc,
     failure,
 )
-from kschedctl.reports.rooms.fragmentation import UseOfRoom
-from kschedctl.reports.rooms.model import NodeRooms
-from kschedctl.reports.simulate.groups import GroupOfPods
 from kschedctl.reports.simulate.model import (
     ClosedNode,
     EvictedVictim,
@@ -36,6 +35,7 @@ from kschedctl.reports.simulate.model import (
     WorkloadPlacement,
     workload_failures,
 )
+from kschedctl.reports.simulate.pod_groups import GroupOfPods
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.upgrade.model import UpgradeReport
 
@@ -152,8 +152,8 @@ class Drain(Report, frozen=True, kw_only=True):
     evictions: Annotated[list[EvictedVictim], doc("Preempted pods, in order.")]
     load: Annotated[list[ResourceLoad], doc("By resource, before and after.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
-    rooms: NodeRooms = field(default_factory=list)
-    fragmentation: UseOfRoom = None
+    rooms: NodeCapacitiesField = field(default_factory=list)
+    fragmentation: FragmentationField = None
     seconds: Annotated[float, doc("Simulated time until the cluster converges, including grace periods.")] = (
         0.0
     )
@@ -171,10 +171,10 @@ class Drain(Report, frozen=True, kw_only=True):
     @property
     def undecided(self) -> bool:
         """Whether the verdict depends only on pods that could not be evaluated."""
-        stopped = (
+        has_blocker = (
             self.deadlocks or self.not_created or self.refused or self.returning or self.treated("refuse")
         )
-        return bool(self.not_judged) and not stopped and self.without_node == len(self.not_judged)
+        return bool(self.not_judged) and not has_blocker and self.without_node == len(self.not_judged)
 
     @property
     def blocked(self) -> bool:

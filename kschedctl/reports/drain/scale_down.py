@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
-from kschedctl.objects.phrases import names_text, plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.document import FactList
 from kschedctl.reports.model import ReportObject, doc
 
@@ -86,34 +86,37 @@ def scale_down_report(result: NodeScaleDown) -> ScaleDownReport:
     )
 
 
-def scale_down_facts(reports: Sequence[ScaleDownReport], drained: int) -> FactList:
+def scale_down_facts(reports: Sequence[ScaleDownReport], drained_count: int) -> FactList:
     """Lay out the blockers. Nodes with the same ones share an entry."""
-    return FactList.of(_rows(reports, drained), apart=True)
+    return FactList.from_pairs(_scale_down_rows(reports, drained_count), is_separate=True)
 
 
-def _rows(reports: Sequence[ScaleDownReport], drained: int) -> Iterator[tuple[str, str]]:
+def _scale_down_rows(reports: Sequence[ScaleDownReport], drained_count: int) -> Iterator[tuple[str, str]]:
     nodes: dict[tuple[str, ...], list[str]] = {}
     for report in reports:
-        nodes.setdefault((report.autoscaler, *map(_line, report.blockers)), []).append(report.node)
+        nodes.setdefault((report.autoscaler, *map(_blocker_line, report.blockers)), []).append(report.node)
     for (autoscaler, *lines), names in nodes.items():
-        listed = names_text(names, _MAX_NAMES)
+        nodes_text = format_names(names, _MAX_NAMES)
         if lines:
-            yield "Scale-down", f"{autoscaler} keeps {listed}:"
+            yield "Scale-down", f"{autoscaler} keeps {nodes_text}:"
             yield from (("", line) for line in lines)
         else:
-            alone = ", each considered alone" if len(names) > 1 else ""
-            yield "Scale-down", f"Found nothing that keeps {autoscaler} from removing {listed}{alone}"
+            separately_note = ", each considered alone" if len(names) > 1 else ""
+            yield (
+                "Scale-down",
+                f"Found nothing that keeps {autoscaler} from removing {nodes_text}{separately_note}",
+            )
     codes = {blocker.code for report in reports for blocker in report.blockers}
     yield from (("hint", hint) for code, hint in _HINTS.items() if code in codes)
     for text in dict.fromkeys(text for report in reports for text in report.assumptions):
         yield "note", text[0].upper() + text[1:]
-    if drained > len(reports):
-        yield "note", f"Scale-down was checked for {len(reports)} of {plural(drained, 'node')}"
+    if drained_count > len(reports):
+        yield "note", f"Scale-down was checked for {len(reports)} of {plural(drained_count, 'node')}"
 
 
-def _line(blocker: ScaleDownReason) -> str:
+def _blocker_line(blocker: ScaleDownReason) -> str:
     return (
-        f"- {blocker.message}; see {names_text(blocker.pods, _MAX_NAMES)}"
+        f"- {blocker.message}; see {format_names(blocker.pods, _MAX_NAMES)}"
         if blocker.pods
         else f"- {blocker.message}"
     )

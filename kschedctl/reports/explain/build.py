@@ -7,70 +7,76 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.objects.fault import Fault
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.objects.upstream_bug import UpstreamBug
 from kschedctl.reports.blocked_by import blocked_by
-from kschedctl.reports.explain.background import background_report
-from kschedctl.reports.explain.closest import closest_node, nearest_nodes
-from kschedctl.reports.explain.comparison import comparison_of
-from kschedctl.reports.explain.events import event_of
-from kschedctl.reports.explain.fields import with_fields
-from kschedctl.reports.explain.groups import group_report
-from kschedctl.reports.explain.holders import device_holders_of, holders_of, unrequested_devices
+from kschedctl.reports.explain.closest_node import closest_node, nearest_nodes
+from kschedctl.reports.explain.events import scheduler_event
+from kschedctl.reports.explain.implicit_behavior import implicit_behavior_notes
 from kschedctl.reports.explain.model import Explanation, FaultReport, NotStarted, Ties
-from kschedctl.reports.explain.nodes import node_reports
+from kschedctl.reports.explain.node_reports import node_reports
+from kschedctl.reports.explain.plugin_context import background_report
+from kschedctl.reports.explain.pod_group_report import group_report
+from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.preemption import preemption_report
-from kschedctl.reports.explain.reasons import group_reasons
-from kschedctl.reports.explain.requests import request_origins
-from kschedctl.reports.explain.room import room_of
-from kschedctl.reports.explain.surprises import surprises
+from kschedctl.reports.explain.rejection_reasons import group_reasons
+from kschedctl.reports.explain.request_breakdown import request_breakdowns
+from kschedctl.reports.explain.resource_consumers import (
+    device_consumers,
+    resource_consumers,
+    unrequested_devices,
+)
+from kschedctl.reports.explain.resource_shortage import resource_shortages
+from kschedctl.reports.explain.runner_up_comparison import compare_with_runner_up
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.options import TieBreak
-from kschedctl.simulation.task import decision_reason
+from kschedctl.simulation.tracked_pod import decision_reason
 
-_HOLDERS: Final = 8
+_MAX_NODES_WITH_CONSUMERS: Final = 8
 """How many of the closest nodes have their pods listed."""
 
 
-class ReportHead(Struct, frozen=True):
+class ReportHeader(Struct, frozen=True):
     """The summaries shared by reports on the same cluster and scheduler."""
 
     scheduler: SchedulerSummary
     cluster: ClusterSummary
 
 
-def explanation_of(decision: Decision, head: ReportHead, pod: PodSummary) -> Explanation:
+def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a decision. Call this before the cluster changes."""
     nodes = node_reports(decision)
     rejected = [node for node in nodes if not node.feasible]
-    unplaced = decision.outcome is Outcome.UNSCHEDULABLE
+    is_unschedulable = decision.outcome is Outcome.UNSCHEDULABLE
     return Explanation(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         pod=pod,
         outcome=decision.outcome.value,
-        message=decision.message if not unplaced else "",
-        fault=_fault(decision.fault),
+        message=decision.message if not is_unschedulable else "",
+        fault=_known_bug_report(decision.fault),
         group=group_report(decision.group),
         problems=[],
         selected_node=decision.selected_node,
-        ties=_ties(decision, head.scheduler),
-        comparison=comparison_of(decision),
+        ties=_tie_report(decision, header.scheduler),
+        comparison=compare_with_runner_up(decision),
         feasible=len(nodes) - len(rejected),
         scored=decision.scores is not None,
         nodes=nodes,
-        reasons=with_fields(group_reasons(rejected), decision.pod.pod),
-        background=[background_report(found) for found in decision.background()],
-        requests=request_origins(decision.pod.pod, rejected),
-        closest=closest_node(rejected) if unplaced else None,
-        holders=holders_of(decision, nearest_nodes(rejected, _HOLDERS)) if unplaced else [],
-        device_holders=device_holders_of(decision, rejected) if unplaced else [],
-        unrequested_devices=unrequested_devices(decision) if unplaced else [],
-        room=room_of(decision, rejected) if unplaced else [],
-        surprises=surprises(decision),
+        reasons=with_field_paths(group_reasons(rejected), decision.pod.pod),
+        background=[background_report(background) for background in decision.plugin_tables()],
+        requests=request_breakdowns(decision.pod.pod, rejected),
+        closest=closest_node(rejected) if is_unschedulable else None,
+        holders=resource_consumers(decision, nearest_nodes(rejected, _MAX_NODES_WITH_CONSUMERS))
+        if is_unschedulable
+        else [],
+        device_holders=device_consumers(decision, rejected) if is_unschedulable else [],
+        unrequested_devices=unrequested_devices(decision) if is_unschedulable else [],
+        room=resource_shortages(decision, rejected) if is_unschedulable else [],
+        surprises=implicit_behavior_notes(decision),
         advice=decision.advice(),
-        event=event_of(decision),
+        event=scheduler_event(decision),
         blocked_by=blocked_by(decision_reason(decision)),
         preemption=preemption_report(decision),
         suggestions=[],
@@ -79,22 +85,28 @@ def explanation_of(decision: Decision, head: ReportHead, pod: PodSummary) -> Exp
     )
 
 
-def refusal_of(invalid: Invalid, head: ReportHead, pod: PodSummary) -> Explanation:
+def invalid_pod_explanation(
+    invalid: AdmissionRejection, header: ReportHeader, pod: PodSummary
+) -> Explanation:
     """Build the report for a pod that the API server would reject."""
     problems = [str(problem) for problem in invalid.errors]
-    report = _without_nodes(Outcome.INVALID, head, pod)
+    report = _explanation_without_nodes(Outcome.INVALID, header, pod)
     return replace(report, message=str(invalid), problems=problems, advice=invalid.hint)
 
 
-def bound_explanation(state: NotStarted, head: ReportHead, pod: PodSummary) -> Explanation:
+def bound_explanation(state: NotStarted, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a pod that is bound but has not started."""
-    return replace(_without_nodes(Outcome.SCHEDULED, head, pod), selected_node=state.node, not_started=state)
+    return replace(
+        _explanation_without_nodes(Outcome.SCHEDULED, header, pod),
+        selected_node=state.node,
+        not_started=state,
+    )
 
 
-def _without_nodes(outcome: Outcome, head: ReportHead, pod: PodSummary) -> Explanation:
+def _explanation_without_nodes(outcome: Outcome, header: ReportHeader, pod: PodSummary) -> Explanation:
     return Explanation(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         pod=pod,
         outcome=outcome.value,
         message="",
@@ -123,23 +135,25 @@ def _without_nodes(outcome: Outcome, head: ReportHead, pod: PodSummary) -> Expla
     )
 
 
-def _fault(fault: Fault | None) -> FaultReport | None:
+def _known_bug_report(fault: UpstreamBug | None) -> FaultReport | None:
     if fault is None:
         return None
-    return FaultReport(issue=fault.issue, text=fault.text, mended=fault.mended)
+    return FaultReport(issue=fault.issue, text=fault.description, mended=fault.fixed_in)
 
 
-def _ties(decision: Decision, scheduler: SchedulerSummary) -> Ties | None:
+def _tie_report(decision: Decision, scheduler: SchedulerSummary) -> Ties | None:
     if len(decision.ties) < 2 or decision.framework is None:
         return None
-    names = [decision.names[row] for row in decision.ties]
-    facts = decision.framework.version.facts
+    names = [decision.node_names[row] for row in decision.ties]
+    version_facts = decision.framework.version.facts
     columns = () if decision.scores is None else decision.scores.columns
     # With extender scores, every version breaks ties at random.
-    drawn = facts.ties_are_random or any(c.scored is not None and bool(c.scored.all()) for c in columns)
+    is_random = version_facts.ties_are_random or any(
+        c.scored is not None and bool(c.scored.all()) for c in columns
+    )
     return Ties(
         nodes=names,
-        random=drawn or facts.node_order_is_random,
-        chance=1 / len(names) if drawn else None,
+        random=is_random or version_facts.node_order_is_random,
+        chance=1 / len(names) if is_random else None,
         rule=str(scheduler.options.get("tieBreak", TieBreak.UPSTREAM)),
     )

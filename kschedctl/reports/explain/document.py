@@ -11,60 +11,67 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.framework.registry import Registry
-from kschedctl.objects.units import amount_text
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.again import ask_again
+from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
     Block,
-    Context,
+    DocumentContext,
     FactList,
     Headline,
-    Only,
-    Reasons,
+    MediaSpecificBlock,
+    ReasonsTable,
     ReportDocument,
     Section,
     TextLines,
 )
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.background import BackgroundReport, cell_text
-from kschedctl.reports.explain.group_document import group_block
-from kschedctl.reports.explain.groups import GroupReport
-from kschedctl.reports.explain.holders import remarks
 from kschedctl.reports.explain.model import Explanation, Failure, Holder, NodeReport, PreemptionCandidate
+from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_document
 from kschedctl.reports.explain.notes import event_notes, notes
-from kschedctl.reports.explain.reasons import eligible_first, natural_key
-from kschedctl.reports.explain.stories import story_blocks
-from kschedctl.reports.figures import Figure
-from kschedctl.reports.head import head
+from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
+from kschedctl.reports.explain.pod_group_document import group_block
+from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
+from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.free_capacity.histogram import histogram_blocks
+from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import explain_key_figures
-from kschedctl.reports.medium import BRIEF, DEFAULT, FULL, NOT_DEFAULT, UNLIMITED, Medium
-from kschedctl.reports.rooms.histogram import room_blocks
+from kschedctl.reports.output_media import (
+    BRIEF_MEDIA,
+    DEFAULT_MEDIA,
+    FULL_MEDIA,
+    NON_DEFAULT_MEDIA,
+    UNLIMITED,
+    OutputMedium,
+)
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.sentences import tally
-from kschedctl.reports.suggest.sentences import in_full
+from kschedctl.reports.sentences import schedulable_count_text
+from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
 
 _TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Gated": Tone.MIXED})
 _WITHOUT_GROUP: Final = ("pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated")
-_BEST: Final = MappingProxyType({Medium.TABLE: 5, Medium.MARKDOWN: 10})
-_DOMAINS: Final = MappingProxyType({Medium.WIDE: 40})
+_SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium.MARKDOWN: 10})
+_DOMAIN_ROW_LIMITS: Final = MappingProxyType({OutputMedium.WIDE: 40})
 
 
-def documents(reports: Iterable[Explanation], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Explanation], context: DocumentContext) -> Iterator[ReportDocument]:
     """Yield one document per report, a total if there are several, and then the pods that have not started."""
     count = pods = scheduled = preempting = 0
     groups: list[GroupReport] = []
-    alone: set[str] = set()
+    printed_caveats: set[str] = set()
     not_started: list[Explanation] = []
     files: dict[str, None] = {}
     for report in reports:
         if report.not_started is not None:
             not_started.append(report)
             continue
-        yield document(_with_alone(report, alone), context, groups)
+        yield document(_without_repeated_group_caveat(report, printed_caveats), context, groups)
         count += 1
         pods += report.pod.count
         scheduled += report.pod.count if report.scheduled and report.verdict != "no" else 0
@@ -73,25 +80,27 @@ def documents(reports: Iterable[Explanation], context: Context) -> Iterator[Repo
         if source is not None and source.file and source.file != ", ".join(cluster.source):
             files[source.file] = None
     if count > 1:
-        command = ask_again(" -f ".join(["simulate", *map(quote, files)]), cluster)
+        command = follow_up_command(" -f ".join(["simulate", *map(quote, files)]), cluster)
         note = f"Each pod{' or pod group' if groups else ''} was evaluated alone. To schedule them together:"
-        more = f" without preemption, and {preempting} with it" if preempting else ""
+        preemption_text = f" without preemption, and {preempting} with it" if preempting else ""
         yield ReportDocument(
-            Headline(Tone.PLAIN, tally(scheduled, pods) + more), lead=[note, command], about_all=True
+            Headline(Tone.PLAIN, schedulable_count_text(scheduled, pods) + preemption_text),
+            lead_lines=[note, command],
+            is_summary=True,
         )
     if not_started:
         yield not_started_document(not_started, context)
 
 
-def _with_alone(report: Explanation, told: set[str]) -> Explanation:
+def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str]) -> Explanation:
     """Replace a pod group caveat that was already printed with a reference to it."""
     caveats = []
     for caveat in report.cluster.caveats:
-        if caveat.code in _WITHOUT_GROUP and caveat.message in told:
+        if caveat.code in _WITHOUT_GROUP and caveat.message in printed_caveats:
             text = f"The pod group caveat above also applies to {report.pod.full_name}"
             caveat = replace(caveat, message=text)
         elif caveat.code in _WITHOUT_GROUP:
-            told.add(caveat.message)
+            printed_caveats.add(caveat.message)
         caveats.append(caveat)
     return replace(report, cluster=replace(report.cluster, caveats=caveats))
 
@@ -103,24 +112,28 @@ def names(reports: Iterable[Explanation]) -> Iterator[str]:
             yield report.selected_node or "<none>"
 
 
-def document(report: Explanation, context: Context, told: list[GroupReport] | None = None) -> ReportDocument:
-    """Build a report's document. `told` collects the pod groups already printed, which are not repeated."""
+def document(
+    report: Explanation, context: DocumentContext, printed_groups: list[GroupReport] | None = None
+) -> ReportDocument:
+    """Build a report's document. `printed_groups` collects the pod groups already printed, which are not repeated."""
     if report.not_started is not None:
         return not_started_document([report], context)
     group = report.group
-    if told is not None and group is not None:
-        if group in told:
+    if printed_groups is not None and group is not None:
+        if group in printed_groups:
             group = None
         else:
-            told.append(group)
-    registry, cause = context.registry or IN_TREE, sentences.cause(report)
+            printed_groups.append(group)
+    registry, cause = context.registry or IN_TREE, sentences.cause_sentence(report)
     layout = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
-        lead=[sentences.points(report)] if report.scheduled else [f"Cause: {cause}"] * bool(cause),
-        head=head(report, context.now),
+        lead_lines=[sentences.score_summary(report)]
+        if report.scheduled
+        else [f"Cause: {cause}"] * bool(cause),
+        header_line=header_line(report, context.now),
         changes=report.cluster.changes,
         nodes=report.nodes,
-        figures=lambda: _figures(report, registry, group),
+        build_charts=lambda: _build_charts(report, registry, group),
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
@@ -129,49 +142,53 @@ def document(report: Explanation, context: Context, told: list[GroupReport] | No
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:
     if lines := report.problems or [report.message] * bool(report.message and report.outcome != "NoProfile"):
-        place = f"{report.pod.source}:" if report.problems and report.pod.source else ""
-        yield TextLines(lines, head=place)
+        location_text = f"{report.pod.source}:" if report.problems and report.pod.source else ""
+        yield TextLines(lines, heading=location_text)
     if group is not None:
         yield group_block(group)
     if report.stories:
-        yield from story_blocks(report.stories)
-        yield FactList.of(caveat_facts(report.cluster.caveats))
+        yield from node_detail_blocks(report.stories)
+        yield FactList.from_pairs(caveat_facts(report.cluster.caveats))
         return
     if report.scored:
-        yield _scores(report, registry)
+        yield _scores_table(report, registry)
     if report.reasons:
         title = "filtered out" if report.scheduled else "reason"
-        table = partial(Reasons.plain, title, total=report.cluster.nodes)
-        yield Only(DEFAULT, lambda: table(eligible_first(report.reasons)))
-        yield Only(NOT_DEFAULT, lambda: table(report.reasons))
-    yield Only(BRIEF, lambda: FactList.of(notes(report)))
-    yield Only(FULL, lambda: FactList.of(notes(report, complete=True)))
+        table = partial(ReasonsTable.single_group, title, total_nodes=report.cluster.nodes)
+        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: table(eligible_first(report.reasons)))
+        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: table(report.reasons))
+    yield MediaSpecificBlock(BRIEF_MEDIA, lambda: FactList.from_pairs(notes(report)))
+    yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
     if report.searched == "fully":
-        yield from in_full(report.suggestions)
+        yield from fix_sections(report.suggestions)
 
     if any(not node.feasible for node in report.nodes):
-        yield Only(FULL, partial(_failures, report))
-    for behind in report.background:
-        yield Only(FULL, partial(_background, behind))
-    yield from room_blocks(report.rooms)
+        yield MediaSpecificBlock(FULL_MEDIA, partial(_failures_table, report))
+    for background in report.background:
+        yield MediaSpecificBlock(FULL_MEDIA, partial(_background_section, background))
+    yield from histogram_blocks(report.rooms)
     if report.holders:
-        yield Only(FULL, partial(_holders, report.holders))
+        yield MediaSpecificBlock(FULL_MEDIA, partial(_resource_consumers_table, report.holders))
     if report.preemption is not None and report.preemption.candidates:
-        yield Only(FULL, partial(_candidates, report.preemption.candidates, report.preemption.nominated))
-    yield Only(NOT_DEFAULT, lambda: FactList.of(event_notes(report)))
+        yield MediaSpecificBlock(
+            FULL_MEDIA, partial(_candidates_table, report.preemption.candidates, report.preemption.nominated)
+        )
+    yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report)))
     if not report.scheduled or report.written is not None:
-        yield Only(DEFAULT, lambda: FactList.of(event_notes(report, complete=False)))
+        yield MediaSpecificBlock(
+            DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report, show_all=False))
+        )
 
 
-def _scores(report: Explanation, registry: Registry) -> Table:
+def _scores_table(report: Explanation, registry: Registry) -> Table:
     """Tabulate the best nodes' weighted scores."""
-    ranked = sentences.ranking(report)
+    ranked = sentences.ranked_nodes(report)
     scores = ranked[0].scores
     columns = [
         Column(
             registry.score_title(plugin),
             CellKind.NUMBER,
-            long=plugin,
+            long_title=plugin,
             suffix="" if score.weight == 1 else f" x{score.weight}",
             optional=True,
         )
@@ -179,62 +196,64 @@ def _scores(report: Explanation, registry: Registry) -> Table:
     ]
 
     def row(node: NodeReport) -> Row:
-        points = [node.scores[plugin].weighted for plugin in scores]
-        return Row([node.name, node.total or 0, *points], chosen=node.name == report.selected_node)
+        weighted_scores = [node.scores[plugin].weighted for plugin in scores]
+        return Row(
+            [node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node
+        )
 
     return Table(
         [Column("node", CellKind.NAME_CUT), Column("total", CellKind.NUMBER), *columns],
         LazyRows(ranked, row),
-        noun="node",
-        limits=_BEST,
+        row_noun="node",
+        limits=_SCORE_ROW_LIMITS,
         notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
     )
 
 
-def _failures(report: Explanation) -> Table:
+def _failures_table(report: Explanation) -> Table:
     """Tabulate every failure of every node, starting with the one that kube-scheduler reports."""
     rejected = [node for node in report.nodes if not node.feasible]
     rows = []
     for node in sorted(rejected, key=lambda node: natural_key(node.name)):
         for failure in node.all_failures:
-            rows += [Row([node.name, failure.plugin, text]) for text in _texts(failure)]
+            rows += [Row([node.name, failure.plugin, text]) for text in _failure_texts(failure)]
         if not node.all_failures:
             rows.append(Row([node.name, "", "not evaluated"]))
     columns = [
-        Column("node", CellKind.NAME_CUT, merged=True),
-        Column("plugin", merged=True),
+        Column("node", CellKind.NAME_CUT, merge_repeats=True),
+        Column("plugin", merge_repeats=True),
         Column("reason"),
     ]
-    return Table(columns, rows, noun="line", limits=UNLIMITED)
+    return Table(columns, rows, row_noun="line", limits=UNLIMITED)
 
 
-def _texts(failure: Failure) -> list[str]:
+def _failure_texts(failure: Failure) -> list[str]:
     return [detail.text for detail in failure.details] or failure.reasons
 
 
-def _background(found: BackgroundReport) -> Section:
+def _background_section(background: BackgroundReport) -> Section:
     blocks: list[Block] = []
-    if found.rows:
-        first = found.rows[0]
-        numbers = [
-            isinstance(first[n], int | float) and not isinstance(first[n], bool) for n in found.columns
+    if background.rows:
+        first = background.rows[0]
+        numeric_flags = [
+            isinstance(first[n], int | float) and not isinstance(first[n], bool) for n in background.columns
         ]
         columns = [
-            Column("score" if name == "points" else name, CellKind.NUMBER if number else CellKind.TEXT)
-            for name, number in zip(found.columns, numbers, strict=True)
+            Column("score" if name == "points" else name, CellKind.NUMBER if is_numeric else CellKind.TEXT)
+            for name, is_numeric in zip(background.columns, numeric_flags, strict=True)
         ]
-        rows = [Row([cell_text(row[name]) for name in found.columns]) for row in found.rows]
-        blocks.append(Table(columns, rows, noun=found.columns[0], limits=_DOMAINS))
-    if found.notes:
-        blocks.append(TextLines(found.notes, dim=True))
-    return Section(found.title, blocks)
+        rows = [Row([cell_text(row[name]) for name in background.columns]) for row in background.rows]
+        blocks.append(Table(columns, rows, row_noun=background.columns[0], limits=_DOMAIN_ROW_LIMITS))
+    if background.notes:
+        blocks.append(TextLines(background.notes, dim=True))
+    return Section(background.title, blocks)
 
 
-def _holders(holders: Sequence[Holder]) -> Table:
+def _resource_consumers_table(holders: Sequence[Holder]) -> Table:
     """Tabulate the pods that use the scarce resources on the closest nodes."""
     columns = [
-        Column("node", CellKind.NAME_CUT, merged=True),
-        Column("resource", merged=True),
+        Column("node", CellKind.NAME_CUT, merge_repeats=True),
+        Column("resource", merge_repeats=True),
         Column("pod", CellKind.NAME_CUT),
         Column("requests", CellKind.NUMBER),
         Column("priority", CellKind.NUMBER),
@@ -242,14 +261,24 @@ def _holders(holders: Sequence[Holder]) -> Table:
         Column("notes"),
     ]
 
-    def row(one: Holder) -> Row:
-        has = amount_text(one.resource, one.amount)
-        return Row([one.node, one.resource, one.pod, has, one.priority, one.owner or "none", remarks(one)])
+    def row(holder: Holder) -> Row:
+        amount = format_resource_amount(holder.resource, holder.amount)
+        return Row(
+            [
+                holder.node,
+                holder.resource,
+                holder.pod,
+                amount,
+                holder.priority,
+                holder.owner or "none",
+                consumer_remarks_text(holder),
+            ]
+        )
 
-    return Table(columns, LazyRows(holders, row), noun="pod", limits=UNLIMITED)
+    return Table(columns, LazyRows(holders, row), row_noun="pod", limits=UNLIMITED)
 
 
-def _candidates(candidates: Sequence[PreemptionCandidate], nominated: str | None) -> Table:
+def _candidates_table(candidates: Sequence[PreemptionCandidate], nominated: str | None) -> Table:
     """Tabulate the preemption candidates."""
     rows = []
     for candidate in candidates:
@@ -260,11 +289,15 @@ def _candidates(candidates: Sequence[PreemptionCandidate], nominated: str | None
         chosen = "chosen" if candidate.node == nominated else "tied"
         verdict = f"loses on {candidate.lost_by}" if candidate.lost_by else chosen
         rows.append(Row([candidate.node, victims, verdict]))
-    columns = [Column("preempt on", CellKind.NAME_CUT), Column("victims"), Column("verdict", plain=True)]
-    return Table(columns, rows, noun="node", limits=UNLIMITED)
+    columns = [
+        Column("preempt on", CellKind.NAME_CUT),
+        Column("victims"),
+        Column("verdict", omit_title_in_list=True),
+    ]
+    return Table(columns, rows, row_noun="node", limits=UNLIMITED)
 
 
-def _figures(report: Explanation, registry: Registry, group: GroupReport | None) -> list[Figure]:
-    from kschedctl.reports.explain.figures import figures  # only HTML has charts
+def _build_charts(report: Explanation, registry: Registry, group: GroupReport | None) -> list[Chart]:
+    from kschedctl.reports.explain.charts import build_charts  # only HTML has charts
 
-    return figures(report, registry, group)
+    return build_charts(report, registry, group)

@@ -8,10 +8,10 @@ from kschedctl.reports.explain.model import Event
 from kschedctl.scheduling.decision import Decision, Outcome
 
 NOTE_LIMIT: Final = 1024
-_CUT: Final = " ..."
+_TRUNCATION_SUFFIX: Final = " ..."
 
 
-def event_of(decision: Decision) -> Event | None:
+def scheduler_event(decision: Decision) -> Event | None:
     """Build the event. There is none for gated or terminating pods, or those of another scheduler."""
     source = decision.pod.pod.spec.scheduler_name
     match decision.outcome:
@@ -20,15 +20,15 @@ def event_of(decision: Decision) -> Event | None:
             return Event(type="Normal", reason="Scheduled", source=source, note=text, message=text)
         case Outcome.UNSCHEDULABLE | Outcome.ERROR:
             text = decision.event or decision.message
-            note = cut_note(text)
+            note = truncate_note(text)
             return Event(type="Warning", reason="FailedScheduling", source=source, note=note, message=text)
         case _:
             return None
 
 
-def cut_note(text: str) -> str:
+def truncate_note(text: str) -> str:
     """Truncate a message to the event limit of 1024 bytes, ending in ` ...`."""
     encoded = text.encode()
     if len(encoded) <= NOTE_LIMIT:
         return text
-    return encoded[: NOTE_LIMIT - len(_CUT)].decode(errors="ignore") + _CUT
+    return encoded[: NOTE_LIMIT - len(_TRUNCATION_SUFFIX)].decode(errors="ignore") + _TRUNCATION_SUFFIX

@@ -8,12 +8,13 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.framework.cause import Cause
+from kschedctl.framework.rejection_cause import Cause
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
-from kschedctl.reports.explain.background import BackgroundReport
-from kschedctl.reports.explain.groups import GroupReport
+from kschedctl.reports.explain.node_details import NodeStory
+from kschedctl.reports.explain.plugin_context import BackgroundReport
+from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.queue_state import QueueState
-from kschedctl.reports.explain.stories import NodeStory
+from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -28,7 +29,6 @@ from kschedctl.reports.model import (
     Verdict,
     doc,
 )
-from kschedctl.reports.rooms.model import NodeRoom
 from kschedctl.reports.suggest.model import SuggestionReport
 
 OutcomeName = Literal[
@@ -436,8 +436,8 @@ class Explanation(Report, frozen=True, kw_only=True):
 
     def brief(self) -> Explanation:
         """Return a copy without per-node data. Node names remain in `reasons`."""
-        found = self.preemption
-        brief = None if found is None else replace(found, candidates=[], failed=[])
+        preemption = self.preemption
+        brief = None if preemption is None else replace(preemption, candidates=[], failed=[])
         return replace(self, nodes=[], preemption=brief, rooms=[])
 
     def simulated_answer(self) -> SimulatedAnswer:

@@ -7,26 +7,26 @@ from shlex import quote
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.reports.document import Context, FactList, Headline, ReportDocument
+from kschedctl.reports.document import DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
-from kschedctl.reports.head import head
+from kschedctl.reports.header import header_line
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
-from kschedctl.volumes.attached_elsewhere import ClaimUsers
+from kschedctl.volumes.multi_attach import ClaimUsers
 
 _INITIALIZING: Final = "PodInitializing"
-_IMAGE: Final = "check the image name, registry access and imagePullSecrets"
+_IMAGE_HINT: Final = "check the image name, registry access and imagePullSecrets"
 _HINTS: Final[Mapping[str, str]] = MappingProxyType(
     {
         "ContainerCreating": "check volume mounts, the pod network (CNI, free IP addresses) and image pulls",
-        "ErrImagePull": _IMAGE,
-        "ImagePullBackOff": _IMAGE,
+        "ErrImagePull": _IMAGE_HINT,
+        "ImagePullBackOff": _IMAGE_HINT,
         "InvalidImageName": "check the image name",
         "CreateContainerConfigError": "check its ConfigMaps, Secrets and securityContext",
         "CrashLoopBackOff": "check its logs",
@@ -40,16 +40,19 @@ def is_not_started(pod: AdmittedPod) -> bool:
     return pod.status.phase == "Pending" and bool(pod.node_name) and not pod.is_terminating
 
 
-def not_started_report(record: PodRecord, cluster: ClusterState, users: ClaimUsers) -> NotStarted:
+def not_started_report(record: PodRecord, cluster: ClusterState, claim_users: ClaimUsers) -> NotStarted:
     """Collect what the input shows about why a bound pod has not started."""
     status, row = record.pod.status, int(cluster.pods.node[record.id])
     waiting = [
-        WaitingContainer(name=container.name, reason=container.waiting_reason, init=init)
-        for init, containers in ((True, status.init_container_statuses), (False, status.container_statuses))
+        WaitingContainer(name=container.name, reason=container.waiting_reason, init=is_init)
+        for is_init, containers in (
+            (True, status.init_container_statuses),
+            (False, status.container_statuses),
+        )
         for container in containers
         if container.waiting_reason
     ]
-    conflict = users.attached_elsewhere(record, row) if row >= 0 else None
+    conflict = claim_users.attached_elsewhere(record, row) if row >= 0 else None
     return NotStarted(
         node=record.pod.node_name,
         node_found=row >= 0,
@@ -60,7 +63,7 @@ def not_started_report(record: PodRecord, cluster: ClusterState, users: ClaimUse
     )
 
 
-def not_started_document(reports: Sequence[Explanation], context: Context) -> ReportDocument:
+def not_started_document(reports: Sequence[Explanation], context: DocumentContext) -> ReportDocument:
     """Describe one such pod in full, or several in a table."""
     pods = [(report.pod, report.not_started) for report in reports if report.not_started is not None]
     pod, state = pods[0]
@@ -68,23 +71,23 @@ def not_started_document(reports: Sequence[Explanation], context: Context) -> Re
     tables = []
     if len(pods) == 1:
         verdict = f"{pod.full_name} is bound to {state.node} but has not started"
-        facts += _details(state)
+        facts += _waiting_detail_rows(state)
     else:
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
-        tables.append(_table(pods))
+        tables.append(_not_started_table(pods))
     facts.append(("next step", f"kubectl describe pod {quote(pod.name)} -n {quote(pod.namespace)}"))
     facts += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
     layout = ReportDocument(
         Headline(Tone.MIXED, verdict),
-        head=head(reports[0], context.now),
+        header_line=header_line(reports[0], context.now),
         changes=reports[0].cluster.changes,
-        blocks=[*tables, FactList.of(facts)],
+        blocks=[*tables, FactList.from_pairs(facts)],
         nodes=[NamedNode(state.node) for _, state in pods],
     )
     return with_findings(layout, reports[0].cluster.caveats)
 
 
-def _details(state: NotStarted) -> Iterator[tuple[str, str]]:
+def _waiting_detail_rows(state: NotStarted) -> Iterator[tuple[str, str]]:
     for container in state.containers:
         text = f"{container.reason} ({'init ' if container.init else ''}container {container.name})"
         yield "waiting", f"{text}: {_HINTS[container.reason]}" if container.reason in _HINTS else text
@@ -102,10 +105,10 @@ def _details(state: NotStarted) -> Iterator[tuple[str, str]]:
         )
 
 
-def _table(pods: Sequence[tuple[PodSummary, NotStarted]]) -> Table:
+def _not_started_table(pods: Sequence[tuple[PodSummary, NotStarted]]) -> Table:
     columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("reason")]
     rows = [
         Row([pod.full_name, state.node, state.containers[0].reason if state.containers else "<unknown>"])
         for pod, state in pods
     ]
-    return Table(columns, rows, noun="pod")
+    return Table(columns, rows, row_noun="pod")

@@ -10,10 +10,10 @@ from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.objects.meta import Condition
 from kschedctl.reports.model import ReportObject, doc
-from kschedctl.reports.waking import tried_again, wakers
+from kschedctl.reports.requeue_events import requeue_event_texts, retry_clause
 from kschedctl.scheduling.decision import Decision, Outcome
 
-_SCHEDULED: Final = "PodScheduled"
+_POD_SCHEDULED: Final = "PodScheduled"
 
 QueueName = Literal["Active", "Backoff", "Unschedulable", "Gated"]
 
@@ -38,29 +38,31 @@ def queue_state(decision: Decision) -> QueueState | None:
     if decision.outcome in (Outcome.NO_PROFILE, Outcome.TERMINATING) or decision.framework is None:
         return None
     if decision.outcome is Outcome.GATED:
-        keeping = [
+        gating_plugins = [
             plugin
-            for plugin in decision.framework.at(ExtensionPoint.PRE_ENQUEUE)
+            for plugin in decision.framework.plugins_at(ExtensionPoint.PRE_ENQUEUE)
             if plugin.pre_enqueue(decision.pod, decision.cluster)
         ]
-        wakes = wakers(keeping)
-        return QueueState(queue="Gated", certain=True, text=f"Gated; {tried_again(wakes)}", wakes=wakes)
-    written = next((c for c in decision.pod.pod.status.conditions if c.type == _SCHEDULED), None)
-    if written is None or written.status != "False":
+        requeue_events = requeue_event_texts(gating_plugins)
+        return QueueState(
+            queue="Gated", certain=True, text=f"Gated; {retry_clause(requeue_events)}", wakes=requeue_events
+        )
+    condition = next((c for c in decision.pod.pod.status.conditions if c.type == _POD_SCHEDULED), None)
+    if condition is None or condition.status != "False":
         return QueueState(
             queue="Active",
             certain=True,
             text="Active; its conditions show no scheduling attempt yet",
             wakes=[],
         )
-    if written.reason == "SchedulerError":
+    if condition.reason == "SchedulerError":
         return QueueState(
             queue="Backoff",
             certain=True,
-            text=f"The last attempt ended in an error; {tried_again([])}",
+            text=f"The last attempt ended in an error; {retry_clause([])}",
             wakes=[],
         )
-    return _after_failure(decision, written)
+    return _state_after_failure(decision, condition)
 
 
 def under_other_configuration(state: QueueState | None) -> QueueState | None:
@@ -70,14 +72,20 @@ def under_other_configuration(state: QueueState | None) -> QueueState | None:
     return replace(state, text="Rejected by the cluster's scheduler; a retry may fail the same way")
 
 
-def _after_failure(decision: Decision, written: Condition) -> QueueState | None:
-    if written.reason != "Unschedulable":
+def _state_after_failure(decision: Decision, condition: Condition) -> QueueState | None:
+    if condition.reason != "Unschedulable":
         return None
     assert decision.framework is not None
-    rejecting: list[AnyPlugin] = [p for p in decision.framework.plugins if p.name in decision.rejectors]
-    wakes = wakers(rejecting)
+    rejecting_plugins: list[AnyPlugin] = [
+        p for p in decision.framework.plugins if p.name in decision.unschedulable_plugins
+    ]
+    requeue_events = requeue_event_texts(rejecting_plugins)
     if decision.outcome is Outcome.SCHEDULED:
         text = "Failed earlier but fits now; retried on the next relevant event, or within 6 min"
         return QueueState(queue="Unschedulable", certain=False, text=text, wakes=[])
-    text = f"Unschedulable; {tried_again(wakes)}, or within 6 min" if wakes else "Unschedulable"
-    return QueueState(queue="Unschedulable", certain=False, text=text, wakes=wakes)
+    text = (
+        f"Unschedulable; {retry_clause(requeue_events)}, or within 6 min"
+        if requeue_events
+        else "Unschedulable"
+    )
+    return QueueState(queue="Unschedulable", certain=False, text=text, wakes=requeue_events)

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.again import ask_again
 from kschedctl.reports.document import Headline
 from kschedctl.reports.drain.document import drain_fixes
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
-from kschedctl.reports.head import already_pending_facts
+from kschedctl.reports.header import already_pending_facts
 from kschedctl.reports.model import ClusterSummary, SourcePlace
 from kschedctl.reports.next_steps import FAILURE_ADVICE, caveat_steps
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
-from kschedctl.reports.simulate.causes import fixes, stuck_rollouts
+from kschedctl.reports.simulate.causes import simulation_fix_rows, stuck_rollouts
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
@@ -37,7 +37,7 @@ def verdict(report: Gate) -> str:
     return ", ".join(f"{count} of {plural(total, 'scenario')} {result}" for count, result in counts if count)
 
 
-def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
+def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     """Return labeled rows: the causes and fixes of what failed, then the pods that were already pending."""
     if scenario.simulation is None:
         return []
@@ -46,11 +46,11 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
         expectation_types()[e.rule].covers_all_pods for e in scenario.expectations if not e.passed
     )
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
-    only_cause = (
+    is_only_cause = (
         bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
     )
     steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
-    rows = list(fixes(scenario.simulation, workloads)) if findings else []
+    rows = list(simulation_fix_rows(scenario.simulation, workloads)) if findings else []
     return [
         *(("next step", step) for step in dict.fromkeys(c.next_step for c in scenario.blockers) if step),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
@@ -61,16 +61,16 @@ def advice(scenario: ScenarioResult) -> list[tuple[str, str]]:
         *(("next step", text) for text in steps or caveat_steps(scenario.caveats if scenario.passed else ())),
         *(row for row in rows if row[0] == "note"),
         *(
-            (label, _ignored(text, scenario.simulation.cluster) if scenario.passed else text)
-            for label, text in already_pending_facts(scenario.simulation.cluster, only_cause=only_cause)
+            (label, _ignored_pods_text(text, scenario.simulation.cluster) if scenario.passed else text)
+            for label, text in already_pending_facts(scenario.simulation.cluster, is_only_cause=is_only_cause)
         ),
     ]
 
 
-def _ignored(pods: str, cluster: ClusterSummary) -> str:
+def _ignored_pods_text(pods: str, cluster: ClusterSummary) -> str:
     return (
         f"{pods}, which the scenario neither caused nor requires to be scheduled. "
-        f"To see the cause, run: {ask_again('explain', cluster)}"
+        f"To see the cause, run: {follow_up_command('explain', cluster)}"
     )
 
 
@@ -114,7 +114,7 @@ def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:
     return [("autoscaling", "The scenario also fails with --autoscale")]
 
 
-def outcome(scenario: ScenarioResult) -> str:
+def outcome_text(scenario: ScenarioResult) -> str:
     """Summarize a scenario's simulation, or say why it could not be run."""
     if scenario.simulation is None:
         return f"could not be run: {scenario.error}"
@@ -123,7 +123,7 @@ def outcome(scenario: ScenarioResult) -> str:
     return with_new_nodes(simulation_verdict(scenario.simulation), scenario.simulation.cluster)
 
 
-def where(source: SourcePlace) -> str:
+def source_location_text(source: SourcePlace) -> str:
     """Format `file:line`, with the Helm template if known."""
-    place = f"{source.file}:{source.line}" if source.line else f"{source.file}"
-    return f"{place} ({source.template})" if source.template else place
+    location_text = f"{source.file}:{source.line}" if source.line else f"{source.file}"
+    return f"{location_text} ({source.template})" if source.template else location_text

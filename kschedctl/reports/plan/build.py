@@ -5,129 +5,160 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.least import least_of
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.free_capacity.build import node_capacities_before_after
+from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
+from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
-from kschedctl.reports.quota_increases import increases_for
-from kschedctl.reports.rooms.build import rooms_of
-from kschedctl.reports.rooms.fragmentation import fragmentation_of
+from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.build import (
-    evicted_victim,
     not_created_groups,
     pending_groups,
+    victim_report,
     with_blockers,
     workload_placements,
 )
-from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
-from kschedctl.whatif.changes.utilization import ResourceUse, Utilization
-from kschedctl.whatif.fleet.catalogue import Catalogue
-from kschedctl.whatif.fleet.wish import Fleet, Wish
+from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
+from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization
+from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
+from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 
-_CLOSE: Final = 0.02
+_LIMITING_MARGIN: Final = 0.02
 """Resources whose utilization is this close to the highest also count as limiting."""
 
 
 def plan_report(
-    fleet: Fleet,
-    wish: Wish,
-    catalogue: Catalogue,
-    head: ReportHead,
+    node_plan: NodePlanResult,
+    requirements: PlanRequirements,
+    catalog: NodeTypeCatalog,
+    header: ReportHeader,
     *,
-    path: str,
+    catalog_path: str,
     max_cost: float | None,
     changes: Sequence[str],
 ) -> NodePlan:
-    """Build the report. `wish` holds the fleet's requirements, and `path` is the catalog file."""
-    found, unusable = fleet.found, set(fleet.unusable)
-    homeless = {task.name for task in fleet.homeless}
-    rooms = rooms_of(found.before, found.after, found.session.cluster)
+    """Build the report. `requirements` holds the fleet's requirements, and `catalog_path` is the catalog file."""
+    simulation, unusable = node_plan.simulation, set(node_plan.unusable_nodes)
+    unplaceable_names = {tracked_pod.name for tracked_pod in node_plan.unplaceable_pods}
+    node_capacities = node_capacities_before_after(
+        simulation.utilization_before, simulation.utilization_after, simulation.session.cluster
+    )
     return NodePlan(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         changes=list(changes),
-        catalogue=path,
-        headroom=[str(kept) for kept in wish.headroom],
-        survives={"nodes": wish.survive_nodes, "zones": wish.survive_zones},
-        possible=fleet.possible and (max_cost is None or fleet.cost <= max_cost),
-        priced=catalogue.priced,
-        cost=round(fleet.cost, 6),
+        catalogue=catalog_path,
+        headroom=[str(reservation) for reservation in requirements.headroom],
+        survives={"nodes": requirements.survive_nodes, "zones": requirements.survive_zones},
+        possible=node_plan.meets_requirements and (max_cost is None or node_plan.cost <= max_cost),
+        priced=catalog.priced,
+        cost=round(node_plan.cost, 6),
         max_cost=max_cost,
-        bound=least_of(fleet.bound, priced=catalogue.priced),
-        nodes=_bought(fleet, catalogue),
+        bound=round_lower_bound(node_plan.lower_bound, has_prices=catalog.priced),
+        nodes=_added_node_reports(node_plan, catalog),
         not_bought=[
             UselessShape(
-                shape=catalogue.shapes[column.shape].name,
+                shape=catalog.shapes[column.node_type_index].name,
                 zone=column.zone,
-                price_per_hour=catalogue.shapes[column.shape].price,
+                price_per_hour=catalog.shapes[column.node_type_index].price,
             )
-            for column, count in zip(fleet.columns, fleet.mix, strict=True)
+            for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
             if not count
         ],
-        pods=len(found.relevant),
-        placed=sum(task.placed for task in found.relevant),
-        failed=list(fleet.failed),
-        blocker=fleet.blocker,
-        fail_mode=wish.fail_mode.value,
-        not_created=not_created_groups(fleet.lacking),
-        quota_increases=increases_for(found.relevant, found.session.quotas),
-        pending_without=pending_groups(() if fleet.not_survived else fleet.shortfall),
-        failed_without=list(fleet.not_survived),
-        homeless=pending_groups(fleet.homeless),
-        pending=pending_groups(task for task in fleet.lacking if task.name not in homeless),
-        workloads=with_blockers(workload_placements(found.relevant, {}), head.cluster),
-        evictions=[evicted_victim(eviction) for eviction in found.evictions],
-        load=load_changes(*(_without(use, unusable) for use in (found.before, found.after))),
-        unusable_nodes=list(fleet.unusable),
-        not_counted=closed_nodes(found.before, found.after),
-        rooms=rooms,
-        fragmentation=fragmentation_of(
-            [room for room in rooms if room.name not in unusable], found.session.cluster, found.relevant
+        pods=len(simulation.pods_in_verdict),
+        placed=sum(tracked_pod.placed for tracked_pod in simulation.pods_in_verdict),
+        failed=list(node_plan.failed),
+        blocker=node_plan.blocker,
+        fail_mode=requirements.fail_mode.value,
+        not_created=not_created_groups(node_plan.unscheduled_pods),
+        quota_increases=increases_for_blocked_pods(simulation.pods_in_verdict, simulation.session.quotas),
+        pending_without=pending_groups(
+            () if node_plan.failed_domains_without_new_nodes else node_plan.unscheduled_without_new_nodes
         ),
-        trials=fleet.trials,
-        all_tried=fleet.all_tried,
+        failed_without=list(node_plan.failed_domains_without_new_nodes),
+        homeless=pending_groups(node_plan.unplaceable_pods),
+        pending=pending_groups(
+            tracked_pod
+            for tracked_pod in node_plan.unscheduled_pods
+            if tracked_pod.name not in unplaceable_names
+        ),
+        workloads=with_blockers(workload_placements(simulation.pods_in_verdict, {}), header.cluster),
+        evictions=[victim_report(eviction) for eviction in simulation.evictions],
+        load=utilization_changes(
+            *(
+                _without_nodes(usage, unusable)
+                for usage in (simulation.utilization_before, simulation.utilization_after)
+            )
+        ),
+        unusable_nodes=list(node_plan.unusable_nodes),
+        not_counted=unschedulable_node_reports(simulation.utilization_before, simulation.utilization_after),
+        rooms=node_capacities,
+        fragmentation=measure_fragmentation(
+            [node_capacity for node_capacity in node_capacities if node_capacity.name not in unusable],
+            simulation.session.cluster,
+            simulation.pods_in_verdict,
+        ),
+        trials=node_plan.trials,
+        all_tried=node_plan.search_finished,
     )
 
 
-def _without(use: Utilization, nodes: set[str]) -> Utilization:
-    rows = [row for row, node in enumerate(use.nodes) if node.name not in nodes]
-    kept = tuple(use.nodes[row] for row in rows)
-    return Utilization(kept, use.resources, use.requested[rows], use.allocatable[rows], use.counted[rows])
+def _without_nodes(usage: Utilization, nodes: set[str]) -> Utilization:
+    rows = [row for row, node in enumerate(usage.nodes) if node.name not in nodes]
+    kept = tuple(usage.nodes[row] for row in rows)
+    return Utilization(
+        kept, usage.resources, usage.requested[rows], usage.allocatable[rows], usage.is_schedulable[rows]
+    )
 
 
-def _bought(fleet: Fleet, catalogue: Catalogue) -> list[BoughtNodes]:
-    old = {node.name for node in fleet.found.before.nodes}
-    by_node = {name: use for name, use in fleet.found.after.by_node().items() if name not in old}
-    bought = []
-    for column, count in zip(fleet.columns, fleet.mix, strict=True):
+def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> list[BoughtNodes]:
+    existing_nodes = {node.name for node in node_plan.simulation.utilization_before.nodes}
+    by_node = {
+        name: usage
+        for name, usage in node_plan.simulation.utilization_after.by_node().items()
+        if name not in existing_nodes
+    }
+    added = []
+    for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
         if not count:
             continue
-        shape = catalogue.shapes[column.shape]
-        base = shape.bought(column.zone, count).name
-        mine = [use for name, use in by_node.items() if name == base or name.startswith(f"{base}-new-")]
-        shares = _shares(mine)
-        fullest = max(shares.values(), default=0.0)
-        full = [name for name, share in shares.items() if share >= fullest - _CLOSE]
-        bought.append(
+        node_type = catalog.shapes[column.node_type_index]
+        name_prefix = node_type.add_nodes_change(column.zone, count).name
+        usages = [
+            usage
+            for name, usage in by_node.items()
+            if name == name_prefix or name.startswith(f"{name_prefix}-new-")
+        ]
+        shares = _combined_utilization(usages)
+        max_utilization = max(shares.values(), default=0.0)
+        limiting_resources = [
+            name for name, share in shares.items() if share >= max_utilization - _LIMITING_MARGIN
+        ]
+        added.append(
             BoughtNodes(
-                shape=shape.name,
+                shape=node_type.name,
                 zone=column.zone,
                 count=count,
-                price_per_hour=shape.price,
-                cost=round(shape.price * count, 6),
-                pods=sum(use["pods"].requested for use in mine),
-                full=full,
-                stranded={name: round(1 - share, 4) for name, share in shares.items() if name not in full},
+                price_per_hour=node_type.price,
+                cost=round(node_type.price * count, 6),
+                pods=sum(usage["pods"].requested for usage in usages),
+                full=limiting_resources,
+                stranded={
+                    name: round(1 - share, 4)
+                    for name, share in shares.items()
+                    if name not in limiting_resources
+                },
             )
         )
-    return bought
+    return added
 
 
-def _shares(nodes: Sequence[Mapping[str, ResourceUse]]) -> dict[str, float]:
+def _combined_utilization(nodes: Sequence[Mapping[str, ResourceUsage]]) -> dict[str, float]:
     """Return the nodes' combined utilization for each resource that they have."""
-    names = [name for name in (nodes[0] if nodes else ()) if any(use[name].allocatable for use in nodes)]
+    names = [name for name in (nodes[0] if nodes else ()) if any(usage[name].allocatable for usage in nodes)]
     return {
-        name: ResourceUse(
-            sum(use[name].requested for use in nodes), sum(use[name].allocatable for use in nodes)
-        ).share
+        name: ResourceUsage(
+            sum(usage[name].requested for usage in nodes), sum(usage[name].allocatable for usage in nodes)
+        ).requested_fraction
         for name in names
     }

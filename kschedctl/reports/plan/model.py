@@ -8,6 +8,8 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.free_capacity.fragmentation import FragmentationField
+from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -22,8 +24,6 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.rooms.fragmentation import UseOfRoom
-from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.model import (
     ClosedNode,
     EvictedVictim,
@@ -105,8 +105,8 @@ class NodePlan(Report, frozen=True, kw_only=True):
     unusable_nodes: Annotated[
         list[str], doc("Existing nodes that none of the pods may use. Utilization omits them.")
     ] = []
-    rooms: NodeRooms = field(default_factory=list)
-    fragmentation: UseOfRoom = None
+    rooms: NodeCapacitiesField = field(default_factory=list)
+    fragmentation: FragmentationField = None
     trials: Annotated[int, doc("Number of node combinations simulated.")]
     all_tried: Annotated[bool, doc("Whether the search finished before its limit.")]
 

@@ -4,46 +4,48 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from kschedctl.admission.invalid import Invalid
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.reports.blocked_by import blocked_by
-from kschedctl.reports.explain.build import ReportHead
-from kschedctl.reports.explain.events import event_of
-from kschedctl.reports.explain.groups import group_report
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.explain.events import scheduler_event
+from kschedctl.reports.explain.pod_group_report import group_report
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.preempt.candidates import candidate_nodes
 from kschedctl.reports.preempt.model import Aftermath, EvictedPod, OutcomeName, Preemption
-from kschedctl.reports.preempt.obstacles import no_candidates
-from kschedctl.reports.preempt.victims import PodFacts, displaced, evicted_pod
+from kschedctl.reports.preempt.non_candidates import group_non_candidates
+from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report, victim_report
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.simulation.task import decision_reason
-from kschedctl.whatif.evaluation.cascade import Cascade
-from kschedctl.whatif.evaluation.preemption import PreemptionStudy
+from kschedctl.simulation.tracked_pod import decision_reason
+from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis
+from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade
 
 
-def answer_of(
-    found: PreemptionStudy, head: ReportHead, pod: PodSummary, profiles: Collection[str] = ()
+def build_preemption_report(
+    analysis: PreemptionAnalysis, header: ReportHeader, pod: PodSummary, profiles: Collection[str] = ()
 ) -> Preemption:
     """Build the report. Call this before the cluster changes."""
-    decision = found.decision
-    facts = PodFacts(decision.cluster, head.cluster.taken_at)
-    victims = _victims(found, facts)
-    event = event_of(decision)
+    decision = analysis.decision
+    pod_lookup = PodAgeAndOwnerLookup(decision.cluster, header.cluster.taken_at)
+    victims = _victim_reports(analysis, pod_lookup)
+    event = scheduler_event(decision)
     return Preemption(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         pod=pod,
-        outcome=_outcome(decision),
+        outcome=_outcome_name(decision),
         eligible=decision.preemption is not None and decision.preemption.eligible,
-        message=_message(decision),
+        message=_status_message(decision),
         problems=[],
         selected_node=decision.selected_node,
-        nominated_node=_nominated(decision),
-        equal_nodes=_equal_nodes(decision),
+        nominated_node=_nominated_node(decision),
+        equal_nodes=_tied_nodes(decision),
         victims=victims,
-        age_reference=facts.age_reference if victims else None,
+        age_reference=pod_lookup.age_reference if victims else None,
         candidates=candidate_nodes(decision),
-        no_candidates=no_candidates(found.obstacles, decision.cluster.nodes.names),
-        aftermath=None if found.cascade is None else _aftermath(found.cascade, facts, profiles),
+        no_candidates=group_non_candidates(analysis.non_candidates, decision.cluster.nodes.names),
+        aftermath=None
+        if analysis.cascade is None
+        else _aftermath_report(analysis.cascade, pod_lookup, profiles),
         event=None if event is None else event.message,
         group=group_report(decision.group),
         resize=decision.is_resize,
@@ -51,11 +53,11 @@ def answer_of(
     )
 
 
-def refusal_answer(invalid: Invalid, head: ReportHead, pod: PodSummary) -> Preemption:
+def invalid_pod_report(invalid: AdmissionRejection, header: ReportHeader, pod: PodSummary) -> Preemption:
     """Build the report for a pod that the API server would reject."""
     return Preemption(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         pod=pod,
         outcome=Outcome.INVALID.value,
         eligible=False,
@@ -74,60 +76,74 @@ def refusal_answer(invalid: Invalid, head: ReportHead, pod: PodSummary) -> Preem
     )
 
 
-def _outcome(decision: Decision) -> OutcomeName:
-    return "Preempts" if _nominated(decision) is not None else decision.outcome.value
+def _outcome_name(decision: Decision) -> OutcomeName:
+    return "Preempts" if _nominated_node(decision) is not None else decision.outcome.value
 
 
-def _message(decision: Decision) -> str:
+def _status_message(decision: Decision) -> str:
     if decision.outcome is not Outcome.UNSCHEDULABLE:
         return decision.message
-    found = decision.preemption
-    if decision.group is not None and found is None:
-        return "" if _nominated(decision) is not None else decision.group.message
-    if found is None:
+    preemption = decision.preemption
+    if decision.group is not None and preemption is None:
+        return "" if _nominated_node(decision) is not None else decision.group.message
+    if preemption is None:
         return "" if not decision.cluster.nodes.count else "DefaultPreemption is disabled in this profile"
-    if found.nominated is not None or (found.eligible and not found.error and found.message):
+    if preemption.nominated is not None or (
+        preemption.eligible and not preemption.error and preemption.message
+    ):
         return ""
-    return found.message or f"Preemption was not attempted: {decision.message}"
+    return preemption.message or f"Preemption was not attempted: {decision.message}"
 
 
-def _nominated(decision: Decision) -> str | None:
-    found, group = decision.preemption, decision.group
+def _nominated_node(decision: Decision) -> str | None:
+    preemption, group = decision.preemption, decision.group
     if group is not None and group.evicts:
-        return group.node_of(decision.pod.full_name)
-    if found is None or found.nominated is None:
+        return group.member_node(decision.pod.full_name)
+    if preemption is None or preemption.nominated is None:
         return None
-    return decision.cluster.nodes.names[found.nominated]
+    return decision.cluster.nodes.names[preemption.nominated]
 
 
-def _equal_nodes(decision: Decision) -> list[str]:
-    found = decision.preemption
-    if found is None or len(found.chosen) < 2:
+def _tied_nodes(decision: Decision) -> list[str]:
+    preemption = decision.preemption
+    if preemption is None or len(preemption.best_rows) < 2:
         return []
-    return [decision.cluster.nodes.names[row] for row in found.chosen]
+    return [decision.cluster.nodes.names[row] for row in preemption.best_rows]
 
 
-def _victims(found: PreemptionStudy, facts: PodFacts) -> list[EvictedPod]:
-    preemption, records = found.decision.preemption, found.decision.cluster.pods.records
-    if found.of_group:
+def _victim_reports(analysis: PreemptionAnalysis, pod_lookup: PodAgeAndOwnerLookup) -> list[EvictedPod]:
+    preemption, records = analysis.decision.preemption, analysis.decision.cluster.pods.records
+    if analysis.is_for_pod_group:
         return [
-            evicted_pod(records[pod], facts, charges, breaks_budget=any(charge.broken for charge in charges))
-            for pod, charges in found.charges.items()
+            victim_report(
+                records[pod],
+                pod_lookup,
+                charges,
+                breaks_budget=any(charge.violates_pdb for charge in charges),
+            )
+            for pod, charges in analysis.pdb_charges.items()
         ]
     if preemption is None or preemption.nominated is None:
         return []
     candidate = preemption.candidates[preemption.nominated]
     return [
-        evicted_pod(records[pod], facts, found.charges.get(pod, ()), breaks_budget=pod in candidate.breaking)
+        victim_report(
+            records[pod],
+            pod_lookup,
+            analysis.pdb_charges.get(pod, ()),
+            breaks_budget=pod in candidate.violating_victims,
+        )
         for pod in candidate.victims
     ]
 
 
-def _aftermath(cascade: Cascade, facts: PodFacts, profiles: Collection[str]) -> Aftermath:
+def _aftermath_report(
+    cascade: PreemptionCascade, pod_lookup: PodAgeAndOwnerLookup, profiles: Collection[str]
+) -> Aftermath:
     return Aftermath(
         placed_on=cascade.placed_on,
         message=cascade.message,
-        victims=[displaced(victim, facts, profiles) for victim in cascade.victims],
+        victims=[cascade_victim_report(victim, pod_lookup, profiles) for victim in cascade.victims],
         dropped_nominations=[record.full_name for record in cascade.dropped],
         decided=cascade.decided,
         cut=False,

@@ -8,26 +8,26 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.preemption.choice import CRITERIA
+from kschedctl.preemption.pick_node import CRITERIA
 from kschedctl.reports.document import (
     Block,
-    Context,
+    DocumentContext,
     Fact,
     FactList,
     Headline,
-    Only,
-    Reasons,
+    MediaSpecificBlock,
+    ReasonsTable,
     ReportDocument,
     TextLines,
 )
-from kschedctl.reports.explain.group_document import group_block
-from kschedctl.reports.explain.groups import GroupReport
-from kschedctl.reports.head import head
+from kschedctl.reports.explain.pod_group_document import group_block
+from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import preempt_key_figures
-from kschedctl.reports.medium import BRIEF, FULL, SHORT
 from kschedctl.reports.node_names import NamedNode
+from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
 from kschedctl.reports.preempt import sentences
-from kschedctl.reports.preempt.figures import figures
+from kschedctl.reports.preempt.charts import build_charts
 from kschedctl.reports.preempt.model import CandidateNode, EvictedPod, Preemption
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.table import Cell, CellKind, Column, Row, Table
@@ -35,14 +35,14 @@ from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
 _TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Preempts": Tone.MIXED, "Gated": Tone.MIXED})
-_WIDE: Final = 160
-_START_TIME: Final = CRITERIA[-1].name
+_WIDE_WIDTH: Final = 160
+_START_TIME_CRITERION: Final = CRITERIA[-1].name
 
 
-def documents(reports: Iterable[Preemption], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Preemption], context: DocumentContext) -> Iterator[ReportDocument]:
     """Yield one document per report. A pod group is printed with its first member."""
-    told: list[GroupReport] = []
-    return (document(report, context, told) for report in reports)
+    printed_groups: list[GroupReport] = []
+    return (document(report, context, printed_groups) for report in reports)
 
 
 def names(reports: Iterable[Preemption]) -> Iterator[str]:
@@ -52,19 +52,21 @@ def names(reports: Iterable[Preemption]) -> Iterator[str]:
             yield report.nominated_node or report.selected_node or "<none>"
 
 
-def document(report: Preemption, context: Context, told: list[GroupReport] | None = None) -> ReportDocument:
-    """Build a report's document. `told` collects the pod groups already printed, which are not repeated."""
-    again = told is not None and report.group in told
-    if told is not None and report.group is not None and not again:
-        told.append(report.group)
+def document(
+    report: Preemption, context: DocumentContext, printed_groups: list[GroupReport] | None = None
+) -> ReportDocument:
+    """Build a report's document. `printed_groups` collects the pod groups already printed, which are not repeated."""
+    is_group_printed = printed_groups is not None and report.group in printed_groups
+    if printed_groups is not None and report.group is not None and not is_group_printed:
+        printed_groups.append(report.group)
     layout = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
-        head=head(report, context.now),
+        header_line=header_line(report, context.now),
         changes=report.cluster.changes,
-        figures=lambda: figures(report, group_is_told=again),
+        build_charts=lambda: build_charts(report, is_group_printed=is_group_printed),
         key_figures=preempt_key_figures(report),
-        blocks=list(_blocks(report, group_is_told=again)),
-        width=_WIDE,
+        blocks=list(_blocks(report, is_group_printed=is_group_printed)),
+        min_width=_WIDE_WIDTH,
         nodes=report.rooms or [NamedNode(name) for name in _node_names(report)],
     )
     return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
@@ -74,25 +76,25 @@ def _node_names(report: Preemption) -> set[str]:
     return {node.node for node in report.candidates}.union(*(group.nodes for group in report.no_candidates))
 
 
-def _blocks(report: Preemption, *, group_is_told: bool) -> Iterator[Block]:
-    if (lines := report.problems or [report.message] * bool(report.message)) and not group_is_told:
+def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
+    if (lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
         yield TextLines(lines)
-    if report.group is not None and not group_is_told:
+    if report.group is not None and not is_group_printed:
         yield group_block(report.group)
-    if report.victims and not group_is_told:
-        yield _victims(report)
-    yield Only(BRIEF, partial(_aftermath, report))
-    yield Only(FULL, partial(_aftermath, report, sys.maxsize))
+    if report.victims and not is_group_printed:
+        yield _victims_table(report)
+    yield MediaSpecificBlock(BRIEF_MEDIA, partial(_aftermath_facts, report))
+    yield MediaSpecificBlock(FULL_MEDIA, partial(_aftermath_facts, report, sys.maxsize))
     if report.candidates:
-        yield Only(BRIEF, partial(_candidates, report, complete=False))
-        yield Only(FULL, partial(_candidates, report, complete=True))
+        yield MediaSpecificBlock(BRIEF_MEDIA, partial(_candidates_table, report, show_all=False))
+        yield MediaSpecificBlock(FULL_MEDIA, partial(_candidates_table, report, show_all=True))
     if report.no_candidates:
         title = "not a candidate" if report.candidates else "reason"
-        yield Reasons.plain(title, report.no_candidates)
-    yield FactList.of(sentences.notes(report))
+        yield ReasonsTable.single_group(title, report.no_candidates)
+    yield FactList.from_pairs(sentences.notes(report))
 
 
-def _victims(report: Preemption) -> Table:
+def _victims_table(report: Preemption) -> Table:
     columns = [
         Column("victim", CellKind.NAME),
         *([Column("node", CellKind.NAME_CUT)] if report.group is not None else []),
@@ -100,57 +102,68 @@ def _victims(report: Preemption) -> Table:
         Column("owner", CellKind.NAME_CUT),
         Column("age", CellKind.NAME),
     ]
-    told: list[tuple[str | int, ...]] = [
+    cell_rows: list[tuple[str | int, ...]] = [
         (
             victim.full_name,
             *([victim.node] if report.group is not None else []),
             victim.priority,
             victim.owner or "none",
-            sentences.age(victim, report),
-            "; ".join(_remarks(victim)),
+            sentences.age_text(victim, report),
+            "; ".join(_victim_remarks(victim)),
         )
         for victim in report.victims
     ]
-    if any(row[-1] for row in told):
-        columns.append(Column("notes", plain=True))
-    return Table(columns, [Row(row[: len(columns)]) for row in told], noun="victim")
+    if any(row[-1] for row in cell_rows):
+        columns.append(Column("notes", omit_title_in_list=True))
+    return Table(columns, [Row(row[: len(columns)]) for row in cell_rows], row_noun="victim")
 
 
-def _remarks(victim: EvictedPod) -> list[str]:
-    marks = sentences.marks(victim)
-    return [*([marks] if marks else []), *(sentences.budget(charge) for charge in victim.budgets)]
+def _victim_remarks(victim: EvictedPod) -> list[str]:
+    marks = sentences.victim_remarks(victim)
+    return [*([marks] if marks else []), *(sentences.pdb_charge_text(charge) for charge in victim.budgets)]
 
 
-def _candidates(report: Preemption, *, complete: bool) -> Table:
-    """Tabulate the candidates. Unless `complete`, omit the criteria that decide nothing."""
-    found = report.candidates
-    violations = complete or any(node.pdb_violations for node in found)
-    starts = (
-        complete or bool(report.equal_nodes) or any(n.lost and n.lost.criterion == _START_TIME for n in found)
+def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
+    """Tabulate the candidates. Unless `show_all`, omit the criteria that decide nothing."""
+    candidates = report.candidates
+    show_violations = show_all or any(node.pdb_violations for node in candidates)
+    show_start_times = (
+        show_all
+        or bool(report.equal_nodes)
+        or any(n.lost and n.lost.criterion == _START_TIME_CRITERION for n in candidates)
     )
     fields: list[tuple[Column, Callable[[CandidateNode], Cell]]] = [
         (Column("node", CellKind.NAME_CUT), lambda node: node.node),
         (Column("victims", CellKind.NUMBER), lambda node: len(node.victims)),
-        *([(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations)] if violations else []),
+        *(
+            [(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations)]
+            if show_violations
+            else []
+        ),
         (Column("max priority", CellKind.NUMBER), lambda node: node.highest_priority),
         (Column("sum", CellKind.NUMBER), lambda node: node.priority_sum),
-        *([(Column("started", CellKind.NAME), lambda n: sentences.moment(n.start_time))] if starts else []),
-        (Column("verdict", plain=True), lambda node: sentences.verdict_on(node, report)),
-        *([(Column("victims"), lambda node: ", ".join(node.victims))] if complete else []),
+        *(
+            [(Column("started", CellKind.NAME), lambda n: sentences.timestamp_text(n.start_time))]
+            if show_start_times
+            else []
+        ),
+        (Column("verdict", omit_title_in_list=True), lambda node: sentences.candidate_verdict(node, report)),
+        *([(Column("victims"), lambda node: ", ".join(node.victims))] if show_all else []),
     ]
     rows = [
-        Row([cell(node) for _, cell in fields], chosen=node.node == report.nominated_node) for node in found
+        Row([cell(node) for _, cell in fields], is_highlighted=node.node == report.nominated_node)
+        for node in candidates
     ]
-    return Table([column for column, _ in fields], rows, noun="node")
+    return Table([column for column, _ in fields], rows, row_noun="node")
 
 
-def _aftermath(report: Preemption, most_names: int = sentences.MOST_NAMES) -> FactList:
+def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -> FactList:
     """Describe what happens to the victims."""
-    after = report.aftermath
-    if after is None or not after.victims:
+    aftermath = report.aftermath
+    if aftermath is None or not aftermath.victims:
         return FactList([])
-    lines = sentences.tree(after.victims, most_names)
+    lines = sentences.victim_tree_lines(aftermath.victims, max_names)
     if len(lines) == 1:
-        rest = "; no other pods move" if after.victims[0].fate == "Moves" else ""
-        return FactList([Fact("afterward", [lines[0][1] + rest])])
-    return FactList([Fact("afterward", [sentences.summary(after)], lines, SHORT)])
+        suffix = "; no other pods move" if aftermath.victims[0].fate == "Moves" else ""
+        return FactList([Fact("afterward", [lines[0][1] + suffix])])
+    return FactList([Fact("afterward", [sentences.aftermath_summary(aftermath)], lines, SHORT_ROW_LIMITS)])

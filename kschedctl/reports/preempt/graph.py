@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING, Any
 
 from kschedctl.errors import UsageError
 from kschedctl.reports.preempt.model import Displaced, Preemption
-from kschedctl.reports.sentences import subject
+from kschedctl.reports.sentences import subject_text
 from kschedctl.safe_text import with_safe_text
-from kschedctl.sources.atomic import replacing
+from kschedctl.sources.atomic_write import open_atomic
 
 if TYPE_CHECKING:
     import networkx as nx
 
 
-Passing = Callable[[Iterable[Preemption]], Iterator[Preemption]]
+ReportPassThrough = Callable[[Iterable[Preemption]], Iterator[Preemption]]
 """Passes reports through unchanged."""
 
 
 @contextmanager
-def graph_of_answers(path: str) -> Iterator[Passing]:
+def record_preemption_graph(path: str) -> Iterator[ReportPassThrough]:
     """Yield a pass-through that records each report, and write the graph if the block succeeds.
 
     Reports are neither kept nor evaluated twice. The file extension selects DOT or GraphML.
@@ -33,89 +33,89 @@ def graph_of_answers(path: str) -> Iterator[Passing]:
     """
     import networkx as nx
 
-    writers = {".dot": dot, ".gv": dot, ".graphml": graphml}
+    writers = {".dot": to_dot, ".gv": to_dot, ".graphml": to_graphml}
     writer = writers.get(Path(path).suffix.lower())
     if writer is None:
         raise UsageError(f"{path}: unknown graph file extension", hint="Use .dot (or .gv) or .graphml.")
     graph: nx.MultiDiGraph[str] = nx.MultiDiGraph()
 
-    def passed(answers: Iterable[Preemption]) -> Iterator[Preemption]:
-        for answer in answers:
-            _add_answer(graph, with_safe_text(answer))
-            yield answer
+    def pass_through(reports: Iterable[Preemption]) -> Iterator[Preemption]:
+        for report in reports:
+            _add_report(graph, with_safe_text(report))
+            yield report
 
-    with replacing(path) as file:
-        yield passed
+    with open_atomic(path) as file:
+        yield pass_through
         file.write(writer(graph).encode())
 
 
-def _add_answer(graph: nx.MultiDiGraph[str], answer: Preemption) -> None:
+def _add_report(graph: nx.MultiDiGraph[str], report: Preemption) -> None:
     """Add one report to the graph.
 
     Vertices have `kind` (pod or node) and `label`; pods also have `priority` and `fate`. Edges have `kind`
     (evicts, from or to) and `preemptor`, which separates the independent reports.
     """
-    asked = answer.pod.full_name
-    _add_pod(graph, asked, answer.pod.priority or 0, "Places" if answer.selected_node else answer.outcome)
-    if answer.pod.equal_pods:
-        graph.nodes[f"pod/{asked}"]["label"] = subject(answer.pod)
-    target = answer.selected_node or (answer.aftermath and answer.aftermath.placed_on)
+    preemptor = report.pod.full_name
+    _add_pod(graph, preemptor, report.pod.priority or 0, "Places" if report.selected_node else report.outcome)
+    if report.pod.equal_pods:
+        graph.nodes[f"pod/{preemptor}"]["label"] = subject_text(report.pod)
+    target = report.selected_node or (report.aftermath and report.aftermath.placed_on)
     if target:
-        _add_move(graph, asked, target, "to", asked)
-    if answer.aftermath is not None:
-        _add_victims(graph, asked, answer.aftermath.victims, asked)
+        _add_move(graph, preemptor, target, "to", preemptor)
+    if report.aftermath is not None:
+        _add_victims(graph, preemptor, report.aftermath.victims, preemptor)
 
 
-def _add_victims(graph: Any, by: str, victims: Sequence[Displaced], asked: str) -> None:
+def _add_victims(graph: Any, evicted_by: str, victims: Sequence[Displaced], preemptor: str) -> None:
     for victim in victims:
         _add_pod(graph, victim.full_name, victim.priority, victim.fate)
         graph.add_edge(
-            f"pod/{by}",
+            f"pod/{evicted_by}",
             f"pod/{victim.full_name}",
             kind="evicts",
             breaks_budget=victim.breaks_budget,
-            preemptor=asked,
+            preemptor=preemptor,
         )
-        _add_move(graph, victim.full_name, victim.evicted_from, "from", asked)
+        _add_move(graph, victim.full_name, victim.evicted_from, "from", preemptor)
         if victim.node is not None:
-            _add_move(graph, victim.full_name, victim.node, "to", asked)
-        _add_victims(graph, victim.full_name, victim.victims, asked)
+            _add_move(graph, victim.full_name, victim.node, "to", preemptor)
+        _add_victims(graph, victim.full_name, victim.victims, preemptor)
 
 
-def _add_pod(graph: Any, name: str, priority: int, fate: str) -> None:
-    graph.add_node(f"pod/{name}", kind="pod", label=name, priority=priority, fate=fate)
+def _add_pod(graph: Any, name: str, priority: int, outcome: str) -> None:
+    graph.add_node(f"pod/{name}", kind="pod", label=name, priority=priority, fate=outcome)
 
 
-def _add_move(graph: Any, pod: str, node: str, kind: str, asked: str) -> None:
+def _add_move(graph: Any, pod: str, node: str, kind: str, preemptor: str) -> None:
     graph.add_node(f"node/{node}", kind="node", label=node)
-    graph.add_edge(f"pod/{pod}", f"node/{node}", kind=kind, preemptor=asked)
+    graph.add_edge(f"pod/{pod}", f"node/{node}", kind=kind, preemptor=preemptor)
 
 
-def graphml(graph: nx.MultiDiGraph[str]) -> str:
+def to_graphml(graph: nx.MultiDiGraph[str]) -> str:
     """Serialize the graph as GraphML."""
     import networkx as nx
 
     return "\n".join(nx.generate_graphml(graph)) + "\n"
 
 
-def dot(graph: nx.MultiDiGraph[str]) -> str:
+def to_dot(graph: nx.MultiDiGraph[str]) -> str:
     """Serialize the graph as DOT, with boxes for nodes, ovals for pods and bold evictions."""
     lines = ["digraph evictions {", "  rankdir=LR;"]
-    for name, facts in graph.nodes(data=True):
-        shape = "box" if facts["kind"] == "node" else "oval"
-        lines.append(f"  {_quoted(name)} [{_attributes({**facts, 'shape': shape})}];")
-    for source, target, facts in graph.edges(data=True):
-        style = {"evicts": "bold", "from": "dotted", "to": "solid"}[facts["kind"]]
-        shown = {**facts, "label": facts["kind"], "style": style}
-        lines.append(f"  {_quoted(source)} -> {_quoted(target)} [{_attributes(shown)}];")
+    for name, attributes in graph.nodes(data=True):
+        shape = "box" if attributes["kind"] == "node" else "oval"
+        lines.append(f"  {_quoted(name)} [{_format_attributes({**attributes, 'shape': shape})}];")
+    for source, target, attributes in graph.edges(data=True):
+        style = {"evicts": "bold", "from": "dotted", "to": "solid"}[attributes["kind"]]
+        edge_attributes = {**attributes, "label": attributes["kind"], "style": style}
+        lines.append(f"  {_quoted(source)} -> {_quoted(target)} [{_format_attributes(edge_attributes)}];")
     return "\n".join([*lines, "}"]) + "\n"
 
 
-def _attributes(facts: Mapping[str, object]) -> str:
-    return ", ".join(f"{key}={_quoted(_text(value))}" for key, value in facts.items())
+def _format_attributes(attributes: Mapping[str, object]) -> str:
+    return ", ".join(f"{key}={_quoted(_attribute_text(value))}" for key, value in attributes.items())
 
 
-def _text(value: object) -> str:
+def _attribute_text(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 

@@ -8,9 +8,10 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.framework.cause import Cause
+from kschedctl.framework.rejection_cause import Cause
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
-from kschedctl.reports.explain.groups import GroupReport
+from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -25,7 +26,6 @@ from kschedctl.reports.model import (
     Verdict,
     doc,
 )
-from kschedctl.reports.rooms.model import NodeRoom
 
 OutcomeName = Literal[
     "Scheduled",

@@ -25,10 +25,10 @@ def with_autoscaler(
         verdict=replace(
             verdict,
             text=with_new_nodes(verdict.text, cluster),
-            short=verdict.short and with_new_nodes(verdict.short, cluster),
+            short_text=verdict.short_text and with_new_nodes(verdict.short_text, cluster),
         ),
         key_figures=[*document.key_figures, figure],
-        blocks=[FactList.of(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
+        blocks=[FactList.from_pairs(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
     )
 
 
@@ -46,4 +46,4 @@ def with_autoscaler_by_version(
         for version, cluster in clusters.items()
         for label, text in scale_up_facts(cluster)
     ]
-    return replace(document, blocks=[FactList.of(facts), *document.blocks])
+    return replace(document, blocks=[FactList.from_pairs(facts), *document.blocks])

@@ -8,16 +8,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.json_patch import add
-from kschedctl.advice.measure import Measure, ObjectPatch, Reference
+from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
+from kschedctl.advice.json_patch import add_op
 from kschedctl.advice.risk import Risk
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.suggest.build import object_fix_report
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.simulation.task import Task
-from kschedctl.whatif.scale_up.limits import RaisedLimit
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.scale_up.pool_limits import RaisedLimit
 
 _NO_OBJECT = Reference("Node", "", "")
 
@@ -26,28 +26,32 @@ class AutoscalerFixes(Struct, frozen=True):
     """The simulations that verify the fixes.
 
     Attributes:
-        preview: The result with autoscaling, unless the report already counts new nodes.
-        raised: Higher limits, and the result with them.
+        autoscaled_outcome: The result with autoscaling, unless the report already counts new nodes.
+        raised_limits: Higher limits, and the result with them.
     """
 
-    preview: ScaleUpOutcome | None = None
-    raised: tuple[list[RaisedLimit], ScaleUpOutcome] | None = None
+    autoscaled_outcome: ScaleUpOutcome | None = None
+    raised_limits: tuple[list[RaisedLimit], ScaleUpOutcome] | None = None
 
     def merge(
-        self, fixes: Sequence[SuggestionReport], covers: Callable[[Task], bool]
+        self, fixes: Sequence[SuggestionReport], is_selected: Callable[[TrackedPod], bool]
     ) -> list[SuggestionReport]:
-        """If an autoscaler helps all the pods that `covers` selects, suggest it instead of adding nodes by hand."""
-        if self.preview is not None and (nodes := _nodes_of(self.preview, covers)):
-            names = sorted({new.autoscaler for new in self.preview.scale_up.nodes})
-            change = Measure("autoscale", f"Let {' and '.join(names)} add nodes", ())
-            if self.preview.scale_up.unmodeled:
+        """Suggest an autoscaler instead of adding nodes by hand if it helps all pods that match `is_selected`."""
+        if self.autoscaled_outcome is not None and (
+            nodes := _nodes_of_selected_pods(self.autoscaled_outcome, is_selected)
+        ):
+            names = sorted({new.autoscaler for new in self.autoscaled_outcome.scale_up.nodes})
+            change = FixStep("autoscale", f"Let {' and '.join(names)} add nodes", ())
+            if self.autoscaled_outcome.scale_up.unmodeled:
                 change = replace(
                     change,
                     risk=Risk.TRADE_OFF,
                     note="check the caveats first; use --autoscale to count the nodes",
                 )
-        elif self.raised is not None and (nodes := _nodes_of(self.raised[1], covers)):
-            change = _limit_change(*self.raised)
+        elif self.raised_limits is not None and (
+            nodes := _nodes_of_selected_pods(self.raised_limits[1], is_selected)
+        ):
+            change = _raise_limits_step(*self.raised_limits)
         else:
             return list(fixes)
         return [object_fix_report(change, _NO_OBJECT, nodes, ""), *without_new_nodes(fixes)]
@@ -58,24 +62,33 @@ def without_new_nodes(fixes: Sequence[SuggestionReport]) -> list[SuggestionRepor
     return [fix for fix in fixes if all(change.kind != "new-node" for change in fix.changes)]
 
 
-def _nodes_of(outcome: ScaleUpOutcome, covers: Callable[[Task], bool]) -> list[str]:
-    if not outcome.scale_up.nodes or any(map(covers, outcome.unscheduled)):
+def _nodes_of_selected_pods(outcome: ScaleUpOutcome, is_selected: Callable[[TrackedPod], bool]) -> list[str]:
+    if not outcome.scale_up.nodes or any(map(is_selected, outcome.unscheduled)):
         return []
-    return sorted({task.node for task in outcome.scheduled if task.node and covers(task)})
+    return sorted(
+        {
+            tracked_pod.node
+            for tracked_pod in outcome.scheduled
+            if tracked_pod.node and is_selected(tracked_pod)
+        }
+    )
 
 
-def _limit_change(limits: Sequence[RaisedLimit], outcome: ScaleUpOutcome) -> Measure:
+def _raise_limits_step(limits: Sequence[RaisedLimit], outcome: ScaleUpOutcome) -> FixStep:
     texts, patches = [], []
     for entry in limits:
-        what = "maximum size"
+        limit_name = "maximum size"
         if entry.autoscaler is AutoscalerName.KARPENTER:
-            what = f"{entry.limit.resource} limit"
+            limit_name = f"{entry.limit.resource} limit"
             target = Reference("NodePool", "", entry.pool, group="karpenter.sh")
-            patches.append(ObjectPatch(target, (add(entry.value, "spec", "limits", entry.limit.resource),)))
+            patches.append(
+                ObjectPatch(target, (add_op(entry.new_value, "spec", "limits", entry.limit.resource),))
+            )
         texts.append(
-            f"the {what} of {pool_title(entry.autoscaler, entry.pool)} from {entry.limit.maximum} to {entry.value}"
+            f"the {limit_name} of {pool_title(entry.autoscaler, entry.pool)} from "
+            f"{entry.limit.maximum} to {entry.new_value}"
         )
-    return Measure(
+    return FixStep(
         "pool-limit",
         f"Raise {' and '.join(texts)}",
         tuple(patches),

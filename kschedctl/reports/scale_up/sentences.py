@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.autoscaling.results import pool_title
-from kschedctl.objects.phrases import names_text, plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
-from kschedctl.reports.money import money
+from kschedctl.reports.prices import format_price
 
 _MAX_LINES: Final = 6
 
@@ -16,40 +16,52 @@ _MAX_LINES: Final = 6
 def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:
     """Extend a headline with what autoscalers do."""
     report = cluster.scale_up
-    return f"{verdict}; {clause(report)}" if report and (report.new_nodes or report.no_node) else verdict
+    return (
+        f"{verdict}; {scale_up_clause(report)}"
+        if report and (report.new_nodes or report.no_node)
+        else verdict
+    )
 
 
-def clause(report: ScaleUpReport) -> str:
+def scale_up_clause(report: ScaleUpReport) -> str:
     """Say in a few words how many nodes are added, and whether that is enough."""
     names = {group.autoscaler for group in report.new_nodes}
     names = names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
-    who, nodes = min(names) if len(names) == 1 else "autoscaling", plural(report.count, "node")
+    autoscaler_name, nodes = min(names) if len(names) == 1 else "autoscaling", plural(report.count, "node")
     if not report.count:
-        return f"unknown whether {who} adds a node" if report.verdict == "unknown" else f"{who} adds no node"
+        return (
+            f"unknown whether {autoscaler_name} adds a node"
+            if report.verdict == "unknown"
+            else f"{autoscaler_name} adds no node"
+        )
     if not report.counted and report.verdict == "fits-with-new-nodes":
-        return f"fits after {who} adds {nodes}"
-    adds = f"{who} {'adds' if report.counted else 'would add'} {nodes}"
+        return f"fits after {autoscaler_name} adds {nodes}"
+    adds_text = f"{autoscaler_name} {'adds' if report.counted else 'would add'} {nodes}"
     if report.verdict == "unknown":
-        return f"{adds}, and possibly more"
-    return adds if report.counted else f"{adds}, which is not enough"
+        return f"{adds_text}, and possibly more"
+    return adds_text if report.counted else f"{adds_text}, which is not enough"
 
 
 def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterator[tuple[str, str]]:
     """Yield labeled rows: the new nodes, then why each pool adds none for the remaining pods."""
     if (report := cluster.scale_up) is None:
         return
-    lines = _shortened(list(_node_lines(report.new_nodes)))
+    lines = _truncate_lines(list(_node_lines(report.new_nodes)))
     if report.cost_per_hour is not None:
-        lines.append(f"{money(report.cost_per_hour)} per hour in total")
-    yield from _labeled("new nodes", [*lines, *(note[:1].upper() + note[1:] for note in report.notes)])
+        lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
+    yield from _label_first_line(
+        "new nodes", [*lines, *(note[:1].upper() + note[1:] for note in report.notes)]
+    )
     for group in report.no_node[:_MAX_LINES]:
         unknown = any(reason.code == "unknown" for reason in group.reasons)
-        pods = [f"{plural(len(group.pods), 'pod')} of {names_text(group.workloads, 3)}"] if name_pods else []
-        yield from _labeled(
-            "uncertain" if unknown else "no scale-up", [*pods, *_shortened(list(_reason_lines(group)))]
+        pods = (
+            [f"{plural(len(group.pods), 'pod')} of {format_names(group.workloads, 3)}"] if name_pods else []
         )
-    if others := sum(len(group.pods) for group in report.no_node[_MAX_LINES:]):
-        yield "no scale-up", f"{plural(others, 'more pod')}; see -o json"
+        yield from _label_first_line(
+            "uncertain" if unknown else "no scale-up", [*pods, *_truncate_lines(list(_reason_lines(group)))]
+        )
+    if omitted_pods := sum(len(group.pods) for group in report.no_node[_MAX_LINES:]):
+        yield "no scale-up", f"{plural(omitted_pods, 'more pod')}; see -o json"
 
 
 def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
@@ -57,9 +69,11 @@ def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
     for group in groups:
         kind = " ".join(filter(None, (group.capacity_type, group.instance_type, "node")))
         by_type.setdefault((pool_title(group.autoscaler, group.pool), kind), []).append(group)
-    for (pool, kind), zonal in by_type.items():
-        zones = ", ".join(f"{len(g.nodes)} in {g.zone}" if zonal[1:] else g.zone for g in zonal if g.zone)
-        yield f"{plural(sum(len(g.nodes) for g in zonal), kind)} in {pool}" + (
+    for (pool, kind), zone_groups in by_type.items():
+        zones = ", ".join(
+            f"{len(g.nodes)} in {g.zone}" if zone_groups[1:] else g.zone for g in zone_groups if g.zone
+        )
+        yield f"{plural(sum(len(g.nodes) for g in zone_groups), kind)} in {pool}" + (
             f" ({zones})" if zones not in pool else ""
         )
 
@@ -69,14 +83,14 @@ def _reason_lines(group: NoNodeGroup) -> Iterator[str]:
     for reason in group.reasons:
         pools.setdefault((reason.autoscaler, reason.message), []).append(reason.pool or "")
     for (autoscaler, message), names in pools.items():
-        title = pool_title(autoscaler, names_text(names, 3), several=len(names) > 1)
+        title = pool_title(autoscaler, format_names(names, 3), plural=len(names) > 1)
         yield f"{title[0].upper()}{title[1:]}: {message}"
 
 
-def _shortened(lines: list[str]) -> list[str]:
-    more = len(lines) - _MAX_LINES
-    return [*lines[:_MAX_LINES], f"and {more} more; see -o json"] if more > 1 else lines
+def _truncate_lines(lines: list[str]) -> list[str]:
+    omitted_count = len(lines) - _MAX_LINES
+    return [*lines[:_MAX_LINES], f"and {omitted_count} more; see -o json"] if omitted_count > 1 else lines
 
 
-def _labeled(label: str, lines: Sequence[str]) -> Iterator[tuple[str, str]]:
+def _label_first_line(label: str, lines: Sequence[str]) -> Iterator[tuple[str, str]]:
     return (("" if index else label, line) for index, line in enumerate(lines))

@@ -11,17 +11,14 @@ from msgspec.structs import replace
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by, blocked_by_caveat
-from kschedctl.reports.explain.build import ReportHead, explanation_of
+from kschedctl.reports.explain.build import ReportHeader, build_explanation
 from kschedctl.reports.explain.model import Explanation, NodeReport, OutcomeName, ReasonGroup
-from kschedctl.reports.explain.reasons import group_reasons
+from kschedctl.reports.explain.rejection_reasons import group_reasons
+from kschedctl.reports.free_capacity.build import node_capacities_before_after
+from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
 from kschedctl.reports.model import ClusterSummary, SourcePlace, StageName
-from kschedctl.reports.quota_increases import increases_for
-from kschedctl.reports.rooms.build import rooms_of
-from kschedctl.reports.rooms.fragmentation import fragmentation_of
+from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.allocation import allocation_samples
-from kschedctl.reports.simulate.groups import groups_of_pods
-from kschedctl.reports.simulate.inspection import Inspection
-from kschedctl.reports.simulate.load_build import closed_nodes, load_changes
 from kschedctl.reports.simulate.model import (
     EvictedVictim,
     NotCreatedGroup,
@@ -34,94 +31,104 @@ from kschedctl.reports.simulate.model import (
     TimelineEvent,
     WorkloadPlacement,
 )
-from kschedctl.reports.simulate.queue import queue_report
+from kschedctl.reports.simulate.pending_inspection import Inspection
+from kschedctl.reports.simulate.pod_groups import pod_group_reports
+from kschedctl.reports.simulate.queue_statistics import queue_report
+from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import pod_summary
-from kschedctl.run.story import RunEvent
-from kschedctl.scheduling.cycle import with_every_failure
+from kschedctl.run.event_log import RunEvent
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.simulation.controllers.rollout import RollingUpdate
-from kschedctl.simulation.kubelet import KubeletRefusal
+from kschedctl.scheduling.schedule_one import with_every_failure
+from kschedctl.simulation.controllers.rollout import RolloutResult
+from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.task import Eviction, Task, pod_count, workload_reason
+from kschedctl.simulation.tracked_pod import PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.whatif import simulate
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon
+from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
 
-ORDER: Final = "by priority, then age, then input order; pods from manifests and changes come last"
+QUEUE_ORDER_TEXT: Final = "by priority, then age, then input order; pods from manifests and changes come last"
 
-Places = Mapping[WorkloadKey, Place]
+WorkloadLocations = Mapping[WorkloadKey, Place]
 
 
-def explainer(head: ReportHead, *, every_failure: bool = False) -> Callable[[Decision], Explanation]:
+def make_explainer(header: ReportHeader, *, every_failure: bool = False) -> Callable[[Decision], Explanation]:
     """Return a callback that explains a decision. It must run before the cluster changes again.
 
     Args:
-        head: The scheduler and cluster summaries.
+        header: The scheduler and cluster summaries.
         every_failure: Run every filter on every node instead of stopping at the first failure.
     """
 
     def explain(decision: Decision) -> Explanation:
         pod = decision.pod
-        who = pod_summary(pod.namespace, pod.name, priority=pod.priority)
-        return explanation_of(with_every_failure(decision) if every_failure else decision, head, who)
+        summary = pod_summary(pod.namespace, pod.name, priority=pod.priority)
+        return build_explanation(with_every_failure(decision) if every_failure else decision, header, summary)
 
     return explain
 
 
 def simulation_report(
-    found: simulate.SimulationResult,
-    head: ReportHead,
+    result: simulate.SimulationResult,
+    header: ReportHeader,
     *,
     changes: Sequence[str] = (),
     rollout: str = "rolling",
-    places: Places | None = None,
+    locations: WorkloadLocations | None = None,
     detail: bool = False,
     timeline: bool = False,
-    not_judged: Sequence[str] = (),
+    unevaluated_pods: Sequence[str] = (),
 ) -> Simulation:
-    """Build the report. Failures must have been inspected with `explainer` or an `Inspector`.
+    """Build the report. Failures must have been inspected with `make_explainer` or an `Inspector`.
 
     Args:
-        found: The simulation result.
-        head: The scheduler and the cluster as loaded.
+        result: The simulation result.
+        header: The scheduler and the cluster as loaded.
         changes: The changes as text.
         rollout: The rollout mode.
-        places: The location of each workload's manifest.
+        locations: The location of each workload's manifest.
         detail: Include an explanation of each pod's last scheduling attempt.
         timeline: Include the event log.
-        not_judged: Pods that depend on objects that could not be read.
+        unevaluated_pods: Pods that depend on objects that could not be read.
     """
-    tasks = found.relevant
-    rooms = rooms_of(found.before, found.after, found.session.cluster)
+    tracked_pods = result.pods_in_verdict
+    node_capacities = node_capacities_before_after(
+        result.utilization_before, result.utilization_after, result.session.cluster
+    )
     return Simulation(
-        scheduler=head.scheduler,
-        cluster=head.cluster,
+        scheduler=header.scheduler,
+        cluster=header.cluster,
         changes=list(changes),
         rollout=rollout,
-        wanted=pod_count(tasks),
-        placed=sum(task.placed for task in tasks),
-        failed=pod_count(task for task in tasks if task.outcome in (Outcome.INVALID, Outcome.ERROR)),
-        effects=found.effects.value,
-        order=ORDER,
-        seconds=found.seconds,
-        passes=found.passes,
-        workloads=with_blockers(
-            workload_placements(tasks, places or {}, stuck_reasons(found.stuck)), head.cluster
+        wanted=pod_count(tracked_pods),
+        placed=sum(tracked_pod.placed for tracked_pod in tracked_pods),
+        failed=pod_count(
+            tracked_pod
+            for tracked_pod in tracked_pods
+            if tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
         ),
-        groups=groups_of_pods(tasks, found.session.cluster, found.group_messages),
-        pending=pending_groups(tasks),
-        not_created=not_created_groups(tasks),
-        quota_increases=increases_for(tasks, found.session.quotas),
-        refused=refused_groups(tasks),
-        not_judged=list(not_judged),
-        evictions=[evicted_victim(eviction) for eviction in found.evictions],
+        effects=result.effects.value,
+        order=QUEUE_ORDER_TEXT,
+        seconds=result.seconds,
+        passes=result.passes,
+        workloads=with_blockers(
+            workload_placements(tracked_pods, locations or {}, stuck_reasons(result.stuck_rollouts)),
+            header.cluster,
+        ),
+        groups=pod_group_reports(tracked_pods, result.session.cluster, result.group_messages),
+        pending=pending_groups(tracked_pods),
+        not_created=not_created_groups(tracked_pods),
+        quota_increases=increases_for_blocked_pods(tracked_pods, result.session.quotas),
+        refused=kubelet_rejected_groups(tracked_pods),
+        not_judged=list(unevaluated_pods),
+        evictions=[victim_report(eviction) for eviction in result.evictions],
         removed=[
             RemovedPod(pod=pod.full_name, workload=str(workload), node=pod.spec.node_name or None)
-            for pod, workload in found.world.removed
+            for pod, workload in result.api_state.removed_pods
         ],
-        lost=[pod.full_name for pod in found.lost],
+        lost=[pod.full_name for pod in result.lost_pods],
         rollouts=[
             Rollout(
                 workload=str(u.workload),
@@ -129,19 +136,19 @@ def simulation_report(
                 updated=u.updated,
                 old=u.old,
                 stuck=u.stuck,
-                kept=u.kept,
+                kept=u.kept_reason,
             )
-            for u in found.rollouts
+            for u in result.rollouts
         ],
-        load=load_changes(found.before, found.after),
-        not_counted=closed_nodes(found.before, found.after),
-        allocation=allocation_samples(tasks, found.after),
-        rooms=rooms,
-        fragmentation=fragmentation_of(rooms, found.session.cluster, tasks),
-        pods=[placement(task, detail=detail) for task in tasks],
-        queue=None if found.queue is None else queue_report(found.queue),
-        timeline=[timeline_event(event) for event in found.story] if timeline else None,
-        notes=[*found.notes, *bound_notes(tasks)],
+        load=utilization_changes(result.utilization_before, result.utilization_after),
+        not_counted=unschedulable_node_reports(result.utilization_before, result.utilization_after),
+        allocation=allocation_samples(tracked_pods, result.utilization_after),
+        rooms=node_capacities,
+        fragmentation=measure_fragmentation(node_capacities, result.session.cluster, tracked_pods),
+        pods=[pod_placement(tracked_pod, detail=detail) for tracked_pod in tracked_pods],
+        queue=None if result.queue_result is None else queue_report(result.queue_result),
+        timeline=[timeline_event(event) for event in result.event_log] if timeline else None,
+        notes=[*result.notes, *node_name_notes(tracked_pods)],
     )
 
 
@@ -149,17 +156,17 @@ def timeline_event(event: RunEvent) -> TimelineEvent:
     """Convert an entry of the event log."""
     return TimelineEvent(
         at=event.at,
-        event=event.happening.value,
+        event=event.event_type.value,
         pod=event.pod,
         node=event.node,
         message=event.message,
         plugins=list(event.plugins),
         queue=event.queue,
-        by=event.by,
+        by=event.trigger,
     )
 
 
-def stuck_reasons(rollouts: Iterable[RollingUpdate]) -> dict[WorkloadKey, BlockReason]:
+def stuck_reasons(rollouts: Iterable[RolloutResult]) -> dict[WorkloadKey, BlockReason]:
     """Return a reason for each stuck rollout. Its controller creates no further pods."""
     return {
         u.workload: BlockReason(
@@ -170,15 +177,19 @@ def stuck_reasons(rollouts: Iterable[RollingUpdate]) -> dict[WorkloadKey, BlockR
 
 
 def workload_placements(
-    tasks: Iterable[Task], places: Places, other_reasons: Mapping[WorkloadKey, BlockReason] | None = None
+    tracked_pods: Iterable[TrackedPod],
+    locations: WorkloadLocations,
+    other_reasons: Mapping[WorkloadKey, BlockReason] | None = None,
 ) -> list[WorkloadPlacement]:
     """Count pods by workload, in order of arrival. `other_reasons` block the workloads whose pods are all bound."""
     others = other_reasons or {}
-    groups: dict[WorkloadKey, list[Task]] = {}
-    for task in tasks:
-        groups.setdefault(task.workload, []).append(task)
+    groups: dict[WorkloadKey, list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        groups.setdefault(tracked_pod.workload, []).append(tracked_pod)
     groups |= {key: [] for key in others if key not in groups}
-    return [_workload(key, group, places.get(key), others.get(key)) for key, group in groups.items()]
+    return [
+        _workload_placement(key, group, locations.get(key), others.get(key)) for key, group in groups.items()
+    ]
 
 
 def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -> list[WorkloadPlacement]:
@@ -195,38 +206,51 @@ def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -
     return list(map(marked, workloads)) if blockers else workloads
 
 
-def pending_groups(tasks: Iterable[Task]) -> list[PendingGroup]:
+def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
     """Group pending pods by workload and reasons, in order of arrival.
 
     Workloads of the same kind and namespace share a group if their reasons are identical.
     """
-    groups: dict[tuple[WorkloadKey, str, str, bool], list[Task]] = {}
-    for task in tasks:
-        if task.pending:
-            groups.setdefault((task.workload, str(task.outcome), task.message, task.was_pending), []).append(
-                task
-            )
-    merged: list[tuple[list[ReasonGroup], list[Task]]] = []
-    alike: dict[tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[Task]]]] = {}
+    groups: dict[tuple[WorkloadKey, str, str, bool], list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        if tracked_pod.pending:
+            groups.setdefault(
+                (
+                    tracked_pod.workload,
+                    str(tracked_pod.outcome),
+                    tracked_pod.message,
+                    tracked_pod.was_pending,
+                ),
+                [],
+            ).append(tracked_pod)
+    merged: list[tuple[list[ReasonGroup], list[TrackedPod]]] = []
+    by_signature: dict[tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[TrackedPod]]]] = {}
     for (key, outcome, message, was_pending), group in groups.items():
-        reasons = _reasons(group)
-        candidates = alike.setdefault((key.kind, key.namespace, outcome, message, was_pending), [])
-        same = next((tasks for others, tasks in candidates if _printed(others) == _printed(reasons)), None)
-        if same is not None:
-            same += group
+        reasons = _filter_reasons(group)
+        candidates = by_signature.setdefault((key.kind, key.namespace, outcome, message, was_pending), [])
+        matching_group = next(
+            (
+                tracked_pods
+                for other_reasons, tracked_pods in candidates
+                if _printed_form(other_reasons) == _printed_form(reasons)
+            ),
+            None,
+        )
+        if matching_group is not None:
+            matching_group += group
         else:
             candidates.append((reasons, group))
             merged.append((reasons, group))
     return [
         PendingGroup(
             workload=str(group[0].workload),
-            workloads=len({task.workload for task in group}),
-            outcome=_outcome(group[0]),
-            pods=[task.name for task in group],
-            counted=_counted(group),
+            workloads=len({tracked_pod.workload for tracked_pod in group}),
+            outcome=_outcome_name(group[0]),
+            pods=[tracked_pod.name for tracked_pod in group],
+            counted=_unsimulated_count(group),
             message=group[0].message,
             reasons=reasons,
-            suggestions=_suggestions(group),
+            suggestions=_first_suggestions(group),
             other_scheduler=_other_scheduler(group[0]),
             already_pending=group[0].was_pending,
         )
@@ -234,27 +258,27 @@ def pending_groups(tasks: Iterable[Task]) -> list[PendingGroup]:
     ]
 
 
-def _printed(reasons: Iterable[ReasonGroup]) -> list[tuple[str, list[str]]]:
+def _printed_form(reasons: Iterable[ReasonGroup]) -> list[tuple[str, list[str]]]:
     return [(reason.text, reason.nodes) for reason in reasons]
 
 
-def _other_scheduler(task: Task) -> str | None:
-    if task.outcome is not Outcome.NO_PROFILE or task.record is None:
+def _other_scheduler(tracked_pod: TrackedPod) -> str | None:
+    if tracked_pod.outcome is not Outcome.NO_PROFILE or tracked_pod.record is None:
         return None
-    return task.record.pod.spec.scheduler_name
+    return tracked_pod.record.pod.spec.scheduler_name
 
 
-def not_created_groups(tasks: Iterable[Task]) -> list[NotCreatedGroup]:
+def not_created_groups(tracked_pods: Iterable[TrackedPod]) -> list[NotCreatedGroup]:
     """Group the pods that were not created by workload and blocker."""
-    groups: dict[tuple[WorkloadKey, BlockReason], list[Task]] = {}
-    for task in tasks:
-        if task.blocked is not None and task.not_created:
-            groups.setdefault((task.workload, task.blocked), []).append(task)
+    groups: dict[tuple[WorkloadKey, BlockReason], list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        if tracked_pod.blocked is not None and tracked_pod.not_created:
+            groups.setdefault((tracked_pod.workload, tracked_pod.blocked), []).append(tracked_pod)
     return [
         NotCreatedGroup(
             workload=str(key),
-            pods=[task.name for task in group],
-            counted=_counted(group),
+            pods=[tracked_pod.name for tracked_pod in group],
+            counted=_unsimulated_count(group),
             waits_for=reason.text,
             blocked_by_quota=reason.code == BlockCode.QUOTA,
             blocked_by_admission=reason.code == BlockCode.ADMISSION,
@@ -264,135 +288,148 @@ def not_created_groups(tasks: Iterable[Task]) -> list[NotCreatedGroup]:
     ]
 
 
-def _counted(group: Iterable[Task]) -> int:
-    return sum(task.counted for task in group)
+def _unsimulated_count(group: Iterable[TrackedPod]) -> int:
+    return sum(tracked_pod.extra_copies for tracked_pod in group)
 
 
-def refused_groups(tasks: Iterable[Task]) -> list[RefusedGroup]:
+def kubelet_rejected_groups(tracked_pods: Iterable[TrackedPod]) -> list[RefusedGroup]:
     """Group kubelet rejections by workload, node and reason."""
-    groups: dict[tuple[WorkloadKey, str, KubeletRefusal], list[Task]] = {}
-    for task in tasks:
-        if task.refusal is not None:
-            groups.setdefault((task.workload, task.pod.spec.node_name, task.refusal), []).append(task)
+    groups: dict[tuple[WorkloadKey, str, KubeletRejection], list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        if tracked_pod.kubelet_rejection is not None:
+            groups.setdefault(
+                (tracked_pod.workload, tracked_pod.pod.spec.node_name, tracked_pod.kubelet_rejection), []
+            ).append(tracked_pod)
     return [
         RefusedGroup(
             workload=str(key),
-            pods=[task.name for task in group],
-            counted=_counted(group),
+            pods=[tracked_pod.name for tracked_pod in group],
+            counted=_unsimulated_count(group),
             node=node,
-            reason=refusal.reason,
-            message=refusal.text,
+            reason=rejection.reason,
+            message=rejection.text,
             controller=owner.kind if (owner := group[0].pod.metadata.controller) is not None else None,
         )
-        for (key, node, refusal), group in groups.items()
+        for (key, node, rejection), group in groups.items()
     ]
 
 
-def bound_notes(tasks: Iterable[Task]) -> list[str]:
+def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
     """Describe the pods that bypass the scheduler through `spec.nodeName`."""
-    groups = Counter((t.workload, t.node) for t in tasks if t.placed and t.pod.spec.node_name)
+    groups = Counter((t.workload, t.node) for t in tracked_pods if t.placed and t.pod.spec.node_name)
     return [
         f"{key}: {plural(count, 'pod')} bound to {node} by spec.nodeName, bypassing the scheduler"
         for (key, node), count in groups.items()
     ]
 
 
-def placement(task: Task, *, detail: bool = False) -> PodPlacement:
+def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacement:
     """Convert one pod's result."""
-    inspected = task.inspected if detail and isinstance(task.inspected, Explanation) else None
+    inspected = tracked_pod.inspected if detail and isinstance(tracked_pod.inspected, Explanation) else None
     return PodPlacement(
-        namespace=task.pod.namespace,
-        name=task.pod.name,
-        workload=str(task.workload),
-        origin=task.origin.value,
-        priority=None if task.record is None else task.record.priority,
-        outcome="NotCreated" if task.not_created else "Refused" if task.refusal else _outcome(task),
-        node=task.node,
-        came_from=task.running_on or None,
-        message=task.why,
-        evicts=list(task.evicted),
+        namespace=tracked_pod.pod.namespace,
+        name=tracked_pod.pod.name,
+        workload=str(tracked_pod.workload),
+        origin=tracked_pod.origin.value,
+        priority=None if tracked_pod.record is None else tracked_pod.record.priority,
+        outcome="NotCreated"
+        if tracked_pod.not_created
+        else "Refused"
+        if tracked_pod.kubelet_rejection
+        else _outcome_name(tracked_pod),
+        node=tracked_pod.node,
+        came_from=tracked_pod.running_on or None,
+        message=tracked_pod.unbound_reason,
+        evicts=list(tracked_pod.victims),
         detail=inspected,
     )
 
 
-def _workload(
-    key: WorkloadKey, tasks: Sequence[Task], place: Place | None, other_reason: BlockReason | None
+def _workload_placement(
+    key: WorkloadKey,
+    tracked_pods: Sequence[TrackedPod],
+    location: Place | None,
+    other_reason: BlockReason | None,
 ) -> WorkloadPlacement:
     nodes: dict[str, int] = {}
-    wanted = pending = not_created = refused = 0
-    for task in tasks:  # one pass, because every bare pod is a workload
-        wanted += (count := 1 + task.counted)
-        pending += count if task.pending else 0
-        not_created += count if task.not_created else 0
-        refused += count if task.refusal is not None else 0
-        if task.node is not None:
-            nodes[task.node] = nodes.get(task.node, 0) + 1
+    desired = pending = not_created = refused = 0
+    for tracked_pod in tracked_pods:  # one pass, because every bare pod is a workload
+        desired += (count := 1 + tracked_pod.extra_copies)
+        pending += count if tracked_pod.pending else 0
+        not_created += count if tracked_pod.not_created else 0
+        refused += count if tracked_pod.kubelet_rejection is not None else 0
+        if tracked_pod.node is not None:
+            nodes[tracked_pod.node] = nodes.get(tracked_pod.node, 0) + 1
     return WorkloadPlacement(
         kind=key.kind,
         namespace=key.namespace,
         name=key.name,
-        source=source_place(place),
-        wanted=wanted,
+        source=source_place(location),
+        wanted=desired,
         placed=sum(nodes.values()),
         pending=pending,
         not_created=not_created,
         refused=refused,
         nodes=dict(sorted(nodes.items())),
         blocked_by=blocked_by(
-            (workload_reason(tasks) if pending or not_created or refused else None) or other_reason
+            (workload_reason(tracked_pods) if pending or not_created or refused else None) or other_reason
         ),
     )
 
 
-def source_place(place: Place | None) -> SourcePlace | None:
+def source_place(location: Place | None) -> SourcePlace | None:
     """Convert an optional source location."""
-    return None if place is None else SourcePlace.of(place)
+    return None if location is None else SourcePlace.of(location)
 
 
-def evicted_victim(eviction: Eviction) -> EvictedVictim:
+def victim_report(eviction: PreemptedPod) -> EvictedVictim:
     """Convert a preemption victim."""
-    again = eviction.successor
+    replacement = eviction.successor
     return EvictedVictim(
         pod=eviction.victim,
         workload=str(eviction.workload),
         priority=eviction.priority,
         node=eviction.node,
-        by=eviction.by,
-        recreated=again is not None,
+        by=eviction.preemptor,
+        recreated=replacement is not None,
         rolled=eviction.retired,
-        placed_on=None if again is None else again.node,
-        other_scheduler=_other_scheduler(again) if again is not None else None,
+        placed_on=None if replacement is None else replacement.node,
+        other_scheduler=_other_scheduler(replacement) if replacement is not None else None,
     )
 
 
-def _outcome(task: Task) -> OutcomeName:
-    return (task.outcome or Outcome.UNSCHEDULABLE).value
+def _outcome_name(tracked_pod: TrackedPod) -> OutcomeName:
+    return (tracked_pod.outcome or Outcome.UNSCHEDULABLE).value
 
 
-def _suggestions(tasks: Sequence[Task]) -> list[SuggestionReport]:
-    found = (task.inspected for task in tasks)
+def _first_suggestions(tracked_pods: Sequence[TrackedPod]) -> list[SuggestionReport]:
+    inspections = (tracked_pod.inspected for tracked_pod in tracked_pods)
     return next(
         (
-            list(one.suggestions)
-            for one in found
-            if isinstance(one, Explanation | Inspection) and one.suggestions
+            list(inspection.suggestions)
+            for inspection in inspections
+            if isinstance(inspection, Explanation | Inspection) and inspection.suggestions
         ),
         [],
     )
 
 
-def _reasons(tasks: Sequence[Task]) -> list[ReasonGroup]:
+def _filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:
     """Return the filter reasons. For DaemonSet pods, only each pod's target node counts."""
-    own = [node for task in tasks if (node := _own_node(task)) is not None]
-    if own:
-        return group_reasons(own)
-    inspected = tasks[0].inspected
+    target_nodes = [
+        node for tracked_pod in tracked_pods if (node := _daemon_set_target_node(tracked_pod)) is not None
+    ]
+    if target_nodes:
+        return group_reasons(target_nodes)
+    inspected = tracked_pods[0].inspected
     return list(inspected.reasons) if isinstance(inspected, Explanation | Inspection) else []
 
 
-def _own_node(task: Task) -> NodeReport | None:
+def _daemon_set_target_node(tracked_pod: TrackedPod) -> NodeReport | None:
     """Return the result on a DaemonSet pod's target node, or None for other pods."""
-    if not is_daemon(task.pod) or not isinstance(task.inspected, Explanation | Inspection):
+    if not is_daemon_set_pod(tracked_pod.pod) or not isinstance(
+        tracked_pod.inspected, Explanation | Inspection
+    ):
         return None
-    name = pinned_node(task.pod)
-    return next((node for node in task.inspected.nodes if node.name == name), None)
+    name = pinned_node(tracked_pod.pod)
+    return next((node for node in tracked_pod.inspected.nodes if node.name == name), None)

@@ -11,24 +11,27 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import (
     Block,
-    Context,
+    DocumentContext,
     FactList,
     Headline,
-    Only,
+    MediaSpecificBlock,
     ReportDocument,
     capped_facts,
 )
-from kschedctl.reports.head import head
+from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import simulate_key_figures
-from kschedctl.reports.medium import FULL, Medium
-from kschedctl.reports.placeholders import placeholder
+from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.simulate import queue, sentences
+from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
-from kschedctl.reports.simulate.causes import blockers, fixes, pending_fixes, pending_reasons
-from kschedctl.reports.simulate.figures import figures
-from kschedctl.reports.simulate.groups import group_blocks
-from kschedctl.reports.simulate.load import load_blocks
+from kschedctl.reports.simulate.causes import (
+    blocker_rows,
+    pending_fixes,
+    pending_reasons,
+    simulation_fix_rows,
+)
+from kschedctl.reports.simulate.charts import build_charts
 from kschedctl.reports.simulate.model import (
     EvictedVictim,
     PendingGroup,
@@ -38,18 +41,20 @@ from kschedctl.reports.simulate.model import (
     Simulation,
     WorkloadPlacement,
 )
+from kschedctl.reports.simulate.pod_groups import group_blocks
 from kschedctl.reports.simulate.timeline import timeline_blocks
+from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
-_POD: Final = "Pod"
-_SHOWN: Final = 20
-_WIDE: Final = frozenset({Medium.WIDE})
-_LIMITS: Final = MappingProxyType({Medium.TABLE: _SHOWN, Medium.MARKDOWN: 100})
+_POD_KIND: Final = "Pod"
+_MAX_ROWS: Final = 20
+_WIDE_MEDIA: Final = frozenset({OutputMedium.WIDE})
+_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: _MAX_ROWS, OutputMedium.MARKDOWN: 100})
 
 
-def documents(reports: Iterable[Simulation], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Simulation], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return (document(report, context) for report in reports)
 
@@ -61,14 +66,14 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
             yield f"{pod.namespace}/{pod.name} {pod.node or '<none>'}"
 
 
-def document(report: Simulation, context: Context) -> ReportDocument:
+def document(report: Simulation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
         Headline(Tone.YES if report.fits else Tone.NO, sentences.verdict(report)),
-        head=head(report, context.now),
+        header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
-        figures=lambda: figures(report),
+        build_charts=lambda: build_charts(report),
         key_figures=simulate_key_figures(report),
         blocks=list(_blocks(report)),
     )
@@ -76,105 +81,119 @@ def document(report: Simulation, context: Context) -> ReportDocument:
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:
-    yield from capped_facts(blockers(report), ("rollout", "not created", "rejected"))
+    yield from capped_facts(blocker_rows(report), ("rollout", "not created", "rejected"))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
-    yield from capped_facts([*fixes(report), *sentences.notes(report)], ("note", "rollout", "deleted"))
+    yield from capped_facts(
+        [*simulation_fix_rows(report), *sentences.notes(report)], ("note", "rollout", "deleted")
+    )
     if report.workloads:
-        yield _workloads(report.workloads, report.pending)
+        yield _workloads_table(report.workloads, report.pending)
     yield from preemption_blocks(report.evictions)
     if report.pods:
-        yield Only(FULL, lambda: _pods(report.pods))
-    yield Only(FULL, lambda: FactList.of([("order", report.order)]))
+        yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report.pods))
+    yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs([("order", report.order)]))
     if report.queue is not None:
-        yield from _queue(report.queue)
+        yield from _queue_blocks(report.queue)
     if report.timeline is not None:
         yield from timeline_blocks(report.timeline, report.seconds)
-    yield from load_blocks(report)
-    allocation = allocation_table(report.allocation, _whole(report))
+    yield from utilization_blocks(report)
+    allocation = allocation_table(report.allocation, _total_allocatable(report))
     if allocation is not None:
-        yield Only(_WIDE, lambda: allocation)
+        yield MediaSpecificBlock(_WIDE_MEDIA, lambda: allocation)
 
 
-def _whole(report: Simulation) -> dict[str, int]:
+def _total_allocatable(report: Simulation) -> dict[str, int]:
     """Return the total allocatable by resource."""
-    return {one.resource: one.after.allocatable for one in report.load if one.after is not None}
+    return {load.resource: load.after.allocatable for load in report.load if load.after is not None}
 
 
 def placement_blocks(pending: Sequence[PendingGroup], evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
     """Yield the pending pods with their reasons and fixes, then the preempted pods."""
     yield from pending_reasons(pending)
-    yield FactList.of(pending_fixes(pending))
+    yield FactList.from_pairs(pending_fixes(pending))
     yield from preemption_blocks(evictions)
 
 
 def preemption_blocks(evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
     """Yield the table of preempted pods, if there are any."""
     if evictions:
-        yield _evictions(evictions)
+        yield _evictions_table(evictions)
 
 
-def _workloads(workloads: Sequence[WorkloadPlacement], pending: Sequence[PendingGroup]) -> Table:
+def _workloads_table(workloads: Sequence[WorkloadPlacement], pending: Sequence[PendingGroup]) -> Table:
     """Tabulate pods by workload. If rows are cut, workloads with unscheduled pods come first."""
-    shown = [*_several(workloads, pending)]
-    if len(shown) > _SHOWN:
-        shown = sorted(shown, key=lambda w: not (w[1].pending or w[1].refused or w[1].not_created))
-    refused = any(w.refused for w in workloads)
-    absent = any(w.not_created for w in workloads)
+    shown = [*_titled_workloads(workloads, pending)]
+    if len(shown) > _MAX_ROWS:
+        shown = sorted(
+            shown,
+            key=lambda workload: not (workload[1].pending or workload[1].refused or workload[1].not_created),
+        )
+    has_rejected = any(workload.refused for workload in workloads)
+    has_not_created = any(workload.not_created for workload in workloads)
     columns = [
         Column("workload", CellKind.NAME_CUT),
         Column("pods", CellKind.NUMBER),
         Column("scheduled", CellKind.NUMBER),
-        Column("pending", CellKind.NUMBER, alarming=True),
-        *([Column("rejected", CellKind.NUMBER, alarming=True)] if refused else []),
-        *([Column("not created", CellKind.NUMBER, alarming=True)] if absent else []),
+        Column("pending", CellKind.NUMBER, highlight_nonzero=True),
+        *([Column("rejected", CellKind.NUMBER, highlight_nonzero=True)] if has_rejected else []),
+        *([Column("not created", CellKind.NUMBER, highlight_nonzero=True)] if has_not_created else []),
         Column("nodes", CellKind.NAMES),
     ]
 
     def row(shown: tuple[str, WorkloadPlacement]) -> Row:
-        title, w = shown
-        nodes = NodeNames([(node, f":{count}") for node, count in w.nodes.items()])
-        more = [*([w.refused] if refused else []), *([w.not_created] if absent else [])]
-        return Row([title, w.wanted, w.placed, w.pending, *more, nodes])
+        title, workload = shown
+        nodes = NodeNames([(node, f":{count}") for node, count in workload.nodes.items()])
+        extra_cells = [
+            *([workload.refused] if has_rejected else []),
+            *([workload.not_created] if has_not_created else []),
+        ]
+        return Row([title, workload.wanted, workload.placed, workload.pending, *extra_cells, nodes])
 
-    return Table(columns, LazyRows(shown, row), noun="workload", limits=_LIMITS)
+    return Table(columns, LazyRows(shown, row), row_noun="workload", limits=_ROW_LIMITS)
 
 
-def _several(
+def _titled_workloads(
     workloads: Sequence[WorkloadPlacement], pending: Sequence[PendingGroup]
 ) -> Iterator[tuple[str, WorkloadPlacement]]:
     """Yield workloads with titles, merging bare pods that are pending for the same reasons."""
     groups = {pod: group for group in pending if group.workloads > 1 for pod in group.pods}
-    told: set[str] = set()
-    for w in workloads:
-        group = groups.get(f"{w.namespace}/{w.name}") if w.kind == _POD else None
+    printed: set[str] = set()
+    for workload in workloads:
+        group = groups.get(f"{workload.namespace}/{workload.name}") if workload.kind == _POD_KIND else None
         if group is None:
-            yield w.title, w
-        elif group.workload not in told:
-            told.add(group.workload)
+            yield workload.title, workload
+        elif group.workload not in printed:
+            printed.add(group.workload)
             count = group.count
-            yield sentences.who(group), replace(w, wanted=count, pending=count)
+            yield sentences.pending_group_title(group), replace(workload, wanted=count, pending=count)
 
 
-def _evictions(evictions: Sequence[EvictedVictim]) -> Table:
+def _evictions_table(evictions: Sequence[EvictedVictim]) -> Table:
     columns = [
         Column("preempted", CellKind.NAME_CUT),
         Column("priority", CellKind.NUMBER, optional=True),
         Column("node", CellKind.NAMES),
-        Column("by", CellKind.NAME_CUT, detail=True),
+        Column("by", CellKind.NAME_CUT, is_detail=True),
         Column("moves to", CellKind.NAMES),
     ]
 
-    def row(v: EvictedVictim) -> Row:
-        then = sentences.then(v)
-        told = [f"{v.pod} (priority {v.priority}) on {v.node}", f"  by {v.by}; replacement: {then}"]
-        source, target = NodeNames.of([v.node]), NodeNames.of([_destination(v)])
-        return Row([v.pod, v.priority, source, v.by, target], told=told)
+    def row(victim: EvictedVictim) -> Row:
+        outcome = sentences.replacement_outcome_text(victim)
+        narrow_lines = [
+            f"{victim.pod} (priority {victim.priority}) on {victim.node}",
+            f"  by {victim.by}; replacement: {outcome}",
+        ]
+        source, target = (
+            NodeNames.from_names([victim.node]),
+            NodeNames.from_names([_destination_text(victim)]),
+        )
+        return Row([victim.pod, victim.priority, source, victim.by, target], told=narrow_lines)
 
-    return Table(columns, LazyRows(evictions, row), noun="pod", limits=_LIMITS)
+    return Table(columns, LazyRows(evictions, row), row_noun="pod", limits=_ROW_LIMITS)
 
 
-def _destination(victim: EvictedVictim) -> str:
+def _destination_text(victim: EvictedVictim) -> str:
     if victim.placed_on:
         return victim.placed_on
     if victim.rolled:
@@ -184,13 +203,13 @@ def _destination(victim: EvictedVictim) -> str:
     return "<pending>" if victim.recreated else "<deleted>"
 
 
-def _pods(pods: Sequence[PodPlacement]) -> Table:
+def _pods_table(pods: Sequence[PodPlacement]) -> Table:
     columns = [Column(title, CellKind.NAME) for title in ("pod", "origin", "from", "node")]
-    return Table(columns, LazyRows(pods, _pod), noun="pod", limits=_LIMITS)
+    return Table(columns, LazyRows(pods, _pod_row), row_noun="pod", limits=_ROW_LIMITS)
 
 
-def _pod(pod: PodPlacement) -> Row:
-    name, node = f"{pod.namespace}/{pod.name}", pod.node or placeholder(pod.outcome)
+def _pod_row(pod: PodPlacement) -> Row:
+    name, node = f"{pod.namespace}/{pod.name}", pod.node or node_placeholder(pod.outcome)
     lines = [
         f"{name}: {pod.origin}",
         *([f"  from {pod.came_from}"] if pod.came_from else []),
@@ -199,15 +218,17 @@ def _pod(pod: PodPlacement) -> Row:
     return Row([name, pod.origin, pod.came_from or "-", node], told=lines)
 
 
-def _queue(report: QueueReport) -> Iterator[Block]:
+def _queue_blocks(report: QueueReport) -> Iterator[Block]:
     """Yield wait times, peak queue lengths and the pods still queued."""
     titles = ("priority", "pods", "scheduled", "median", "p90", "p99", "longest", "max attempts")
     columns = [Column(title, CellKind.NUMBER) for title in titles]
 
     def row(waits: PriorityWaits) -> Row:
-        took = map(queue.percentile_text, (waits.median, waits.p90, waits.p99, waits.longest))
-        return Row([waits.priority, waits.pods, waits.scheduled, *took, waits.most_attempts])
+        wait_texts = map(
+            queue_statistics.percentile_text, (waits.median, waits.p90, waits.p99, waits.longest)
+        )
+        return Row([waits.priority, waits.pods, waits.scheduled, *wait_texts, waits.most_attempts])
 
-    yield Table(columns, LazyRows(report.waits, row), noun="priority", limits=_LIMITS)
-    told = f"scheduling queue, replayed over {report.seconds:g} s: {plural(report.attempts, 'attempt')}"
-    yield FactList.of(queue.facts(report), told)
+    yield Table(columns, LazyRows(report.waits, row), row_noun="priority", limits=_ROW_LIMITS)
+    title_text = f"scheduling queue, replayed over {report.seconds:g} s: {plural(report.attempts, 'attempt')}"
+    yield FactList.from_pairs(queue_statistics.queue_rows(report), title_text)

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import Explanation, OutcomeName, ReasonGroup
+from kschedctl.reports.free_capacity.fragmentation import FragmentationField
+from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -24,10 +26,8 @@ from kschedctl.reports.model import (
     doc,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.rooms.fragmentation import UseOfRoom
-from kschedctl.reports.rooms.model import NodeRooms
 from kschedctl.reports.simulate.allocation import AllocationSample
-from kschedctl.reports.simulate.groups import GroupOfPods
+from kschedctl.reports.simulate.pod_groups import GroupOfPods
 from kschedctl.reports.suggest.model import SuggestionReport
 
 PlacementOutcome = OutcomeName | Literal["Refused"]
@@ -368,8 +368,8 @@ class Simulation(Report, frozen=True, kw_only=True):
     rollouts: Annotated[list[Rollout], doc("Rolling updates, in order.")]
     load: Annotated[list[ResourceLoad], doc("By resource, before and after.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
-    rooms: NodeRooms = field(default_factory=list)
-    fragmentation: UseOfRoom = None
+    rooms: NodeCapacitiesField = field(default_factory=list)
+    fragmentation: FragmentationField = None
     allocation: Annotated[
         list[AllocationSample],
         doc("Allocation as pods arrive, in at most 201 samples. Empty for fewer than 20 pods."),

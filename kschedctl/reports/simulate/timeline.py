@@ -10,148 +10,157 @@ from msgspec import Struct, field
 
 from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import Block, FactList, Only
-from kschedctl.reports.medium import BRIEF, FULL
-from kschedctl.reports.sentences import listed
+from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
+from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA
+from kschedctl.reports.requeue_events import requeue_cause_text
+from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import TimelineEvent
-from kschedctl.reports.waking import woken_by
 
-_SHOWN: Final = 3
-_MOMENTS: Final = 60
+_MAX_NAMES: Final = 3
+_MAX_BRIEF_ROWS: Final = 60
 
 
-class _Item(Struct):
+class _EventGroup(Struct):
     """Consecutive events that share one sentence.
 
     Attributes:
         kind: The event type and a detail that must match for events to merge.
         pods: The affected pods.
         nodes: The affected nodes.
-        woken: Pods requeued as a result.
+        requeued_pods: Pods requeued as a result.
     """
 
     kind: tuple[str, str]
     pods: list[str]
     nodes: list[str] = field(default_factory=list)
-    woken: list[str] = field(default_factory=list)
+    requeued_pods: list[str] = field(default_factory=list)
 
 
-def told(events: Sequence[TimelineEvent]) -> list[tuple[str, str]]:
+def timeline_rows(events: Sequence[TimelineEvent]) -> list[tuple[str, str]]:
     """Return (time, sentence) rows. Only the first row of each instant has a time."""
-    teller = _Teller()
+    grouper = _EventGrouper()
     rows = []
-    for at, instant in groupby(events, key=lambda event: event.at):
-        sentences = [_sentence(item) for item in teller.items(list(instant))]
-        rows += [(f"{at:g} s" if i == 0 else "", sentence) for i, sentence in enumerate(sentences)]
+    for second, instant in groupby(events, key=lambda event: event.at):
+        sentences = [_describe_events(item) for item in grouper.items(list(instant))]
+        rows += [(f"{second:g} s" if i == 0 else "", sentence) for i, sentence in enumerate(sentences)]
     return rows
 
 
-class _Teller:
+class _EventGrouper:
     """Tracks what was reported for each pod, to avoid repeating it."""
 
     def __init__(self) -> None:
-        self._known: set[str] = set()
-        self._gone: set[str] = set()
-        self._why: dict[str, str] = {}
+        self._seen_pods: set[str] = set()
+        self._terminated_pods: set[str] = set()
+        self._last_failure_reason: dict[str, str] = {}
 
-    def items(self, events: Sequence[TimelineEvent]) -> list[_Item]:
+    def items(self, events: Sequence[TimelineEvent]) -> list[_EventGroup]:
         """Merge the events of one instant."""
         victims: dict[str, list[TimelineEvent]] = {}
         for event in events:
             if event.event == "Preempted":
                 victims.setdefault(event.by, []).append(event)
-        found: list[_Item] = []
+        groups: list[_EventGroup] = []
         for event in events:
-            for item in self._of(event, victims):
-                _add(found, item)
-            self._known.add(event.pod)
-        return found
+            for item in self._groups_for_event(event, victims):
+                _append_or_merge(groups, item)
+            self._seen_pods.add(event.pod)
+        return groups
 
-    def _of(self, event: TimelineEvent, victims: dict[str, list[TimelineEvent]]) -> Iterator[_Item]:
+    def _groups_for_event(
+        self, event: TimelineEvent, victims: dict[str, list[TimelineEvent]]
+    ) -> Iterator[_EventGroup]:
         match event.event:
-            case "Queued" if event.pod in self._gone:
-                self._gone.discard(event.pod)
-                yield _Item(("recreated", ""), [event.pod])
-            case "Queued" if event.pod in self._known:
-                yield _Item(("woken", event.by), [event.pod])
+            case "Queued" if event.pod in self._terminated_pods:
+                self._terminated_pods.discard(event.pod)
+                yield _EventGroup(("recreated", ""), [event.pod])
+            case "Queued" if event.pod in self._seen_pods:
+                yield _EventGroup(("woken", event.by), [event.pod])
             case "Gated":
-                yield _Item(("gated", listed(event.plugins, _SHOWN)), [event.pod])
+                yield _EventGroup(("gated", join_names(event.plugins, _MAX_NAMES)), [event.pod])
             case "Scheduled":
-                yield _Item(("bound", ""), [event.pod], [event.node or ""])
+                yield _EventGroup(("bound", ""), [event.pod], [event.node or ""])
             case "ResizeFits":
-                yield _Item(("resized", ""), [event.pod])
+                yield _EventGroup(("resized", ""), [event.pod])
             case "WaitingOnPermit":
-                yield _Item(("waits", listed(event.plugins, _SHOWN)), [event.pod], [event.node or ""])
+                yield _EventGroup(
+                    ("waits", join_names(event.plugins, _MAX_NAMES)), [event.pod], [event.node or ""]
+                )
             case "Nominated" if not event.node:
-                yield _Item(("unkept", ""), [event.pod])
+                yield _EventGroup(("unkept", ""), [event.pod])
             case "Gone":
-                self._gone.add(event.pod)
-                yield _Item(("gone", ""), [event.pod])
+                self._terminated_pods.add(event.pod)
+                yield _EventGroup(("gone", ""), [event.pod])
             case "FailedScheduling":
-                yield self._failure(event, victims.pop(event.pod, []))
+                yield self._failure_group(event, victims.pop(event.pod, []))
 
-    def _failure(self, event: TimelineEvent, victims: Sequence[TimelineEvent]) -> _Item:
+    def _failure_group(self, event: TimelineEvent, victims: Sequence[TimelineEvent]) -> _EventGroup:
         if victims:
-            names = listed([victim.pod for victim in victims], _SHOWN)
-            return _Item((f"preempts {names} on {victims[0].node}", event.pod), [event.pod])
-        why = without_post_filter(event.message)
-        before, self._why[event.pod] = self._why.get(event.pod), why
-        return _Item(("still" if why == before else "failed", why), [event.pod])
+            names = join_names([victim.pod for victim in victims], _MAX_NAMES)
+            return _EventGroup((f"preempts {names} on {victims[0].node}", event.pod), [event.pod])
+        reason = without_post_filter(event.message)
+        previous_reason, self._last_failure_reason[event.pod] = (
+            self._last_failure_reason.get(event.pod),
+            reason,
+        )
+        return _EventGroup(("still" if reason == previous_reason else "failed", reason), [event.pod])
 
 
-def _add(found: list[_Item], item: _Item) -> None:
+def _append_or_merge(groups: list[_EventGroup], item: _EventGroup) -> None:
     """Append an item, or merge it into the previous one if that is equivalent or caused it."""
-    last = found[-1] if found else None
+    last = groups[-1] if groups else None
     if last is not None and item.kind == ("woken", "AssignedPodDelete") and last.kind[0] == "gone":
-        last.woken += item.pods
-    elif last is not None and last.kind == item.kind and not last.woken:
+        last.requeued_pods += item.pods
+    elif last is not None and last.kind == item.kind and not last.requeued_pods:
         last.pods += item.pods
         last.nodes += item.nodes
     else:
-        found.append(item)
+        groups.append(item)
 
 
-def _sentence(item: _Item) -> str:
-    what, detail = item.kind
-    who = listed(item.pods, _SHOWN)
-    one = len(item.pods) == 1
-    are = "is" if one else "are"
-    match what:
+def _describe_events(item: _EventGroup) -> str:
+    event_type, detail = item.kind
+    pods_text = join_names(item.pods, _MAX_NAMES)
+    is_single = len(item.pods) == 1
+    verb = "is" if is_single else "are"
+    match event_type:
         case "woken":
-            return f"{who} {are} requeued: {woken_by(detail)}"
+            return f"{pods_text} {verb} requeued: {requeue_cause_text(detail)}"
         case "recreated":
-            return f"{who} {are} recreated"
+            return f"{pods_text} {verb} recreated"
         case "gated":
-            return f"{who} {are} gated by {detail}"
+            return f"{pods_text} {verb} gated by {detail}"
         case "bound":
-            return f"{who} {are} bound to {listed(list(dict.fromkeys(item.nodes)), _SHOWN)}"
+            return f"{pods_text} {verb} bound to {join_names(list(dict.fromkeys(item.nodes)), _MAX_NAMES)}"
         case "resized":
-            return f"{who} can now be resized"
+            return f"{pods_text} can now be resized"
         case "waits":
-            nodes = listed(list(dict.fromkeys(item.nodes)), _SHOWN)
-            return f"{who} {'waits' if one else 'wait'} for {detail}, with {nodes} reserved"
+            nodes = join_names(list(dict.fromkeys(item.nodes)), _MAX_NAMES)
+            return f"{pods_text} {'waits' if is_single else 'wait'} for {detail}, with {nodes} reserved"
         case "unkept":
-            return f"the nominated node of {who} is cleared"
+            return f"the nominated node of {pods_text} is cleared"
         case "gone":
-            wakes = f", which requeues {listed(item.woken, _SHOWN)}" if item.woken else ""
-            return f"{who} {'terminates' if one else 'terminate'}{wakes}"
+            requeue_text = (
+                f", which requeues {join_names(item.requeued_pods, _MAX_NAMES)}" if item.requeued_pods else ""
+            )
+            return f"{pods_text} {'terminates' if is_single else 'terminate'}{requeue_text}"
         case "failed":
-            return f"{who} {are} unschedulable: {detail}"
+            return f"{pods_text} {verb} unschedulable: {detail}"
         case "still":
-            return f"{who} {are} still unschedulable"
+            return f"{pods_text} {verb} still unschedulable"
         case _:
-            return f"{who} {what} and waits for termination"
+            return f"{pods_text} {event_type} and waits for termination"
 
 
 def timeline_blocks(events: Sequence[TimelineEvent], seconds: float) -> Iterator[Block]:
     """Yield the timeline. Brief formats show only its start."""
-    yield Only(BRIEF, lambda: _block(events, seconds, _MOMENTS))
-    yield Only(FULL, lambda: _block(events, seconds, None))
+    yield MediaSpecificBlock(BRIEF_MEDIA, lambda: _timeline_facts(events, seconds, _MAX_BRIEF_ROWS))
+    yield MediaSpecificBlock(FULL_MEDIA, lambda: _timeline_facts(events, seconds, None))
 
 
-def _block(events: Sequence[TimelineEvent], seconds: float, most: int | None) -> FactList:
-    rows = told(events)
-    shown = rows[:most] or [("", "no events")]
-    if left := len(rows) - len(rows[:most]):
-        shown.append(("", f"{plural(left, 'more line')}, see -o wide"))
-    return FactList.of(shown, f"timeline ({seconds:g} s)")
+def _timeline_facts(events: Sequence[TimelineEvent], seconds: float, max_rows: int | None) -> FactList:
+    rows = timeline_rows(events)
+    shown = rows[:max_rows] or [("", "no events")]
+    if omitted_count := len(rows) - len(rows[:max_rows]):
+        shown.append(("", f"{plural(omitted_count, 'more line')}, see -o wide"))
+    return FactList.from_pairs(shown, f"timeline ({seconds:g} s)")

@@ -7,18 +7,18 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from kschedctl.objects.kinds import BY_TYPE, STORED_KINDS, Kind
+from kschedctl.objects.kinds import KIND_BY_TYPE, STORED_KINDS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.model import API_VERSION, ReportObject, doc
-from kschedctl.reports.snapshot.info import SnapshotOrigin, origin_of
+from kschedctl.reports.snapshot.info import SnapshotOrigin, snapshot_origin
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
-from kschedctl.sources.lines import FieldPath, path_text
-from kschedctl.sources.load import Loaded
-from kschedctl.sources.reduction import reduced
+from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.reduction import reduce_object
 
-_IDENTITY = ("apiVersion", "kind")
+_TYPE_META_KEYS = ("apiVersion", "kind")
 """Ignored when comparing, because the same object can be served in several API versions."""
 
 
@@ -74,30 +74,34 @@ class SnapshotDiff(ReportObject, frozen=True, kw_only=True):
     requested: Annotated[list[TotalChange], doc("Total requests of bound pods for each resource.")]
 
 
-def diff_of(before: tuple[str, Loaded], after: tuple[str, Loaded]) -> SnapshotDiff:
+def diff_snapshots(before: tuple[str, LoadedObjects], after: tuple[str, LoadedObjects]) -> SnapshotDiff:
     """Compare the scheduling-related fields of two clusters, each given with its input name."""
     old, new = before[1].objects, after[1].objects
     kinds = list(_kind_diffs(old, new))
     return SnapshotDiff(
-        before=_side(*before),
-        after=_side(*after),
+        before=_diff_side(*before),
+        after=_diff_side(*after),
         same=not kinds,
         kinds=kinds,
-        allocatable=_totals(allocatable_total(old), allocatable_total(new)),
-        requested=_totals(requested_total(old), requested_total(new)),
+        allocatable=_total_changes(allocatable_total(old), allocatable_total(new)),
+        requested=_total_changes(requested_total(old), requested_total(new)),
     )
 
 
-def _side(source: str, loaded: Loaded) -> DiffSide:
-    return DiffSide(source=[source], snapshots=[origin_of(header) for header in loaded.snapshots])
+def _diff_side(source: str, loaded: LoadedObjects) -> DiffSide:
+    return DiffSide(source=[source], snapshots=[snapshot_origin(header) for header in loaded.snapshots])
 
 
 def _kind_diffs(old: Sequence[TopLevel], new: Sequence[TopLevel]) -> Iterator[KindDiff]:
-    before, after = _by_kind(old), _by_kind(new)
+    before, after = _index_by_kind(old), _index_by_kind(new)
     for kind in STORED_KINDS:
         first, second = before.get(kind.type, {}), after.get(kind.type, {})
-        both = sorted(first.keys() & second.keys())
-        changed = [_change(name, first[name], second[name]) for name in both if first[name] != second[name]]
+        common_names = sorted(first.keys() & second.keys())
+        changed = [
+            _object_change(name, first[name], second[name])
+            for name in common_names
+            if first[name] != second[name]
+        ]
         diff = KindDiff(
             resource=kind.resource,
             added=sorted(second.keys() - first.keys()),
@@ -108,29 +112,29 @@ def _kind_diffs(old: Sequence[TopLevel], new: Sequence[TopLevel]) -> Iterator[Ki
             yield diff
 
 
-def _by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str, TopLevel]]:
-    found: dict[type[TopLevel], dict[str, TopLevel]] = {}
+def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str, TopLevel]]:
+    by_kind: dict[type[TopLevel], dict[str, TopLevel]] = {}
     for obj in objects:
-        found.setdefault(type(obj), {})[_name(BY_TYPE[type(obj)], obj)] = reduced(obj)
-    return found
+        by_kind.setdefault(type(obj), {})[_object_name(KIND_BY_TYPE[type(obj)], obj)] = reduce_object(obj)
+    return by_kind
 
 
-def _name(kind: Kind, obj: TopLevel) -> str:
+def _object_name(kind: Kind, obj: TopLevel) -> str:
     return obj.full_name if kind.namespaced else obj.name
 
 
-def _change(name: str, before: TopLevel, after: TopLevel) -> ObjectChange:
+def _object_change(name: str, before: TopLevel, after: TopLevel) -> ObjectChange:
     fields = [
         FieldChange(field=path_text(path), before=old, after=new)
-        for path, old, new in _differences(_data(before), _data(after), ())
+        for path, old, new in _differences(_comparable_data(before), _comparable_data(after), ())
         if path[-1] != "kschedctlDigest"  # it covers only fields that scheduling ignores
     ]
     return ObjectChange(name=name, fields=fields)
 
 
-def _data(obj: TopLevel) -> dict[str, Any]:
+def _comparable_data(obj: TopLevel) -> dict[str, Any]:
     data: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(obj))
-    return {key: value for key, value in data.items() if key not in _IDENTITY}
+    return {key: value for key, value in data.items() if key not in _TYPE_META_KEYS}
 
 
 def _differences(before: Any, after: Any, path: FieldPath) -> Iterator[tuple[FieldPath, Any, Any]]:
@@ -145,7 +149,7 @@ def _differences(before: Any, after: Any, path: FieldPath) -> Iterator[tuple[Fie
         yield path, before, after
 
 
-def _totals(before: Resources, after: Resources) -> list[TotalChange]:
+def _total_changes(before: Resources, after: Resources) -> list[TotalChange]:
     return [
         TotalChange(resource=name, before=str(before.get(name, ZERO)), after=str(after.get(name, ZERO)))
         for name in sorted({*before, *after})

@@ -13,10 +13,10 @@ from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO
+from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import API_VERSION, ReportObject, doc
-from kschedctl.reports.rooms.model import NodeRoom
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
-from kschedctl.sources.load import Loaded
+from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule
 
 
@@ -115,21 +115,21 @@ class SnapshotInfo(ReportObject, frozen=True, kw_only=True):
         return replace(self, rooms=[])
 
 
-def info_of(loaded: Loaded, source: Sequence[str]) -> SnapshotInfo:
+def snapshot_info(loaded: LoadedObjects, source: Sequence[str]) -> SnapshotInfo:
     """Build the `snapshot info` report."""
     return SnapshotInfo(
         source=list(source),
-        snapshots=[origin_of(header) for header in loaded.snapshots],
-        objects=_counts(loaded.objects),
-        pods=_pods(loaded.objects),
-        resources=_resources(loaded.objects),
-        missing=[_gap(entry) for header in loaded.headers for entry in header.missing],
+        snapshots=[snapshot_origin(header) for header in loaded.snapshots],
+        objects=_kind_counts(loaded.objects),
+        pods=_pod_counts(loaded.objects),
+        resources=_resource_totals(loaded.objects),
+        missing=[_missing_kind_report(entry) for header in loaded.headers for entry in header.missing],
         notes=[NoteReport(code=n.code, text=n.text) for header in loaded.headers for n in header.notes],
         unstored=[kind.resource for kind in STORED_KINDS if kind.type in loaded.unstored],
     )
 
 
-def origin_of(header: Header) -> SnapshotOrigin:
+def snapshot_origin(header: Header) -> SnapshotOrigin:
     """Where and when a snapshot was taken."""
     return SnapshotOrigin(
         taken_at=header.taken_at or None,
@@ -143,7 +143,7 @@ def origin_of(header: Header) -> SnapshotOrigin:
     )
 
 
-def _counts(objects: Sequence[TopLevel]) -> list[KindCount]:
+def _kind_counts(objects: Sequence[TopLevel]) -> list[KindCount]:
     counts = Counter(type(obj) for obj in objects)
     return [
         KindCount(resource=kind.resource, count=counts[kind.type])
@@ -152,34 +152,36 @@ def _counts(objects: Sequence[TopLevel]) -> list[KindCount]:
     ]
 
 
-def _pods(objects: Sequence[TopLevel]) -> PodCounts:
+def _pod_counts(objects: Sequence[TopLevel]) -> PodCounts:
     pods = [obj for obj in objects if isinstance(obj, Pod)]
     live = [pod for pod in pods if not pod.is_terminal]
     on_nodes = sum(bool(pod.spec.node_name) for pod in live)
     return PodCounts(on_nodes=on_nodes, pending=len(live) - on_nodes, finished=len(pods) - len(live))
 
 
-def _resources(objects: Sequence[TopLevel]) -> list[ResourceTotal]:
-    offered, requested = allocatable_total(objects), requested_total(objects)
+def _resource_totals(objects: Sequence[TopLevel]) -> list[ResourceTotal]:
+    allocatable, requested = allocatable_total(objects), requested_total(objects)
     return [
         ResourceTotal(
-            resource=name, allocatable=str(offered.get(name, ZERO)), requested=str(requested.get(name, ZERO))
+            resource=name,
+            allocatable=str(allocatable.get(name, ZERO)),
+            requested=str(requested.get(name, ZERO)),
         )
-        for name in sorted({*offered, *requested})
+        for name in sorted({*allocatable, *requested})
     ]
 
 
-def _gap(entry: MissingKind) -> Gap:
+def _missing_kind_report(entry: MissingKind) -> Gap:
     return Gap(
         resource=entry.resource,
         reason=entry.reason,
         message=entry.message or None,
         weakens=entry.weakens or None,
-        rule=None if entry.rule is None else _rule(entry.rule),
+        rule=None if entry.rule is None else _access_rule(entry.rule),
     )
 
 
-def _rule(rule: PolicyRule) -> AccessRule:
+def _access_rule(rule: PolicyRule) -> AccessRule:
     return AccessRule(
         api_groups=list(rule.api_groups),
         resources=list(rule.resources),

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from kschedctl.framework.recorded_message import has_same_reasons, written_by_scheduler
+from kschedctl.framework.recorded_message import has_same_reasons, recorded_scheduler_message
 from kschedctl.objects.pod import Pod
 from kschedctl.reports.snapshot.info import SelfCheck
-from kschedctl.sources.load import Loaded
+from kschedctl.sources.load import LoadedObjects
 
 
-def recorded_messages(loaded: Loaded) -> dict[str, str]:
+def recorded_messages(loaded: LoadedObjects) -> dict[str, str]:
     """Map each pending pod's `namespace/name` to the message that kube-scheduler recorded, if any."""
     pending = (obj for obj in loaded.objects if isinstance(obj, Pod) and not obj.spec.node_name)
-    return {p.full_name: text for p in pending if not p.is_terminating and (text := written_by_scheduler(p))}
+    return {
+        p.full_name: text for p in pending if not p.is_terminating and (text := recorded_scheduler_message(p))
+    }
 
 
 def self_check(recorded: Mapping[str, str], simulated: Mapping[str, str]) -> SelfCheck:

@@ -7,28 +7,28 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.advice.commands import PodHome, commands_of
-from kschedctl.advice.costs import cost_of
-from kschedctl.advice.json_patch import document_of, in_words
-from kschedctl.advice.measure import (
-    Addition,
-    Consequence,
-    Departure,
+from kschedctl.advice.costs import fix_cost
+from kschedctl.advice.fix_commands import PatchTarget, fix_commands
+from kschedctl.advice.fix_step import (
+    ControllerEffect,
     Edit,
-    Measure,
+    FixStep,
+    ObjectCreation,
     ObjectPatch,
+    ObjectReplacement,
+    PodEviction,
     PodPatch,
     Reference,
-    Replacement,
+    highest_risk,
     pod_patches,
-    risk_of,
 )
-from kschedctl.advice.proof import Displacement, Proof
-from kschedctl.advice.risk import EFFECTS
+from kschedctl.advice.json_patch import describe_operation, to_document
+from kschedctl.advice.risk import RISK_BY_KIND
 from kschedctl.advice.search import Suggestion
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.advice.verifier import PodDisplacement, Verification
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text, plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.suggest.model import (
     ChangeReport,
     EditReport,
@@ -37,46 +37,51 @@ from kschedctl.reports.suggest.model import (
     TargetReference,
 )
 
-_ONE_POD = "verified for one pod only"
+_ONE_POD_NOTE = "verified for one pod only"
 
 
-def suggestion_reports(found: Sequence[Suggestion], home: PodHome) -> list[SuggestionReport]:
+def suggestion_reports(
+    suggestions: Sequence[Suggestion], patch_target: PatchTarget
+) -> list[SuggestionReport]:
     """Report the fixes that can be made in the objects that define the pod."""
     return [
         SuggestionReport(
-            text=one.text,
-            cost=one.cost,
-            node=one.proof.node,
-            nodes=list(one.proof.nodes),
-            preempts=list(one.proof.victims),
-            moves=[_move(move) for move in one.proof.moves],
-            needs_new_pod=home.needs_new_pod(one),
-            changes=_changes(one, home),
-            commands=commands_of(one, home),
-            risk=str(one.risk),
-            consequence="; ".join(dict.fromkeys(filter(None, _consequences(one, home)))),
-            remaining=one.proof.remaining,
-            one_pod_only=_is_for_one_pod(one.proof, home),
-            change_in=(home.owner or home.source) if _edits_workload(one) else "",
+            text=suggestion.text,
+            cost=suggestion.cost,
+            node=suggestion.verification.node,
+            nodes=list(suggestion.verification.nodes),
+            preempts=list(suggestion.verification.victims),
+            moves=[_move_report(move) for move in suggestion.verification.evicted_pods],
+            needs_new_pod=patch_target.needs_new_pod(suggestion),
+            changes=_change_reports(suggestion, patch_target),
+            commands=fix_commands(suggestion, patch_target),
+            risk=str(suggestion.risk),
+            consequence="; ".join(dict.fromkeys(filter(None, _consequences(suggestion, patch_target)))),
+            remaining=suggestion.verification.unscheduled_replicas,
+            one_pod_only=_is_for_one_pod(suggestion.verification, patch_target),
+            change_in=(patch_target.owner or patch_target.source) if _edits_workload(suggestion) else "",
         )
-        for one in found
-        if home.can_be_written(one)
+        for suggestion in suggestions
+        if patch_target.can_apply(suggestion)
     ]
 
 
 def object_fix_report(
-    change: Measure, target: Reference, nodes: Sequence[str], change_in: str
+    change: FixStep, target: Reference, nodes: Sequence[str], change_in: str
 ) -> SuggestionReport:
     """Report a verified change to one object, after which all affected pods are scheduled on `nodes`."""
     fix = Suggestion(
-        (change,), cost_of((change,)), Proof(nodes[0], tuple(nodes), remaining=0), risk_of((change,))
+        (change,),
+        fix_cost((change,)),
+        Verification(nodes[0], tuple(nodes), unscheduled_replicas=0),
+        highest_risk((change,)),
     )
-    return replace(suggestion_reports([fix], PodHome(target))[0], change_in=change_in)
+    return replace(suggestion_reports([fix], PatchTarget(target))[0], change_in=change_in)
 
 
-def for_one_of_several(fix: SuggestionReport) -> SuggestionReport:
+def mark_verified_for_one_pod(fix: SuggestionReport) -> SuggestionReport:
     """Mark a fix that was verified for one pod, although it is reported for several."""
-    return replace(fix, remaining=None, one_pod_only=True, consequence=f"{fix.consequence}; {_ONE_POD}")
+    return replace(fix, remaining=None, one_pod_only=True, consequence=f"{fix.consequence}; {_ONE_POD_NOTE}")
 
 
 def _edits_workload(fix: Suggestion) -> bool:
@@ -84,83 +89,87 @@ def _edits_workload(fix: Suggestion) -> bool:
     return "rollout" in kinds or ("gate" not in kinds and bool(pod_patches(fix.changes)))
 
 
-def _consequences(fix: Suggestion, home: PodHome) -> Iterator[str]:
-    proof = fix.proof
-    yield from (change.note or EFFECTS[change.kind][1] for change in fix.changes)
+def _consequences(fix: Suggestion, patch_target: PatchTarget) -> Iterator[str]:
+    verification = fix.verification
+    yield from (change.note or RISK_BY_KIND[change.kind][1] for change in fix.changes)
     evicted = {
         f"{edit.target.namespace}/{edit.target.name}"
         for change in fix.changes
         if change.kind in ("move", "evict")
         for edit in change.edits
-        if isinstance(edit, Departure)
+        if isinstance(edit, PodEviction)
     }
-    for move in (move for move in proof.moves if move.pod in evicted):
+    for move in (move for move in verification.evicted_pods if move.pod in evicted):
         outcome = "is down until the autoscaler adds a node" if move.new_node else "stays pending"
-        outcome = f"restarts on {move.target}" if move.target else outcome
-        yield f"{move.pod.rpartition('/')[2]} {outcome if move.returns else 'is not recreated'}"
-    if proof.victims:
-        yield f"preempts {names_text(proof.victims, 2)}"
-    if proof.restarts and home.file is None:
-        yield f"the rollout restarts {plural(proof.restarts, 'pod')}"
-    if home.needs_new_pod(fix):
-        is_job = home.target.kind in ("Job", "CronJob")
+        outcome = f"restarts on {move.target_node}" if move.target_node else outcome
+        yield f"{move.pod.rpartition('/')[2]} {outcome if move.is_recreated else 'is not recreated'}"
+    if verification.victims:
+        yield f"preempts {format_names(verification.victims, 2)}"
+    if verification.restarts and patch_target.file is None:
+        yield f"the rollout restarts {plural(verification.restarts, 'pod')}"
+    if patch_target.needs_new_pod(fix):
+        is_job = patch_target.target.kind in ("Job", "CronJob")
         yield "the Job must be recreated and its progress is lost" if is_job else "the pod must be recreated"
-    if proof.remaining:
-        state = f"waiting for {proof.waits_for}" if proof.waits_for else "unscheduled"
-        yield f"leaves {plural(proof.remaining, 'replica')} {state}"
-    elif _is_for_one_pod(proof, home):
-        yield _ONE_POD
+    if verification.unscheduled_replicas:
+        state = f"waiting for {verification.waits_for}" if verification.waits_for else "unscheduled"
+        yield f"leaves {plural(verification.unscheduled_replicas, 'replica')} {state}"
+    elif _is_for_one_pod(verification, patch_target):
+        yield _ONE_POD_NOTE
 
 
-def _is_for_one_pod(proof: Proof, home: PodHome) -> bool:
-    return proof.remaining is None and (home.target.kind != "Pod" or bool(home.owner))
-
-
-def _move(move: Displacement) -> MoveReport:
-    return MoveReport(
-        pod=move.pod,
-        source=move.source,
-        returns=move.returns,
-        target=move.target or move.new_node,
-        may_come_first=move.first,
+def _is_for_one_pod(verification: Verification, patch_target: PatchTarget) -> bool:
+    return verification.unscheduled_replicas is None and (
+        patch_target.target.kind != "Pod" or bool(patch_target.owner)
     )
 
 
-def _changes(one: Suggestion, home: PodHome) -> list[ChangeReport]:
-    patches = {target: iter(home.patches(one, target) or ()) for target in home.targets}
+def _move_report(move: PodDisplacement) -> MoveReport:
+    return MoveReport(
+        pod=move.pod,
+        source=move.source,
+        returns=move.is_recreated,
+        target=move.target_node or move.new_node,
+        may_come_first=move.fits_if_replaced_first,
+    )
+
+
+def _change_reports(suggestion: Suggestion, patch_target: PatchTarget) -> list[ChangeReport]:
+    patches = {
+        target: iter(patch_target.patches(suggestion, target) or ()) for target in patch_target.targets
+    }
     return [
         ChangeReport(
             kind=change.kind,
             text=change.text,
             note=change.note,
-            edits=[report for edit in change.edits for report in _edits(edit, home, patches)],
+            edits=[report for edit in change.edits for report in _edit_reports(edit, patch_target, patches)],
         )
-        for change in one.changes
+        for change in suggestion.changes
     ]
 
 
-def _edits(
-    edit: Edit, home: PodHome, patches: Mapping[Reference, Iterator[list[dict[str, Any]]]]
+def _edit_reports(
+    edit: Edit, patch_target: PatchTarget, patches: Mapping[Reference, Iterator[list[dict[str, Any]]]]
 ) -> Iterator[EditReport]:
     match edit:
         case PodPatch():
-            for target, own in patches.items():
-                yield _edit(target, file=home.file, patch=next(own))
+            for target, target_patches in patches.items():
+                yield _edit_report(target, file=patch_target.file, patch=next(target_patches))
         case ObjectPatch(target, operations):
-            file = home.manifests.files.get(target)
-            yield _edit(target, file=file, patch=[dict(operation) for operation in operations])
-        case Addition(objects):
+            file = patch_target.manifests.files.get(target)
+            yield _edit_report(target, file=file, patch=[dict(operation) for operation in operations])
+        case ObjectCreation(objects):
             for obj in objects:
-                yield _edit(_reference(obj), added=document_of(obj))
-        case Replacement(obj):
-            yield _edit(_reference(obj), added=document_of(obj), deleted=True)
-        case Consequence():
+                yield _edit_report(_object_reference(obj), added=to_document(obj))
+        case ObjectReplacement(obj):
+            yield _edit_report(_object_reference(obj), added=to_document(obj), deleted=True)
+        case ControllerEffect():
             pass
-        case Departure():
-            yield _edit(edit.target, deleted=True)
+        case PodEviction():
+            yield _edit_report(edit.target, deleted=True)
 
 
-def _edit(
+def _edit_report(
     target: Reference,
     *,
     file: str | None = None,
@@ -169,12 +178,12 @@ def _edit(
     deleted: bool = False,
 ) -> EditReport:
     reference = TargetReference(kind=target.kind, namespace=target.namespace or None, name=target.name)
-    words = [in_words(operation) for operation in patch or []]
+    descriptions = [describe_operation(operation) for operation in patch or []]
     return EditReport(
-        target=reference, file=file, patch=patch or [], words=words, added=added, deleted=deleted
+        target=reference, file=file, patch=patch or [], words=descriptions, added=added, deleted=deleted
     )
 
 
-def _reference(obj: TopLevel) -> Reference:
-    kind = BY_TYPE[type(obj)]
+def _object_reference(obj: TopLevel) -> Reference:
+    kind = KIND_BY_TYPE[type(obj)]
     return Reference(kind.kind, obj.namespace if kind.namespaced else "", obj.name)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.reports.model import ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.sweep.model import ExtenderCost, SweepAxis, SweepMap, SweepReport, SweepTrial
-from kschedctl.whatif.sweeps.grid import Axis, SweepFile
+from kschedctl.whatif.sweeps.sweep_file import Axis, SweepFile
 
 
 def sweep_report(
@@ -22,22 +22,24 @@ def sweep_report(
     scenarios: int,
     resumed: int,
     extenders: Sequence[ExtenderCost],
-    shown: SweepMap,
+    heat_map: SweepMap,
     allowed_caveats: Sequence[str] = (),
 ) -> SweepReport:
     """Build the report, adding each scenario's caveats to the cluster's."""
     trials = [replace(t, caveats=[c for c in t.caveats if c not in cluster.caveats]) for t in trials]
     caveats = dict.fromkeys(caveat for trial in trials for caveat in trial.caveats)
     return SweepReport(
-        name=file.base.name,
-        description=file.base.description,
+        name=file.base_scenario.name,
+        description=file.base_scenario.description,
         scheduler=scheduler,
         cluster=with_caveats(cluster, *caveats),
         axes=[
-            SweepAxis(name=axis.name, kind=axis.kind.value, values=[one.label for one in axis.settings])
+            SweepAxis(
+                name=axis.name, kind=axis.kind.value, values=[axis_value.label for axis_value in axis.values]
+            )
             for axis in axes
         ],
-        map=shown,
+        map=heat_map,
         scenarios=scenarios,
         resumed=resumed,
         extenders=list(extenders),

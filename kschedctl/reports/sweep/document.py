@@ -7,21 +7,21 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import and_more, names_text, plural
+from kschedctl.objects.phrases import format_names, join_with_remainder, plural
 from kschedctl.reports.document import (
     Block,
-    Context,
+    DocumentContext,
     FactList,
     Headline,
     HeatCell,
     HeatMap,
-    Only,
+    MediaSpecificBlock,
     ReportDocument,
 )
-from kschedctl.reports.head import cluster_facts, head
+from kschedctl.reports.header import cluster_facts, header_line
 from kschedctl.reports.key_figures import sweep_key_figures
-from kschedctl.reports.medium import FULL, Medium
 from kschedctl.reports.node_names import NamedNode
+from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
 from kschedctl.reports.sweep.model import SweepAxis, SweepReport, SweepTrial
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
@@ -29,17 +29,17 @@ from kschedctl.reports.verdicts import with_findings
 
 _PENDING: Final = "pending"
 _EVICTIONS: Final = "evictions"
-_DECIDERS: Final = ("weight", "schedulers", "versions", "seeds")
+_SCHEDULER_AXES: Final = ("weight", "schedulers", "versions", "seeds")
 """Axes that vary only the scheduler, so placements can be compared along them."""
-_MOST_VALUES: Final = 6
+_MAX_VALUES: Final = 6
 _MAX_CAUSES: Final = 5
 _NODE_NAME: Final = re.compile(r"[\w.-]+")
 _NUMBER: Final = re.compile(r"[0-9]+")
-_SHORT: Final = 40
-_MOST_ROWS: Final = {Medium.TABLE: 20, Medium.MARKDOWN: 60}
+_MAX_LIST_WIDTH: Final = 40
+_ROW_LIMITS: Final = {OutputMedium.TABLE: 20, OutputMedium.MARKDOWN: 60}
 
 
-def documents(reports: Iterable[SweepReport], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[SweepReport], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     return (document(report, context) for report in reports)
 
@@ -52,15 +52,15 @@ def names(reports: Iterable[SweepReport]) -> Iterator[str]:
                 yield " ".join(trial.values)
 
 
-def document(report: SweepReport, context: Context) -> ReportDocument:
+def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     layout = ReportDocument(
-        Headline(_tone(report), _verdict(report)),
-        lead=[report.description] if report.description else [],
-        head=head(report, context.now),
+        Headline(_tone(report), _verdict_text(report)),
+        lead_lines=[report.description] if report.description else [],
+        header_line=header_line(report, context.now),
         key_figures=sweep_key_figures(report),
         blocks=list(_blocks(report)),
-        width=120,
+        min_width=120,
         nodes=_lost_nodes(report),
     )
     return with_findings(layout, report.cluster.caveats)
@@ -81,12 +81,12 @@ def _tone(report: SweepReport) -> Tone:
     return Tone.NO if report.failed else Tone.MIXED
 
 
-def _verdict(report: SweepReport) -> str:
+def _verdict_text(report: SweepReport) -> str:
     total = plural(report.scenarios, "scenario")
     if report.passed is None:
-        left = report.scenarios - report.resumed
-        known = f", {left} left to run" if report.resumed else ""
-        return f"{report.name}: {total}{known}"
+        remaining = report.scenarios - report.resumed
+        remaining_text = f", {remaining} left to run" if report.resumed else ""
+        return f"{report.name}: {total}{remaining_text}"
     if report.passed:
         return f"{report.name}: " + ("1 scenario passed" if report.scenarios == 1 else f"all {total} passed")
     parts = []
@@ -98,24 +98,28 @@ def _verdict(report: SweepReport) -> str:
 
 
 def _blocks(report: SweepReport) -> Iterator[Block]:
-    failed = sorted((trial for trial in report.trials if not trial.passed), key=_gravity)
-    only_cause = bool(failed) and all(trial.only_already_pending for trial in failed)
-    if most := max((trial.new_nodes or 0 for trial in report.trials), default=0):
-        yield FactList.of([("new nodes", f"Autoscaling adds up to {plural(most, 'node')} in a scenario")])
-    yield FactList.of([*_causes(report, failed), *cluster_facts(report.cluster, only_cause=only_cause)])
+    failed = sorted((trial for trial in report.trials if not trial.passed), key=_severity_key)
+    is_only_cause = bool(failed) and all(trial.only_already_pending for trial in failed)
+    if max_new_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
+        yield FactList.from_pairs(
+            [("new nodes", f"Autoscaling adds up to {plural(max_new_nodes, 'node')} in a scenario")]
+        )
+    yield FactList.from_pairs(
+        [*_cause_rows(report, failed), *cluster_facts(report.cluster, is_only_cause=is_only_cause)]
+    )
     if report.trials:
         if (heat := heat_map(report)) is not None:
             yield heat
-        yield Only(FULL, lambda: _table(report))
-        yield from _by_value(report, failed)
-    yield FactList.of(_facts(report), apart=True)
+        yield MediaSpecificBlock(FULL_MEDIA, lambda: _scenarios_table(report))
+        yield from _failures_by_axis_value(report, failed)
+    yield FactList.from_pairs(_note_rows(report), is_separate=True)
 
 
-def _gravity(trial: SweepTrial) -> tuple[bool, int, int]:
+def _severity_key(trial: SweepTrial) -> tuple[bool, int, int]:
     return trial.error is None, -trial.left, -trial.evictions
 
 
-def _causes(report: SweepReport, failed: Sequence[SweepTrial]) -> Iterator[tuple[str, str]]:
+def _cause_rows(report: SweepReport, failed: Sequence[SweepTrial]) -> Iterator[tuple[str, str]]:
     """Yield the worst causes and their scenarios. Findings that differ only in numbers count as one cause."""
     causes: dict[tuple[str, ...], list[SweepTrial]] = {}
     for trial in failed:
@@ -124,36 +128,36 @@ def _causes(report: SweepReport, failed: Sequence[SweepTrial]) -> Iterator[tuple
         causes.setdefault(tuple(sorted(words)), []).append(trial)
     for trials in list(causes.values())[:_MAX_CAUSES]:
         values = [
-            f"{axis.name}: {_some(axis, {trial.values[index] for trial in trials})}"
+            f"{axis.name}: {_axis_values_text(axis, {trial.values[index] for trial in trials})}"
             for index, axis in enumerate(report.axes)
         ]
-        yield "cause", _why(trials[0])
+        yield "cause", _failure_text(trials[0])
         yield "affects", f"{plural(len(trials), 'scenario')} ({'; '.join(values)})"
     if len(causes) > _MAX_CAUSES:
         yield "note", f"{plural(len(causes) - _MAX_CAUSES, 'more cause')}, see -o wide"
 
 
-def _some(axis: SweepAxis, mine: Collection[str]) -> str:
+def _axis_values_text(axis: SweepAxis, selected: Collection[str]) -> str:
     """List some of an axis's values in axis order."""
-    if len(mine) == len(axis.values) > 1:
-        return f"all {len(mine)}"
-    return names_text([one for one in axis.values if one in mine], _MOST_VALUES)
+    if len(selected) == len(axis.values) > 1:
+        return f"all {len(selected)}"
+    return format_names([value for value in axis.values if value in selected], _MAX_VALUES)
 
 
-def _why(trial: SweepTrial) -> str:
+def _failure_text(trial: SweepTrial) -> str:
     """Return the error or the first finding."""
     if trial.error is not None:
         return trial.error
-    left = len(trial.findings) - 1
-    return trial.findings[0] + (f" (and {plural(left, 'more finding')})" if left else "")
+    other_findings = len(trial.findings) - 1
+    return trial.findings[0] + (f" (and {plural(other_findings, 'more finding')})" if other_findings else "")
 
 
-def _table(report: SweepReport) -> Table:
+def _scenarios_table(report: SweepReport) -> Table:
     autoscaled = any(trial.new_nodes is not None for trial in report.trials)
     columns = [
         *(Column(axis.name, CellKind.NAME_CUT, optional=len(axis.values) == 1) for axis in report.axes),
         Column("pods", CellKind.NUMBER),
-        Column("pending", CellKind.NUMBER, alarming=True),
+        Column("pending", CellKind.NUMBER, highlight_nonzero=True),
         Column("preempted", CellKind.NUMBER, optional=True),
         *([Column("new nodes", CellKind.NUMBER)] if autoscaled else []),
         Column("cpu", CellKind.NUMBER),
@@ -163,116 +167,130 @@ def _table(report: SweepReport) -> Table:
 
     def row(trial: SweepTrial) -> Row:
         loads = [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")]
-        wrong = trial.error or "; ".join(trial.findings)
+        failure_text = trial.error or "; ".join(trial.findings)
         new_nodes = [trial.new_nodes or 0] if autoscaled else []
-        return Row([*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *loads, wrong])
+        return Row(
+            [*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *loads, failure_text]
+        )
 
-    return Table(columns, [row(trial) for trial in report.trials], noun="scenario")
+    return Table(columns, [row(trial) for trial in report.trials], row_noun="scenario")
 
 
-def _by_value(report: SweepReport, bad: Sequence[SweepTrial]) -> Iterator[Block]:
+def _failures_by_axis_value(report: SweepReport, failed: Sequence[SweepTrial]) -> Iterator[Block]:
     """Count failures by axis value, skipping axes on which they are evenly spread."""
     pairs = []
-    for at, axis in enumerate(report.axes):
-        counts = Counter(trial.values[at] for trial in bad)
-        every = report.scenarios // len(axis.values)
-        everywhere_alike = len(counts) == len(axis.values) and len(set(counts.values())) == 1
-        if not counts or everywhere_alike:
+    for axis_index, axis in enumerate(report.axes):
+        counts = Counter(trial.values[axis_index] for trial in failed)
+        scenarios_per_value = report.scenarios // len(axis.values)
+        is_evenly_spread = len(counts) == len(axis.values) and len(set(counts.values())) == 1
+        if not counts or is_evenly_spread:
             continue
-        told = [f"{value} ({count} of {every})" for value, count in counts.most_common()]
-        pairs.append((axis.name, and_more(told[:_MOST_VALUES], len(told))))
+        texts = [f"{value} ({count} of {scenarios_per_value})" for value, count in counts.most_common()]
+        pairs.append((axis.name, join_with_remainder(texts[:_MAX_VALUES], len(texts))))
     if pairs:
-        yield FactList.of(pairs, "failures by axis value")
+        yield FactList.from_pairs(pairs, "failures by axis value")
 
 
-def _facts(report: SweepReport) -> Iterator[tuple[str, str]]:
+def _note_rows(report: SweepReport) -> Iterator[tuple[str, str]]:
     for axis in report.axes:
         count = len(axis.values)
-        yield "axis" if axis is report.axes[0] else "", f"{axis.name}: {_values(axis.values)} ({count})"
+        yield "axis" if axis is report.axes[0] else "", f"{axis.name}: {_values_text(axis.values)} ({count})"
     if report.resumed:
         yield "resumed", f"{plural(report.resumed, 'scenario')} from saved results"
-    kinds = len({trial.placements for trial in report.trials if trial.placements})
-    if kinds and all(axis.kind in _DECIDERS for axis in report.axes):
-        outcomes = plural(kinds, "distinct placement")
+    distinct_placements = len({trial.placements for trial in report.trials if trial.placements})
+    if distinct_placements and all(axis.kind in _SCHEDULER_AXES for axis in report.axes):
+        outcomes = plural(distinct_placements, "distinct placement")
         yield "outcomes", f"{outcomes} in {plural(report.scenarios, 'scenario')}"
-    sent = sum(trial.requests for trial in report.trials)
+    request_count = sum(trial.requests for trial in report.trials)
     for cost in report.extenders:
         yield (
             "extender",
             f"{cost.url}: about {cost.requests:,} requests, excluding preemption and retries",
         )
-    if sent:
-        yield "requests", f"{sent:,} were sent to extenders"
+    if request_count:
+        yield "requests", f"{request_count:,} were sent to extenders"
 
 
-def _values(values: Sequence[str]) -> str:
+def _values_text(values: Sequence[str]) -> str:
     """List the values, or only the first and last if the list is long."""
-    told = ", ".join(values)
-    return told if len(told) <= _SHORT or len(values) < 3 else f"{values[0]} ... {values[-1]}"
+    text = ", ".join(values)
+    return text if len(text) <= _MAX_LIST_WIDTH or len(values) < 3 else f"{values[0]} ... {values[-1]}"
 
 
 def heat_map(report: SweepReport) -> HeatMap | None:
     """Plot the measure over two axes, taking the worst over any others. None if fewer than two vary."""
-    chosen = _axes(report)
-    if chosen is None:
+    axis_pair = _choose_map_axes(report)
+    if axis_pair is None:
         return None
-    row, column = chosen
-    measure = report.map.measure
-    down, across = report.axes[row], report.axes[column]
+    row, column = axis_pair
+    metric = report.map.measure
+    row_axis, column_axis = report.axes[row], report.axes[column]
     cells: dict[tuple[str, str], list[SweepTrial]] = {}
     for trial in report.trials:
         cells.setdefault((trial.values[row], trial.values[column]), []).append(trial)
-    worst = max((_value(t, measure) for t in report.trials if t.error is None), default=0.0)
-    others = [a.name for at, a in enumerate(report.axes) if at not in chosen and len(a.values) > 1]
-    is_share = measure not in (_PENDING, _EVICTIONS)
+    worst = max((_metric_value(t, metric) for t in report.trials if t.error is None), default=0.0)
+    other_axes = [
+        a.name
+        for axis_index, a in enumerate(report.axes)
+        if axis_index not in axis_pair and len(a.values) > 1
+    ]
+    is_share = metric not in (_PENDING, _EVICTIONS)
 
-    def cell(r: str, c: str) -> HeatCell:
-        trials = cells[r, c]
-        run = [trial for trial in trials if trial.error is None]
+    def cell(row_value: str, column_value: str) -> HeatCell:
+        trials = cells[row_value, column_value]
+        completed = [trial for trial in trials if trial.error is None]
         tone = Tone.YES if all(trial.passed for trial in trials) else Tone.NO
-        if not run:
+        if not completed:
             return HeatCell(1.0, "error", Tone.MIXED)
-        value = max(_value(trial, measure) for trial in run)
+        value = max(_metric_value(trial, metric) for trial in completed)
         heat = value if is_share else value / worst if worst else 0.0
         text = f"{value:.0%}" if is_share else f"{value:.0f}"
-        return HeatCell(min(max(heat, 0.0), 1.0), text, Tone.MIXED if len(run) < len(trials) else tone)
+        return HeatCell(min(max(heat, 0.0), 1.0), text, Tone.MIXED if len(completed) < len(trials) else tone)
 
-    title = {_PENDING: "unscheduled pods", _EVICTIONS: "preempted pods"}.get(measure, f"{measure} requested")
+    title = {_PENDING: "unscheduled pods", _EVICTIONS: "preempted pods"}.get(metric, f"{metric} requested")
     return HeatMap(
-        title + (f", maximum over {' and '.join(others)}" if others else ""),
-        down.name,
-        across.name,
-        down.values,
-        across.values,
-        [[cell(r, c) for c in across.values] for r in down.values],
-        limits=_MOST_ROWS,
+        title + (f", maximum over {' and '.join(other_axes)}" if other_axes else ""),
+        row_axis.name,
+        column_axis.name,
+        row_axis.values,
+        column_axis.values,
+        [
+            [cell(row_value, column_value) for column_value in column_axis.values]
+            for row_value in row_axis.values
+        ],
+        limits=_ROW_LIMITS,
     )
 
 
-def _value(trial: SweepTrial, measure: str) -> float:
-    if measure == _PENDING:
+def _metric_value(trial: SweepTrial, metric: str) -> float:
+    if metric == _PENDING:
         return trial.left
-    return trial.evictions if measure == _EVICTIONS else trial.load.get(measure, 0.0)
+    return trial.evictions if metric == _EVICTIONS else trial.load.get(metric, 0.0)
 
 
-def _axes(report: SweepReport) -> tuple[int, int] | None:
+def _choose_map_axes(report: SweepReport) -> tuple[int, int] | None:
     """Choose row and column axes: those requested, or else the longest, with the wider labels as rows."""
     names = [axis.name for axis in report.axes]
-    asked = [names.index(name) if name in names else None for name in (report.map.rows, report.map.columns)]
-    varying = [at for at, axis in enumerate(report.axes) if len(axis.values) > 1]
-    free = sorted((at for at in varying if at not in asked), key=lambda at: -len(report.axes[at].values))
-    row, column = asked
+    requested = [
+        names.index(name) if name in names else None for name in (report.map.rows, report.map.columns)
+    ]
+    varying = [axis_index for axis_index, axis in enumerate(report.axes) if len(axis.values) > 1]
+    unassigned = sorted(
+        (axis_index for axis_index in varying if axis_index not in requested),
+        key=lambda axis_index: -len(report.axes[axis_index].values),
+    )
+    row, column = requested
     if row is not None and column is not None:
         return row, column
     if row is not None or column is not None:
-        if not free:
+        if not unassigned:
             return None
-        return (row, free[0]) if row is not None else (free[0], column or 0)
-    if len(free) < 2:
+        return (row, unassigned[0]) if row is not None else (unassigned[0], column or 0)
+    if len(unassigned) < 2:
         return None
-    wide = sorted(free[:2], key=lambda at: _width(report.axes[at]))
-    return wide[1], wide[0]
+    by_width = sorted(unassigned[:2], key=lambda axis_index: _label_width(report.axes[axis_index]))
+    return by_width[1], by_width[0]
 
 
-def _width(axis: SweepAxis) -> int:
+def _label_width(axis: SweepAxis) -> int:
     return sum(len(value) + 2 for value in axis.values)

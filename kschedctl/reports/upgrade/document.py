@@ -7,17 +7,17 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.charts import Chart
 from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.figures import Figure
-from kschedctl.reports.medium import Medium
+from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.node_names import nodes_phrase
-from kschedctl.reports.rooms.grid import room_figures
-from kschedctl.reports.sentences import listed
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.upgrade.model import UpgradeNode, UpgradeReport
 
-_LIMITS: Final = MappingProxyType({Medium.TABLE: 12, Medium.MARKDOWN: 100})
+_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 100})
 _PROCEDURES: Final = {
     "eks": "EKS managed node group update",
     "gke": "GKE surge upgrade",
@@ -33,12 +33,14 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
     if report.possible:
         evictions = plural(len(report.evicted), "eviction")
         return f"{nodes} can be upgraded: {evictions} in {plural(upgrade.total_steps, 'step')}"
-    elsewhere = len(other_scheduler_pods(report.pending))
+    other_scheduler_count = len(other_scheduler_pods(report.pending))
     counts = {
         "without a controller": len(report.treated("refuse")),
-        "blocked by a PodDisruptionBudget": len({pod for held in report.deadlocks for pod in held.pods}),
-        "would be pending": report.without_node - len(report.not_judged) - elsewhere,
-        "left to another scheduler": elsewhere,
+        "blocked by a PodDisruptionBudget": len(
+            {pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}
+        ),
+        "would be pending": report.without_node - len(report.not_judged) - other_scheduler_count,
+        "left to another scheduler": other_scheduler_count,
         "would not be recreated": sum(group.count for group in report.not_created),
         "would return despite the cordon": len(report.returning),
         "would be rejected by the kubelet": sum(group.count for group in report.refused),
@@ -69,11 +71,11 @@ def upgrade_facts(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     if upgrade.blocked_step is not None:
         step = upgrade.steps[-1]
         surge = next((s.added for s in reversed(upgrade.steps) if s.added and s.pool == step.pool), [])
-        text = f"Drains {listed([node.name for node in step.drained])}{_in_zones(step.drained)}"
+        text = f"Drains {join_names([node.name for node in step.drained])}{_in_zones_text(step.drained)}"
         if step.removes_surge:
             text += " to remove the surge"
         elif surge and not upgrade.karpenter_blockers:
-            text += f", with {plural(len(surge), 'surge node')}{_in_zones(surge)}"
+            text += f", with {plural(len(surge), 'surge node')}{_in_zones_text(surge)}"
         yield f"step {upgrade.blocked_step}", text
         yield from (("blocked", blocker) for blocker in upgrade.karpenter_blockers)
 
@@ -85,7 +87,7 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     if upgrade.consequence:
         yield "effect", upgrade.consequence
     if upgrade.other_blocking_pdbs:
-        yield "other PDBs", f"{listed(upgrade.other_blocking_pdbs)} may block later steps"
+        yield "other PDBs", f"{join_names(upgrade.other_blocking_pdbs)} may block later steps"
     surge = upgrade.smallest_surge
     if upgrade.blocked_step is None:
         if surge is not None:
@@ -120,33 +122,33 @@ def step_table(upgrade: UpgradeReport) -> Table:
                 NodeNames([(node.name, "") for node in step.drained]),
                 step.evicted,
                 step.waves,
-                _result(upgrade, number),
+                _step_result_text(upgrade, number),
             ]
         )
         for number, step in enumerate(upgrade.steps, 1)
     ]
-    return Table(columns, rows, noun="step", limits=_LIMITS)
+    return Table(columns, rows, row_noun="step", limits=_ROW_LIMITS)
 
 
-def upgrade_figures(report: Drain, upgrade: UpgradeReport) -> list[Figure]:
+def upgrade_charts(report: Drain, upgrade: UpgradeReport) -> list[Chart]:
     """Chart the nodes by how far the upgrade got."""
     groups: dict[str, dict[str, str]] = {"fails": {}, "upgraded": {}}
     for number, step in enumerate(upgrade.steps, 1):
-        if (result := _result(upgrade, number)) in groups:
+        if (result := _step_result_text(upgrade, number)) in groups:
             groups[result].update({node.name: f"step {number}: {result}" for node in step.drained})
     drained = {node.name for step in upgrade.steps for node in step.drained}
     groups["not reached"] = {name: "not reached" for name in report.nodes if name not in drained}
-    return room_figures(
-        "Nodes by upgrade result", list(groups.items()), report.rooms, bad=("fails", "not reached")
+    return capacity_charts(
+        "Nodes by upgrade result", list(groups.items()), report.rooms, bad_labels=("fails", "not reached")
     )
 
 
-def _result(upgrade: UpgradeReport, number: int) -> str:
+def _step_result_text(upgrade: UpgradeReport, number: int) -> str:
     if number == upgrade.blocked_step:
         return "fails"
     return "surge removed" if upgrade.steps[number - 1].removes_surge else "upgraded"
 
 
-def _in_zones(nodes: Sequence[UpgradeNode]) -> str:
+def _in_zones_text(nodes: Sequence[UpgradeNode]) -> str:
     zones = sorted({node.zone for node in nodes if node.zone})
-    return f" in {'zone' if len(zones) == 1 else 'zones'} {listed(zones)}" if zones else ""
+    return f" in {'zone' if len(zones) == 1 else 'zones'} {join_names(zones)}" if zones else ""

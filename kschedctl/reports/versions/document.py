@@ -10,18 +10,18 @@ from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
 from kschedctl.plugins.registry import IN_TREE
-from kschedctl.reports.document import Block, Context, FactList, Headline, ReportDocument
+from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.sentences import fault
-from kschedctl.reports.head import cluster_facts
-from kschedctl.reports.medium import Medium
+from kschedctl.reports.explain.sentences import known_bug_text
+from kschedctl.reports.header import cluster_facts
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.placeholders import placeholder
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import with_autoscaler_by_version
-from kschedctl.reports.sentences import subject
-from kschedctl.reports.simulate.causes import blockers
-from kschedctl.reports.simulate.sentences import who
+from kschedctl.reports.sentences import subject_text
+from kschedctl.reports.simulate.causes import blocker_rows
+from kschedctl.reports.simulate.sentences import pending_group_title
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -32,9 +32,9 @@ from kschedctl.reports.versions.model import (
     VersionNode,
 )
 
-_MOST: Final = MappingProxyType({Medium.TABLE: 12, Medium.MARKDOWN: 50})
+_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 50})
 _MAX_CAUSES: Final = 3
-_ENDS: Final = MappingProxyType(
+_OUTCOME_PHRASES: Final = MappingProxyType(
     {
         "Unschedulable": "is unschedulable",
         "Gated": "is gated",
@@ -49,14 +49,14 @@ _ENDS: Final = MappingProxyType(
 Report = ExplanationVersions | SimulationVersions
 
 
-def documents(reports: Iterable[Report], context: Context) -> Iterator[ReportDocument]:
+def documents(reports: Iterable[Report], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     for report in reports:
         if isinstance(report, ExplanationVersions):
-            document = _of_pod(report, context.registry or IN_TREE)
+            document = _explanation_document(report, context.registry or IN_TREE)
         else:
-            document = _of_many(report)
-        clusters = [answer.cluster for answer in report.answers]
+            document = _simulation_document(report)
+        clusters = [version_report.cluster for version_report in report.answers]
         document = with_autoscaler_by_version(document, dict(zip(report.versions, clusters, strict=True)))
         yield with_findings(document, report.cluster.caveats)
 
@@ -70,29 +70,32 @@ def names(reports: Iterable[Report]) -> Iterator[str]:
             yield report.pod.full_name
 
 
-def _of_pod(report: ExplanationVersions, registry: Registry) -> ReportDocument:
+def _explanation_document(report: ExplanationVersions, registry: Registry) -> ReportDocument:
     return ReportDocument(
-        Headline(_tone([one.scheduled for one in report.answers], same=report.same), _pod_sentence(report)),
-        head=_head(report.versions, report.cluster),
+        Headline(
+            _tone([explanation.scheduled for explanation in report.answers], same=report.same),
+            _explanation_headline(report),
+        ),
+        header_line=_header_line(report.versions, report.cluster),
         nodes=[NamedNode(node.name) for node in report.answers[0].nodes],
-        blocks=[*_pod_blocks(report, registry), *_facts(report.api, report.cluster)],
+        blocks=[*_pod_blocks(report, registry), *_note_blocks(report.api, report.cluster)],
     )
 
 
-def _pod_sentence(report: ExplanationVersions) -> str:
-    pod = subject(report.pod)
+def _explanation_headline(report: ExplanationVersions) -> str:
+    pod = subject_text(report.pod)
     first, second = report.versions
-    ends = [_end(one) for one in report.answers]
-    if ends[0] == ends[1]:
-        rest = "" if report.same else ", but details differ"
-        return f"{pod} {ends[0]} in both {first} and {second}{rest}"
-    return f"{pod} {ends[0]} in {first}, but {ends[1]} in {second}"
+    outcomes = [_outcome_text(explanation) for explanation in report.answers]
+    if outcomes[0] == outcomes[1]:
+        suffix = "" if report.same else ", but details differ"
+        return f"{pod} {outcomes[0]} in both {first} and {second}{suffix}"
+    return f"{pod} {outcomes[0]} in {first}, but {outcomes[1]} in {second}"
 
 
-def _end(answer: Explanation) -> str:
-    if answer.scheduled:
-        return f"is scheduled on {answer.selected_node}"
-    return _ENDS[answer.outcome]
+def _outcome_text(version_report: Explanation) -> str:
+    if version_report.scheduled:
+        return f"is scheduled on {version_report.selected_node}"
+    return _OUTCOME_PHRASES[version_report.outcome]
 
 
 def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Block]:
@@ -100,72 +103,77 @@ def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Blo
     if verdicts:
         columns = [Column("node", CellKind.NAME_CUT), *map(Column, report.versions)]
         rows = [Row([node.node, *(text or "fits" for text in node.verdicts)]) for node in verdicts]
-        yield Table(columns, rows, noun="node", limits=_MOST)
+        yield Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
     scored = [node for node in report.nodes if node.plugins]
     if scored:
-        yield _scores(scored, report, registry)
-    yield FactList.of(
+        yield _scores_table(scored, report, registry)
+    yield FactList.from_pairs(
         [
             *(
                 (f"event {version}", text)
                 for version, text in zip(report.versions, report.events, strict=False)
             ),
-            *(("fault", fault(one.fault)) for one in report.answers if one.fault is not None),
+            *(
+                ("fault", known_bug_text(explanation.fault))
+                for explanation in report.answers
+                if explanation.fault is not None
+            ),
         ]
     )
 
 
-def _scores(nodes: Sequence[VersionNode], report: ExplanationVersions, registry: Registry) -> Table:
+def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, registry: Registry) -> Table:
     """Tabulate total scores and the plugin scores that differ."""
     plugins = list(dict.fromkeys(plugin for node in nodes for plugin in node.plugins))
     columns = [
         Column("node", CellKind.NAME_CUT),
         *(Column(version, CellKind.NUMBER) for version in report.versions),
-        *(Column(registry.score_title(plugin), long=plugin) for plugin in plugins),
+        *(Column(registry.score_title(plugin), long_title=plugin) for plugin in plugins),
     ]
     rows = [
         Row(
             [
                 node.node,
-                *(_number(total) for total in node.totals),
+                *(_score_text(total) for total in node.totals),
                 *(" -> ".join(map(str, node.plugins.get(plugin, ()))) for plugin in plugins),
             ],
-            chosen=node.node in report.selected_nodes,
+            is_highlighted=node.node in report.selected_nodes,
         )
         for node in sorted(nodes, key=lambda node: -max(total or 0 for total in node.totals))
     ]
-    return Table(columns, rows, noun="node", limits=_MOST)
+    return Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
 
 
-def _of_many(report: SimulationVersions) -> ReportDocument:
-    everything = [answer.fits for answer in report.answers]
-    only_already_pending = {answer.only_already_pending for answer in report.answers if not answer.fits} == {
-        True
-    }
+def _simulation_document(report: SimulationVersions) -> ReportDocument:
+    fits_by_version = [version_report.fits for version_report in report.answers]
+    only_already_pending = {
+        version_report.only_already_pending for version_report in report.answers if not version_report.fits
+    } == {True}
     blocks: list[Block] = []
     if report.pods:
         columns = [
-            Column("workload", CellKind.NAME_CUT, merged=True),
+            Column("workload", CellKind.NAME_CUT, merge_repeats=True),
             Column("pod", CellKind.NAME_CUT),
             *(Column(version, CellKind.NAME_CUT) for version in report.versions),
         ]
         rows = [
-            Row([pod.workload, pod.pod.partition("/")[2], *map(_place, pod.outcomes, pod.nodes)])
+            Row([pod.workload, pod.pod.partition("/")[2], *map(_node_or_outcome, pod.outcomes, pod.nodes)])
             for pod in report.pods
         ]
-        blocks.append(Table(columns, rows, noun="pod", limits=_MOST))
+        blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
     if report.evicted:
         columns = [Column("preempted", CellKind.NAME_CUT), *map(Column, report.versions)]
         rows = [
-            Row([pod, *("yes" if found else "no" for found in both)]) for pod, both in report.evicted.items()
+            Row([pod, *("yes" if is_preempted else "no" for is_preempted in flags)])
+            for pod, flags in report.evicted.items()
         ]
-        blocks.append(Table(columns, rows, noun="pod", limits=_MOST))
+        blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
     return ReportDocument(
-        Headline(_tone(everything, same=report.same), _many_sentence(report)),
-        head=_head(report.versions, report.cluster),
+        Headline(_tone(fits_by_version, same=report.same), _simulation_headline(report)),
+        header_line=_header_line(report.versions, report.cluster),
         blocks=[
-            FactList.of(_causes(report)),
-            *_facts(report.api, report.cluster, only_already_pending=only_already_pending),
+            FactList.from_pairs(_cause_rows(report)),
+            *_note_blocks(report.api, report.cluster, only_already_pending=only_already_pending),
             *blocks,
         ],
         nodes=[
@@ -174,14 +182,15 @@ def _of_many(report: SimulationVersions) -> ReportDocument:
     )
 
 
-def _causes(report: SimulationVersions) -> Iterator[tuple[str, str]]:
+def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
     """Say why pods do not run, and in which versions."""
     versions: dict[tuple[str, str], list[str]] = {}
-    for version, answer in zip(report.versions, report.answers, strict=True):
+    for version, version_report in zip(report.versions, report.answers, strict=True):
         pending = [
-            ("pending", f"{who(group, 0)}: {without_post_filter(group.message)}") for group in answer.pending
+            ("pending", f"{pending_group_title(group, 0)}: {without_post_filter(group.message)}")
+            for group in version_report.pending
         ]
-        for cause in dict.fromkeys([*blockers(answer), *pending][:_MAX_CAUSES]):
+        for cause in dict.fromkeys([*blocker_rows(version_report), *pending][:_MAX_CAUSES]):
             versions.setdefault(cause, []).append(version)
     for (label, text), affected in versions.items():
         yield label, f"{text} (in {' and '.join(affected)})"
@@ -189,7 +198,7 @@ def _causes(report: SimulationVersions) -> Iterator[tuple[str, str]]:
         yield "next step", "To see fixes, run the same command with a single --kubernetes-version"
 
 
-def _many_sentence(report: SimulationVersions) -> str:
+def _simulation_headline(report: SimulationVersions) -> str:
     first, second = report.versions
     counts = [f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True)]
     if report.same:
@@ -200,30 +209,30 @@ def _many_sentence(report: SimulationVersions) -> str:
     return f"{counts[0]} pods scheduled in {first}, {counts[1]} in {second}; {moved}"
 
 
-def _tone(yes: Sequence[bool], *, same: bool) -> Tone:
-    if not all(yes):
+def _tone(successes: Sequence[bool], *, same: bool) -> Tone:
+    if not all(successes):
         return Tone.NO
     return Tone.YES if same else Tone.MIXED
 
 
-def _head(versions: Sequence[str], cluster: ClusterSummary) -> str:
+def _header_line(versions: Sequence[str], cluster: ClusterSummary) -> str:
     return f"kube-scheduler {' and '.join(versions)}, cluster {', '.join(cluster.source)}"
 
 
-def _facts(
-    api: Sequence[ApiChange], cluster: ClusterSummary, *, only_already_pending: bool = False
+def _note_blocks(
+    api_differences: Sequence[ApiChange], cluster: ClusterSummary, *, only_already_pending: bool = False
 ) -> Iterator[Block]:
-    yield FactList.of(
+    yield FactList.from_pairs(
         [
-            *((f"API of {change.version}", change.text) for change in api),
-            *cluster_facts(cluster, only_cause=only_already_pending),
+            *((f"API of {change.version}", change.text) for change in api_differences),
+            *cluster_facts(cluster, is_only_cause=only_already_pending),
         ]
     )
 
 
-def _place(outcome: str, node: str | None) -> str:
-    return node or placeholder(outcome)
+def _node_or_outcome(outcome: str, node: str | None) -> str:
+    return node or node_placeholder(outcome)
 
 
-def _number(points: int | None) -> str:
-    return "-" if points is None else str(points)
+def _score_text(score: int | None) -> str:
+    return "-" if score is None else str(score)

@@ -59,7 +59,7 @@ class ExplanationVersions(Report, frozen=True, kw_only=True):
     @property
     def outcome(self) -> str:
         """The worse of both outcomes."""
-        return next((found for found in self.outcomes if found != "Scheduled"), "Scheduled")
+        return next((outcome for outcome in self.outcomes if outcome != "Scheduled"), "Scheduled")
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

@@ -12,26 +12,26 @@ from kschedctl.framework.configuration.profile import SchedulerConfiguration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import PODS
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import WORKLOADS
+from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.workload import pod_template
 
 
-def most_to_make(nodes: Iterable[Node], configuration: SchedulerConfiguration) -> int | None:
+def max_pods_to_create(nodes: Iterable[Node], configuration: SchedulerConfiguration) -> int | None:
     """Return one more than the total allocatable pods, or None if a profile does not enforce that limit.
 
     At least one of that many equivalent pods stays pending. Its result holds for every further copy, which
     would see the same cluster, stay pending too, and take nothing from other pods. `nodes` must include those
     that are added later.
     """
-    fit = NodeResourcesFit.spec.name
-    if not all(fit in profile.plugins(ExtensionPoint.FILTER) for profile in configuration.profiles):
+    fit_plugin = NodeResourcesFit.spec.name
+    if not all(fit_plugin in profile.plugins(ExtensionPoint.FILTER) for profile in configuration.profiles):
         return None
     nodes = list(nodes)
-    return None if any(map(is_fargate_node, nodes)) else 1 + pods_for_all(nodes)
+    return None if any(map(is_fargate_node, nodes)) else 1 + total_allocatable_pods(nodes)
 
 
 def has_hooked_workload(store: Store) -> bool:
@@ -40,10 +40,12 @@ def has_hooked_workload(store: Store) -> bool:
         controller.selects(replace(pod_template(workload).metadata, namespace=workload.namespace))
         for controller in hook_controllers()
         for workload in store.objects
-        if isinstance(workload, WORKLOADS)
+        if isinstance(workload, WORKLOAD_TYPES)
     )
 
 
-def pods_for_all(nodes: Iterable[Node]) -> int:
+def total_allocatable_pods(nodes: Iterable[Node]) -> int:
     """Return the total allocatable pods of the nodes, whether or not a profile enforces it."""
-    return sum(max(parse(default_node(node).status.allocatable.get(PODS, 0)).value(), 0) for node in nodes)
+    return sum(
+        max(parse_quantity(default_node(node).status.allocatable.get(PODS, 0)).value(), 0) for node in nodes
+    )

@@ -5,50 +5,54 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
-from kschedctl.autoscaling.cluster_autoscaler.groups import ClusterAutoscaler
-from kschedctl.autoscaling.cluster_autoscaler.scale_up import run_round
-from kschedctl.autoscaling.cluster_autoscaler.trial import TrialCluster
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import ClusterAutoscaler
+from kschedctl.autoscaling.cluster_autoscaler.scale_up import run_scale_up
 from kschedctl.autoscaling.results import NewNode, ScaleUp
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.runtime import Framework
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import launch_nodes
-from kschedctl.simulation.task import Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import TrackedPod
 
 
-def scale_up(world: World, pending: Sequence[Task]) -> ScaleUp:
+def scale_up(api_state: ApiState, pending: Sequence[TrackedPod]) -> ScaleUp:
     """Run one round for unschedulable pods, without changing the world."""
-    pods = [task.record for task in pending if task.record is not None]
-    return run_round(autoscaler_of(world), world.autoscaling, trial_cluster(world), pods)
+    pods = [tracked_pod.record for tracked_pod in pending if tracked_pod.record is not None]
+    return run_scale_up(discover_autoscaler(api_state), api_state.autoscaling, trial_cluster(api_state), pods)
 
 
-def autoscaler_of(world: World) -> ClusterAutoscaler:
+def discover_autoscaler(api_state: ApiState) -> ClusterAutoscaler:
     """Return the flags and node groups of a world's autoscaler."""
-    assert world.session is not None
-    return discover(world.autoscaling, world.session.scheduler.configuration.version)
+    assert api_state.session is not None
+    return discover(api_state.autoscaling, api_state.session.scheduler.configuration.version)
 
 
-def trial_cluster(world: World) -> TrialCluster:
+def trial_cluster(api_state: ApiState) -> ClusterSnapshot:
     """Return the autoscaler's view of a world. It filters every pod with the default scheduler profile."""
-    assert world.session is not None
-    configured = world.session.scheduler.configuration
-    version, gates, registry = configured.version, configured.gates, configured.registry
+    assert api_state.session is not None
+    configuration = api_state.session.scheduler.configuration
+    version, gates, registry = configuration.version, configuration.gates, configuration.registry
     (profile,) = load_configuration(None, version, gates, registry).profiles
     framework = Framework(profile, registry, version, gates)
-    return TrialCluster(world.session.cluster, framework, partial(_launch, world))
+    return ClusterSnapshot(api_state.session.cluster, framework, partial(_launch_trial_nodes, api_state))
 
 
-def _launch(
-    world: World, templates: Sequence[NewNode], with_daemons: bool
+def _launch_trial_nodes(
+    api_state: ApiState, templates: Sequence[NewNode], with_daemons: bool
 ) -> tuple[list[str], list[PodRecord]]:
-    assert world.session is not None
-    fork = world.forked()
-    launched, informer = launch_nodes(fork, templates), Informer(fork, world.session)
+    assert api_state.session is not None
+    fork = api_state.forked()
+    launched, informer = launch_nodes(fork, templates), Informer(fork, api_state.session)
     if not with_daemons:
         fork.watch.created.clear()
     informer.sync()
-    daemon_pods = [task.record for task in informer.creation.schedulable if task.record is not None]
+    daemon_pods = [
+        tracked_pod.record
+        for tracked_pod in informer.pod_creation.schedulable
+        if tracked_pod.record is not None
+    ]
     return [new.node.name for new in launched], daemon_pods

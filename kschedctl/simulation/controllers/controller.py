@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.simulation.world import World
 
 
 class Controller:
@@ -14,13 +14,13 @@ class Controller:
     Each simulation and each fork gets new instances of the classes in `registry.CONTROLLERS`.
     """
 
-    def reconcile(self, world: World) -> None:
+    def reconcile(self, api_state: ApiState) -> None:
         """React to changed objects. This is called before each run of the scheduler, so it must be idempotent.
 
-        `world.session` may still be None.
+        `api_state.session` may still be None.
         """
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Act on the result of scheduling, once no pod is terminating or can be scheduled.
 
         Returns:
@@ -28,7 +28,7 @@ class Controller:
         """
         return False
 
-    def admit_pod(self, pod: Pod, world: World) -> Pod | BlockReason:
+    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
         """Change, refuse or hold a new pod, after built-in admission and before quota.
 
         A refused or held pod is passed again whenever the simulation is idle or a pod is deleted. To release it,

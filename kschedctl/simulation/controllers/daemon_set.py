@@ -9,22 +9,22 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.controllers.rollout import ON_DELETE, WorkloadRollout
-from kschedctl.simulation.nodes import daemon_pods, shutdown_of, start_daemon_pods
+from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, WorkloadRollout
+from kschedctl.simulation.nodes import daemon_pods, shutdown_mode, start_daemon_pods
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.world import Shutdown, World
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import (
-    daemon_spec,
-    is_eligible,
-    may_stay,
+    daemon_pod_spec,
     pinned_node,
+    should_continue_running,
+    should_run_on,
     with_daemon_tolerations,
 )
-from kschedctl.workloads.daemon_set_update import replaces_on_delete, update_limits
+from kschedctl.workloads.daemon_set_update import update_limits, uses_on_delete_strategy
 
 
 class DaemonSetController(Controller):
@@ -33,37 +33,45 @@ class DaemonSetController(Controller):
     Only the difference that a change makes is applied. A pod that is missing from the input stays missing.
     """
 
-    def reconcile(self, world: World) -> None:
+    def reconcile(self, api_state: ApiState) -> None:
         """Delete the pods that changed nodes no longer allow, and create those that they now need."""
-        before, world.changed_nodes = world.changed_nodes, {}
-        nodes = {name: node for name in sorted(before) if (node := world.find(Node, name)) is not None}
+        old_nodes, api_state.changed_nodes = api_state.changed_nodes, {}
+        nodes = {name: node for name in sorted(old_nodes) if (node := api_state.find(Node, name)) is not None}
         if not nodes:
             return
         deleted: dict[WorkloadKey, list[str]] = defaultdict(list)
-        for pod in daemon_pods(world, nodes.keys()):
-            spec, name = _template_of(world, pod), pod.spec.node_name or pinned_node(pod)
-            if not may_stay(spec, nodes[name]) and may_stay(spec, before[name]):
-                deleted[world.workload_of(pod)].append(name)
-                world.delete_pod(pod)
+        for pod in daemon_pods(api_state, nodes.keys()):
+            spec, name = _daemon_pod_spec(api_state, pod), pod.spec.node_name or pinned_node(pod)
+            if not should_continue_running(spec, nodes[name]) and should_continue_running(
+                spec, old_nodes[name]
+            ):
+                deleted[api_state.workload_of(pod)].append(name)
+                api_state.delete_pod(pod)
         for key, names in sorted(deleted.items()):
-            world.notes.append(
-                f"{key} no longer runs on {names_text(sorted(names))} after the label or taint change"
+            api_state.notes.append(
+                f"{key} no longer runs on {format_names(sorted(names))} after the label or taint change"
             )
-        for daemon_set in world.all(DaemonSet):
-            spec = daemon_spec(daemon_set)
-            opened = [
-                n for n in nodes.values() if not is_eligible(spec, before[n.name]) and is_eligible(spec, n)
+        for daemon_set in api_state.all(DaemonSet):
+            spec = daemon_pod_spec(daemon_set)
+            newly_eligible = [
+                n
+                for n in nodes.values()
+                if not should_run_on(spec, old_nodes[n.name]) and should_run_on(spec, n)
             ]
-            served = {pinned_node(pod) for pod in world.pods_of(daemon_set)} if opened else set()
-            start_daemon_pods(world, daemon_set, [node for node in opened if node.name not in served])
+            nodes_with_pod = (
+                {pinned_node(pod) for pod in api_state.pods_of(daemon_set)} if newly_eligible else set()
+            )
+            start_daemon_pods(
+                api_state, daemon_set, [node for node in newly_eligible if node.name not in nodes_with_pod]
+            )
 
 
-def _template_of(world: World, pod: Pod) -> PodSpec:
+def _daemon_pod_spec(api_state: ApiState, pod: Pod) -> PodSpec:
     """Return the spec of a pod's DaemonSet, or the pod's own if the DaemonSet is not in the input."""
     owner = pod.metadata.controller
-    daemon_set = world.find(DaemonSet, owner.name, pod.namespace) if owner else None
+    daemon_set = api_state.find(DaemonSet, owner.name, pod.namespace) if owner else None
     return (
-        daemon_spec(daemon_set)
+        daemon_pod_spec(daemon_set)
         if daemon_set
         else replace(pod.spec, tolerations=with_daemon_tolerations(pod.spec))
     )
@@ -73,63 +81,77 @@ class DaemonSetRollout(WorkloadRollout):
     """Replaces the pod on each node within `maxUnavailable` or `maxSurge`. Unready pods are replaced first."""
 
     def __init__(
-        self, world: World, workload: DaemonSet, new: Sequence[Pod], updated: Sequence[Pod] = ()
+        self,
+        api_state: ApiState,
+        workload: DaemonSet,
+        new_pods: Sequence[Pod],
+        updated_pods: Sequence[Pod] = (),
     ) -> None:
-        super().__init__(world, workload, new, updated)
-        self._updates = {pinned_node(pod): pod for pod in new}
-        self._nodes = {*self._updates, *map(pinned_node, updated)}
-        self._limits, self._on_delete = (
-            update_limits(workload, len(new) + len(updated)),
-            replaces_on_delete(workload),
+        super().__init__(api_state, workload, new_pods, updated_pods)
+        self._new_pod_by_node = {pinned_node(pod): pod for pod in new_pods}
+        self._nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}
+        self._limits, self._is_on_delete = (
+            update_limits(workload, len(new_pods) + len(updated_pods)),
+            uses_on_delete_strategy(workload),
         )
-        self._spec, self._started = daemon_spec(workload), False
-        if not self._on_delete:
-            world.retiring.update(map(pod_key, self._old_pods()))
+        self._spec, self._started = daemon_pod_spec(workload), False
+        if not self._is_on_delete:
+            api_state.outdated_pods.update(map(pod_key, self._old_pods()))
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Fix nodes that have a pod too many or too few, whatever the strategy. Otherwise replace the next batch."""
-        old = self._old_pods()
-        barred = [] if self._started else [pod for pod in old if not self._may_stay(pod)]
-        served = {pinned_node(pod) for pod in old}
-        unserved = [node for node in self._updates if node not in served]
+        old_pods = self._old_pods()
+        misscheduled = (
+            [] if self._started else [pod for pod in old_pods if not self._should_continue_running(pod)]
+        )
+        nodes_with_pod = {pinned_node(pod) for pod in old_pods}
+        nodes_without_pod = [node for node in self._new_pod_by_node if node not in nodes_with_pod]
         self._started = True
-        if barred or unserved:
-            self._delete(barred)
-            self._create_on(unserved)
+        if misscheduled or nodes_without_pod:
+            self._delete(misscheduled)
+            self._create_on_nodes(nodes_without_pod)
             return True
-        if self._on_delete:
+        if self._is_on_delete:
             return False
-        if not self._steps and (lost := [pod for pod in old if shutdown_of(world, pod) is Shutdown.STUCK]):
-            self._delete(lost)  # not ready, even if the node failed only in this simulation
+        if not self._steps and (
+            stuck_pods := [pod for pod in old_pods if shutdown_mode(api_state, pod) is ShutdownMode.STUCK]
+        ):
+            self._delete(stuck_pods)  # not ready, even if the node failed only in this simulation
             return True
-        waiting = {pinned_node(task.pod) for task in self._unscheduled()}
-        waiting.update(map(pinned_node, self._unready_updated()))
+        unavailable_nodes = {pinned_node(tracked_pod.pod) for tracked_pod in self._unscheduled()}
+        unavailable_nodes.update(map(pinned_node, self._unready_updated()))
         if self._limits.surge:
-            updated = self._nodes - self._updates.keys() - waiting
-            deleted = [pod for pod in old if pinned_node(pod) in updated]
-            unready, ready = self._by_readiness(pod for pod in old if pinned_node(pod) in self._updates)
-            batch = [*unready, *ready[: max(self._limits.surge - len(waiting), 0)]]
+            updated = self._nodes - self._new_pod_by_node.keys() - unavailable_nodes
+            deleted = [pod for pod in old_pods if pinned_node(pod) in updated]
+            unready, ready = self._split_by_readiness(
+                pod for pod in old_pods if pinned_node(pod) in self._new_pod_by_node
+            )
+            batch = [*unready, *ready[: max(self._limits.surge - len(unavailable_nodes), 0)]]
         else:
-            waiting.update(map(pinned_node, self._stuck))
-            unready, ready = self._by_readiness(old)
+            unavailable_nodes.update(map(pinned_node, self._stuck_pods))
+            unready, ready = self._split_by_readiness(old_pods)
             deleted = batch = [
                 *unready,
-                *ready[: max(self._limits.unavailable - len(waiting) - len(unready), 0)],
+                *ready[: max(self._limits.unavailable - len(unavailable_nodes) - len(unready), 0)],
             ]
         self._delete(deleted)
-        self._create_on(map(pinned_node, batch))
+        self._create_on_nodes(map(pinned_node, batch))
         self._steps += bool(deleted or batch)
         return bool(deleted or batch)
 
-    def _may_stay(self, pod: Pod) -> bool:
-        node = self._world.find(Node, pinned_node(pod))
-        return node is not None and may_stay(self._spec, node)
+    def _should_continue_running(self, pod: Pod) -> bool:
+        node = self._api_state.find(Node, pinned_node(pod))
+        return node is not None and should_continue_running(self._spec, node)
 
-    def _create_on(self, nodes: Iterable[str]) -> None:
-        self._create([self._updates.pop(node) for node in nodes if node in self._updates])
+    def _create_on_nodes(self, nodes: Iterable[str]) -> None:
+        self._create([self._new_pod_by_node.pop(node) for node in nodes if node in self._new_pod_by_node])
 
-    def _blocker(self, old: Sequence[Pod]) -> str:
-        return super()._blocker(old) if old and not (self._on_delete or self._limits.surge) else ""
+    def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
+        return (
+            super()._blocking_reason(old_pods)
+            if old_pods and not (self._is_on_delete or self._limits.surge)
+            else ""
+        )
 
-    def _why_kept(self) -> str:
-        return ON_DELETE if self._on_delete else ""
+    def _kept_reason(self) -> str:
+        return ON_DELETE_REASON if self._is_on_delete else ""

@@ -3,32 +3,32 @@
 from __future__ import annotations
 
 from kschedctl.cluster.mutation.fargate import fargate_node
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.world import World
 
 
 class FargateScheduler(Controller):
     """Gives each pod that names `fargate-scheduler` its own node."""
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Add a node for each Fargate pod that kube-scheduler ignored."""
-        session = world.session
+        session = api_state.session
         if session is None or session.mutator is None or not session.mutator.has_fargate:
             return False
         pending = [
-            (task, task.record)
-            for task in world.task_of.values()
-            if task.node is None
-            and task.record
-            and not task.record.pod.spec.scheduling_gates
-            and session.runs_on_fargate(task.record.pod)
-            and task.key not in world.requested
+            (tracked_pod, tracked_pod.record)
+            for tracked_pod in api_state.tracked_by_key.values()
+            if tracked_pod.node is None
+            and tracked_pod.record
+            and not tracked_pod.record.pod.spec.scheduling_gates
+            and session.runs_on_fargate(tracked_pod.record.pod)
+            and tracked_pod.key not in api_state.uncreated_pods
         ]
-        taken = {node.name for node in world.nodes} if pending else set()
-        for task, record in pending:
-            node = fargate_node(record.pod, taken)
-            taken.add(node.name)
-            world.put(node)
-            task.outcome = None
-            world.assign(task, record, node.name)
+        used_names = {node.name for node in api_state.nodes} if pending else set()
+        for tracked_pod, record in pending:
+            node = fargate_node(record.pod, used_names)
+            used_names.add(node.name)
+            api_state.put(node)
+            tracked_pod.outcome = None
+            api_state.assign(tracked_pod, record, node.name)
         return bool(pending)

@@ -8,129 +8,158 @@ from kschedctl.objects.apps import Job
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.apply import apply_manifests, delete_old_pods, delete_workload, release
+from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.apply import apply_manifests, apply_object, delete_old_pods, delete_workload
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.task import PodOrigin, Task
-from kschedctl.simulation.world import Deployed, World
-from kschedctl.workloads import WORKLOADS, WorkloadKey, expand, key_of
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
 from kschedctl.workloads.helm_hooks import HelmRelease, is_hook, runs_to_completion
-from kschedctl.workloads.workload import known_as
+from kschedctl.workloads.workload import user_facing_key
 
 
-def install(
-    world: World, manifests: Sequence[TopLevel], rollout: RolloutMode, *, phased: bool = True
+def install_release(
+    api_state: ApiState, manifests: Sequence[TopLevel], rollout: RolloutMode, *, phased: bool = True
 ) -> None:
     """Apply manifests, and leave the order of their pods to `HelmController` unless `phased` is false.
 
     Workloads are stored at once, so that changes can refer to them.
     """
-    helm = HelmRelease(manifests, world.objects if any(map(is_hook, manifests)) else ())
-    pre, post, skipped = map(_with_pods, (helm.pre, helm.post, helm.skipped))
-    for hooks, when in ((pre, "before"), (post, "after"), (skipped, "")):
+    helm = HelmRelease(manifests, api_state.objects if any(map(is_hook, manifests)) else ())
+    pre_hooks, post_hooks, skipped = map(
+        _pods_and_workloads, (helm.pre_hooks, helm.post_hooks, helm.skipped_hooks)
+    )
+    for hooks, when in ((pre_hooks, "before"), (post_hooks, "after"), (skipped, "")):
         if hooks:
-            what = (
+            description = (
                 f"that run {when if phased else 'alongside'} the release"
                 if when
                 else "not part of this release"
             )
-            world.notes.append(f"Helm hooks {what}: {names_text([str(known_as(hook)) for hook in hooks])}")
-    for hook in (*pre, *post):
-        if isinstance(hook, Job) and (old := world.ownership.workload(key_of(hook))) is not None:
-            delete_workload(world, old)  # the default policy, before-hook-creation
-    objects = list({id(obj): obj for obj in (*helm.pre, *helm.main, *helm.post)}.values())
-    if phased and (pre or post):
-        late = list(_created_too_late(world, pre, helm.main))
-        main = [*late, *_with_pods(helm.main)]
-        world.release_steps = [*([hook] for hook in pre), main, *([hook] for hook in post)]
-        objects = [obj for obj in objects if not isinstance(obj, Pod) and obj not in late]
-    apply_manifests(world, objects, rollout)
+            api_state.notes.append(
+                f"Helm hooks {description}: {format_names([str(user_facing_key(hook)) for hook in hooks])}"
+            )
+    for hook in (*pre_hooks, *post_hooks):
+        if isinstance(hook, Job) and (old := api_state.ownership.workload(workload_key(hook))) is not None:
+            delete_workload(api_state, old)  # the default policy, before-hook-creation
+    objects = list({id(obj): obj for obj in (*helm.pre_hooks, *helm.resources, *helm.post_hooks)}.values())
+    if phased and (pre_hooks or post_hooks):
+        late_objects = list(_created_too_late(api_state, pre_hooks, helm.resources))
+        main_step = [*late_objects, *_pods_and_workloads(helm.resources)]
+        api_state.release_steps = [
+            *([hook] for hook in pre_hooks),
+            main_step,
+            *([hook] for hook in post_hooks),
+        ]
+        objects = [obj for obj in objects if not isinstance(obj, Pod) and obj not in late_objects]
+    apply_manifests(api_state, objects, rollout)
 
 
-def _with_pods(objects: Sequence[TopLevel]) -> list[TopLevel]:
-    return [obj for obj in objects if isinstance(obj, (Pod, *WORKLOADS))]
+def _pods_and_workloads(objects: Sequence[TopLevel]) -> list[TopLevel]:
+    return [obj for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
 
 
-def _created_too_late(world: World, pre: Sequence[TopLevel], main: Sequence[TopLevel]) -> Iterator[TopLevel]:
+def _created_too_late(
+    api_state: ApiState, pre_hooks: Sequence[TopLevel], release_objects: Sequence[TopLevel]
+) -> Iterator[TopLevel]:
     """Yield the release's new PVCs and PriorityClasses that a pre hook needs before they exist."""
     needed: set[tuple[type[TopLevel], tuple[str, str | None]]] = set()
-    for hook in pre:
+    for hook in pre_hooks:
         if isinstance(hook, Pod | Job):
             spec = hook.spec if isinstance(hook, Pod) else hook.spec.template.spec
             claims = (volume.persistent_volume_claim for volume in spec.volumes)
             needed |= {(PersistentVolumeClaim, (hook.namespace, c.claim_name)) for c in claims if c}
             needed.add((PriorityClass, ("", spec.priority_class_name)))
-    for obj in main:
+    for obj in release_objects:
         namespace, name = key = object_key(obj)
-        if (type(obj), key) in needed and world.find(type(obj), name, namespace) is None:
+        if (type(obj), key) in needed and api_state.find(type(obj), name, namespace) is None:
             yield obj
 
 
 class HelmController(Controller):
-    """Starts each of `World.release_steps` when the one before it is done. It must precede `WorkloadController`."""
+    """Starts each of `ApiState.release_steps` when the one before it is done. It must precede `WorkloadController`."""
 
     def __init__(self) -> None:
-        self._held: dict[WorkloadKey, Deployed] = {}
-        self._ready = True
-        self._hook: WorkloadKey | None = None
-        self._blocked: list[Task] = []
+        self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
+        self._is_next_step_due = True
+        self._current_hook: WorkloadKey | None = None
+        self._blocked: list[TrackedPod] = []
         self._progress: tuple[int, ...] = ()
 
-    def reconcile(self, world: World) -> None:
+    def reconcile(self, api_state: ApiState) -> None:
         """Hold back the workloads of later steps, and start the next step if it is due."""
-        for key in (key_of(obj) for step in world.release_steps for obj in step):
-            if key in world.deployed:
-                self._held[key] = world.deployed.pop(key)
-            world.resized.pop(key, None)
-        if not (self._ready and world.release_steps):
+        for key in (workload_key(obj) for step in api_state.release_steps for obj in step):
+            if key in api_state.deployed:
+                self._deferred_workloads[key] = api_state.deployed.pop(key)
+            api_state.scaled_workloads.pop(key, None)
+        if not (self._is_next_step_due and api_state.release_steps):
             return
-        self._ready, self._hook, self._progress = False, None, ()
-        for obj in world.release_steps.pop(0):
-            key = key_of(obj)
-            if not isinstance(obj, WORKLOADS):
-                release(world, obj)
-            elif key in self._held and (workload := world.ownership.workload(key)) is not None:
-                applied = world.deployed[key] = self._held[key]
+        self._is_next_step_due, self._current_hook, self._progress = False, None, ()
+        for obj in api_state.release_steps.pop(0):
+            key = workload_key(obj)
+            if not isinstance(obj, WORKLOAD_TYPES):
+                apply_object(api_state, obj)
+            elif (
+                key in self._deferred_workloads
+                and (workload := api_state.ownership.workload(key)) is not None
+            ):
+                applied = api_state.deployed[key] = self._deferred_workloads[key]
                 if applied.rollout is RolloutMode.RECREATE and not is_hook(obj):
-                    delete_old_pods(world, workload)
+                    delete_old_pods(api_state, workload)
             if runs_to_completion(obj):
-                self._hook = next(reversed(world.tasks)).workload if isinstance(obj, Pod) else key
+                self._current_hook = (
+                    next(reversed(api_state.tracked_pods)).workload if isinstance(obj, Pod) else key
+                )
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Complete the current hook's pods. If one cannot start, report the later steps as not created."""
         while self._blocked:
-            world.tasks.pop(self._blocked.pop(), None)
-        if self._hook is not None:
-            tasks = [task for task in world.task_of.values() if task.workload == self._hook]
-            for task in tasks:
-                if task.placed and (pod := world.pod(task.key)) is not None:
-                    world.finish_pod(pod)
-            if any(task.placed for task in tasks):
+            api_state.tracked_pods.pop(self._blocked.pop(), None)
+        if self._current_hook is not None:
+            tracked_pods = [
+                tracked_pod
+                for tracked_pod in api_state.tracked_by_key.values()
+                if tracked_pod.workload == self._current_hook
+            ]
+            for tracked_pod in tracked_pods:
+                if tracked_pod.placed and (pod := api_state.pod(tracked_pod.key)) is not None:
+                    api_state.finish_pod(pod)
+            if any(tracked_pod.placed for tracked_pod in tracked_pods):
                 return True
-            if tasks:
-                self._blocked = list(self._not_created(world))
-                world.tasks.update(dict.fromkeys(self._blocked))
+            if tracked_pods:
+                self._blocked = list(self._blocked_pods(api_state))
+                api_state.tracked_pods.update(dict.fromkeys(self._blocked))
                 return False
-            self._hook, self._ready = None, True
-        elif world.release_steps:
+            self._current_hook, self._is_next_step_due = None, True
+        elif api_state.release_steps:
             # As with `helm --wait`, continue only after a whole round in which no rollout advanced.
-            progress = (len(world.tasks), sum(task.placed for task in world.tasks), len(world.retiring))
-            self._ready, self._progress = progress == self._progress, progress
-        return bool(world.release_steps)
+            progress = (
+                len(api_state.tracked_pods),
+                sum(tracked_pod.placed for tracked_pod in api_state.tracked_pods),
+                len(api_state.outdated_pods),
+            )
+            self._is_next_step_due, self._progress = progress == self._progress, progress
+        return bool(api_state.release_steps)
 
-    def _not_created(self, world: World) -> Iterator[Task]:
-        reason = BlockReason(Stage.APPLY, BlockCode.HELM_HOOK, self._hook, f"Helm hook {self._hook}")
-        for obj in (obj for step in world.release_steps for obj in step if key_of(obj) != self._hook):
+    def _blocked_pods(self, api_state: ApiState) -> Iterator[TrackedPod]:
+        reason = BlockReason(
+            Stage.APPLY, BlockCode.HELM_HOOK, self._current_hook, f"Helm hook {self._current_hook}"
+        )
+        for obj in (
+            obj for step in api_state.release_steps for obj in step if workload_key(obj) != self._current_hook
+        ):
             pods: Sequence[Pod] = [obj] if isinstance(obj, Pod) else []
-            if (applied := self._held.get(key_of(obj))) and (
-                workload := world.ownership.workload(key_of(obj))
+            if (applied := self._deferred_workloads.get(workload_key(obj))) and (
+                workload := api_state.ownership.workload(workload_key(obj))
             ):
                 keeps_pods = applied.rollout is RolloutMode.ROLLING and not applied.rolls
-                pods = expand(workload, nodes=world.nodes, taken=world.names_in(obj.namespace)).pods
-                pods = pods[len(world.pods_of(workload)) if keeps_pods else 0 :]
+                pods = expand(
+                    workload, nodes=api_state.nodes, taken=api_state.pod_names_in(obj.namespace)
+                ).pods
+                pods = pods[len(api_state.pods_of(workload)) if keeps_pods else 0 :]
             for pod in pods:
-                yield Task(pod, None, known_as(obj), PodOrigin.NEW, blocked=reason)
+                yield TrackedPod(pod, None, user_facing_key(obj), PodOrigin.NEW, blocked=reason)

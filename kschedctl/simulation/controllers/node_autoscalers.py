@@ -9,46 +9,46 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoNodeCode, NoNodeReason, ScaleUp
-from kschedctl.cluster.start_times import NO_START, start_of
+from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
+from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.simulation.controllers.autoscaler_pods import outage_reason
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.autoscaler_health import outage_reason
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
-from kschedctl.simulation.task import Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.volumes.claims import claim_uses
-from kschedctl.workloads.controllers import is_daemon
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
-ScaleUpPass = Callable[[World, Sequence[Task]], ScaleUp]
+ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
 """One pass of an autoscaler over unschedulable pods. It must leave the world unchanged."""
 
 MAX_NEW_NODES: Final = 5000
 """The most nodes that one simulation adds. Kubernetes supports no larger cluster."""
-_FEW_VOLUMES: Final = 8
+_SAFE_VOLUME_COUNT: Final = 8
 """More volumes than this on one node make an unknown attachment limit worth a caveat."""
 _MAX_FUTILE_PASSES: Final = 3
 _MAX_PROVISION_MINUTES: Final = 15
-_RELEVANCE: Final = (
-    NoNodeCode.LIMIT,
-    NoNodeCode.UNKNOWN,
-    NoNodeCode.UNAVAILABLE,
-    NoNodeCode.INCOMPATIBLE,
-    NoNodeCode.IGNORED,
+_REASON_ORDER: Final = (
+    NoScaleUpCode.LIMIT,
+    NoScaleUpCode.UNKNOWN,
+    NoScaleUpCode.UNAVAILABLE,
+    NoScaleUpCode.INCOMPATIBLE,
+    NoScaleUpCode.IGNORED,
 )
 
 
-def detected_autoscalers(world: World) -> dict[AutoscalerName, ScaleUpPass]:
+def detected_autoscalers(api_state: ApiState) -> dict[AutoscalerName, ScaleUpPass]:
     """Return the autoscalers that the input shows. Their code is imported only then."""
     passes: dict[AutoscalerName, ScaleUpPass] = {}
-    if world.all(NodePool):
+    if api_state.all(NodePool):
         from kschedctl.simulation.controllers import karpenter
 
         passes[AutoscalerName.KARPENTER] = karpenter.scale_up
-    if has_cluster_autoscaler(world.autoscaling):
+    if has_cluster_autoscaler(api_state.autoscaling):
         from kschedctl.simulation.controllers import cluster_autoscaler
 
         passes[AutoscalerName.CLUSTER_AUTOSCALER] = cluster_autoscaler.scale_up
@@ -56,122 +56,141 @@ def detected_autoscalers(world: World) -> dict[AutoscalerName, ScaleUpPass]:
     return passes
 
 
-def unschedulable_tasks(world: World) -> list[Task]:
+def unschedulable_pods(api_state: ApiState) -> list[TrackedPod]:
     """Return the pods that an autoscaler considers: those that the scheduler rejected, except DaemonSet pods."""
-    assert world.session is not None
-    rows = world.session.cluster.pods.node
+    assert api_state.session is not None
+    rows = api_state.session.cluster.pods.node
     return [
-        task
-        for task in world.task_of.values()
-        if task.node is None
-        and task.outcome is Outcome.UNSCHEDULABLE
-        and task.record is not None
-        and rows[task.record.id] < 0  # a pod that waits in Permit already has a node
-        and task.key not in world.requested
-        and not is_daemon(task.pod)
+        tracked_pod
+        for tracked_pod in api_state.tracked_by_key.values()
+        if tracked_pod.node is None
+        and tracked_pod.outcome is Outcome.UNSCHEDULABLE
+        and tracked_pod.record is not None
+        and rows[tracked_pod.record.id] < 0  # a pod that waits in Permit already has a node
+        and tracked_pod.key not in api_state.uncreated_pods
+        and not is_daemon_set_pod(tracked_pod.pod)
     ]
 
 
 class NodeAutoscalers(Controller):
-    """Adds nodes until no autoscaler asks for one, and records the result in `World.scale_up`."""
+    """Adds nodes until no autoscaler asks for one, and records the result in `ApiState.scale_up`."""
 
     def __init__(self) -> None:
-        self._futile: Counter[Key] = Counter()
-        self._rejected: list[Task] = []
+        self._futile_passes: Counter[Key] = Counter()
+        self._rejected: list[TrackedPod] = []
         self._last_nodes: list[NewNode] = []
-        self._abandoned: dict[Key, tuple[NoNodeReason, ...]] = {}
+        self._abandoned: dict[Key, tuple[NoScaleUpReason, ...]] = {}
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Run one pass of each autoscaler, until one adds nodes."""
-        if not world.autoscaling.enabled:
+        if not api_state.autoscaling.enabled:
             return False
-        for task in self._rejected:
-            task.no_node = ()
-        self._rejected = unschedulable_tasks(world)
-        _override_limits(world)
-        if self._add_nodes(world, self._rejected):
+        for tracked_pod in self._rejected:
+            tracked_pod.no_scale_up_reasons = ()
+        self._rejected = unschedulable_pods(api_state)
+        _override_limits(api_state)
+        if self._add_nodes(api_state, self._rejected):
             return True
-        world.scale_up.assume(_unknown_volume_limits(world))
-        for task in self._rejected:
-            reasons = world.scale_up.reasons.get(task.key, ())
-            task.no_node = tuple(sorted(reasons, key=lambda reason: _RELEVANCE.index(reason.code)))
+        api_state.scale_up.add_assumptions(_unknown_volume_limits(api_state))
+        for tracked_pod in self._rejected:
+            reasons = api_state.scale_up.reasons.get(tracked_pod.key, ())
+            tracked_pod.no_scale_up_reasons = tuple(
+                sorted(reasons, key=lambda reason: _REASON_ORDER.index(reason.code))
+            )
         return False
 
-    def _add_nodes(self, world: World, pending: Sequence[Task]) -> bool:
-        total = world.scale_up
-        self._count_futile_pass(world)
+    def _add_nodes(self, api_state: ApiState, pending: Sequence[TrackedPod]) -> bool:
+        total = api_state.scale_up
+        self._count_futile_pass(api_state)
         total.reasons = dict(self._abandoned)
-        pending = [task for task in pending if task.key not in self._abandoned]
-        for name, run_pass in detected_autoscalers(world).items() if pending else ():
-            if outage := outage_reason(world, name):
-                reason = NoNodeReason(name, "", NoNodeCode.UNAVAILABLE, outage)
-                result = ScaleUp(reasons={task.key: (reason,) for task in pending})
+        pending = [tracked_pod for tracked_pod in pending if tracked_pod.key not in self._abandoned]
+        for name, run_pass in detected_autoscalers(api_state).items() if pending else ():
+            if outage := outage_reason(api_state, name):
+                reason = NoScaleUpReason(name, "", NoScaleUpCode.UNAVAILABLE, outage)
+                result = ScaleUp(reasons={tracked_pod.key: (reason,) for tracked_pod in pending})
             else:
-                result = run_pass(world, pending)
-            total.assume(result.unmodeled, result.notes)
+                result = run_pass(api_state, pending)
+            total.add_assumptions(result.unmodeled, result.notes)
             for key, reasons in result.reasons.items():
                 total.reasons[key] = total.reasons.get(key, ()) + reasons
             if result.nodes:
                 allowed = MAX_NEW_NODES - len(total.nodes)
-                for new in () if allowed else result.nodes:
-                    self._abandon(new, new.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes")
-                self._last_nodes = launch_nodes(world, result.nodes[:allowed])
+                for new_node in () if allowed else result.nodes:
+                    self._abandon(
+                        new_node, new_node.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes"
+                    )
+                self._last_nodes = launch_nodes(api_state, result.nodes[:allowed])
                 total.nodes += self._last_nodes
-                total.assume(_overdue_pods(world, self._last_nodes))
+                total.add_assumptions(_overdue_pods(api_state, self._last_nodes))
                 return True
         return False
 
-    def _count_futile_pass(self, world: World) -> None:
+    def _count_futile_pass(self, api_state: ApiState) -> None:
         """Stop adding nodes for pods that the scheduler keeps rejecting on them."""
         nodes, self._last_nodes = self._last_nodes, []
-        names = {new.node.name for new in nodes}
+        names = {new_node.node.name for new_node in nodes}
         if not names or any(
-            task.node in names and not is_daemon(task.pod) for task in world.task_of.values()
+            tracked_pod.node in names and not is_daemon_set_pod(tracked_pod.pod)
+            for tracked_pod in api_state.tracked_by_key.values()
         ):
             return
-        for key, new in {pod: added for added in nodes for pod in added.pods}.items():
-            self._futile[key] += 1
-            if self._futile[key] >= _MAX_FUTILE_PASSES:
-                self._abandon(new, [key], "nodes are added, but kube-scheduler rejects the pod on them")
+        for key, new_node in {pod: added for added in nodes for pod in added.pods}.items():
+            self._futile_passes[key] += 1
+            if self._futile_passes[key] >= _MAX_FUTILE_PASSES:
+                self._abandon(new_node, [key], "nodes are added, but kube-scheduler rejects the pod on them")
 
-    def _abandon(self, new: NewNode, pods: Sequence[Key], message: str) -> None:
-        reason = NoNodeReason(new.autoscaler, new.pool, NoNodeCode.UNKNOWN, message)
+    def _abandon(self, new_node: NewNode, pods: Sequence[Key], message: str) -> None:
+        reason = NoScaleUpReason(new_node.autoscaler, new_node.pool, NoScaleUpCode.UNKNOWN, message)
         self._abandoned.update(dict.fromkeys(pods, (reason,)))
 
 
-def _override_limits(world: World) -> None:
-    for name, limits in world.autoscaling.pool_limits.items():
-        pool = world.find(NodePool, name)
+def _override_limits(api_state: ApiState) -> None:
+    for name, limits in api_state.autoscaling.pool_limits.items():
+        pool = api_state.find(NodePool, name)
         if pool is not None and (merged := {**pool.spec.limits, **limits}) != pool.spec.limits:
-            world.put(replace(pool, spec=replace(pool.spec, limits=merged)))
+            api_state.put(replace(pool, spec=replace(pool.spec, limits=merged)))
 
 
-def _unknown_volume_limits(world: World) -> Iterator[str]:
+def _unknown_volume_limits(api_state: ApiState) -> Iterator[str]:
     """Point out new nodes that have many volumes, but no known attachment limit."""
-    nodes = {new.node.name: new for new in world.scale_up.nodes if not (new.like or new.objects)}
-    tasks = (task for task in world.task_of.values() if task.pod.spec.volumes) if nodes else ()
-    claims = {(task.node, use.key) for task in tasks if task.node in nodes for use in claim_uses(task.pod)}
+    nodes = {
+        new_node.node.name: new_node
+        for new_node in api_state.scale_up.nodes
+        if not (new_node.like_node or new_node.objects)
+    }
+    tracked_pods = (
+        (tracked_pod for tracked_pod in api_state.tracked_by_key.values() if tracked_pod.pod.spec.volumes)
+        if nodes
+        else ()
+    )
+    claims = {
+        (tracked_pod.node, use.key)
+        for tracked_pod in tracked_pods
+        if tracked_pod.node in nodes
+        for use in claim_uses(tracked_pod.pod)
+    }
     counts = Counter(node for node, _ in claims)
-    for name, new in nodes.items():
-        if counts[name] > _FEW_VOLUMES:
-            yield f"the volume attachment limit of {new.instance_type or new.pool} is unknown"
+    for name, new_node in nodes.items():
+        if counts[name] > _SAFE_VOLUME_COUNT:
+            yield f"the volume attachment limit of {new_node.instance_type or new_node.pool} is unknown"
 
 
-def _overdue_pods(world: World, nodes: Sequence[NewNode]) -> Iterator[str]:
+def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str]:
     """Point out pods that get a node here, although the real autoscaler has had time to add one and did not."""
-    assert world.session is not None
-    if (now := world.session.cluster.looked_at) is None:
+    assert api_state.session is not None
+    if (now := api_state.session.cluster.looked_at) is None:
         return
-    original, cutoff = world.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
+    original, cutoff = api_state.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
     names = [
         pod.full_name
-        for new in nodes
-        if world.find(NodePool, new.pool) == original.find(NodePool, new.pool)
-        for pod in filter(None, map(original.pod, new.pods))
-        if not pod.spec.node_name and NO_START != start_of(pod.metadata.creation_timestamp) < cutoff
+        for new_node in nodes
+        if api_state.find(NodePool, new_node.pool) == original.find(NodePool, new_node.pool)
+        for pod in filter(None, map(original.pod, new_node.pods))
+        if not pod.spec.node_name
+        and NO_START_TIME != parse_start_time(pod.metadata.creation_timestamp) < cutoff
     ]
     if names:
         yield (
-            f"no node has arrived for {names_text(names)} in over {_MAX_PROVISION_MINUTES} minutes; "
+            f"no node has arrived for {format_names(names)} in over {_MAX_PROVISION_MINUTES} minutes; "
             "check the autoscaler's events and logs for failed launches"
         )

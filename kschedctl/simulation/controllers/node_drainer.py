@@ -9,13 +9,13 @@ from msgspec import Struct, field
 
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import EVERYTHING, Selector
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.disruption_budgets import Budget, DisruptionBudgets
-from kschedctl.simulation.nodes import shutdown_of
-from kschedctl.simulation.task import Deletion, Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
+from kschedctl.simulation.nodes import shutdown_mode
+from kschedctl.simulation.tracked_pod import Deletion, TrackedPod
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon, is_recreated, is_static
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 
 
 class DrainOptions(Struct, frozen=True):
@@ -34,7 +34,7 @@ class DrainOptions(Struct, frozen=True):
     grace_period: int | None = None
 
 
-class Treatment(StrEnum):
+class DrainAction(StrEnum):
     """What `kubectl drain` does with a pod."""
 
     EVICT = "evict"
@@ -53,38 +53,38 @@ class Treatment(StrEnum):
     """It is already terminating."""
 
 
-def treatment_of(pod: Pod, *, force: bool) -> Treatment:
+def drain_action(pod: Pod, *, force: bool) -> DrainAction:
     """Return what `kubectl drain` does with a pod."""
     if pod.is_terminal:
-        return Treatment.FINISHED
-    if is_static(pod):
-        return Treatment.STATIC
-    if is_daemon(pod):
-        return Treatment.DAEMON
+        return DrainAction.FINISHED
+    if is_static_pod(pod):
+        return DrainAction.STATIC
+    if is_daemon_set_pod(pod):
+        return DrainAction.DAEMON
     if pod.is_terminating:
-        return Treatment.ENDING
+        return DrainAction.ENDING
     if is_recreated(pod):
-        return Treatment.EVICT
-    return Treatment.DELETE if force else Treatment.REFUSE
+        return DrainAction.EVICT
+    return DrainAction.DELETE if force else DrainAction.REFUSE
 
 
-class Drained(Struct, eq=False):
+class PodOnDrainedNode(Struct, eq=False):
     """A pod on a drained node.
 
     Attributes:
         pod: The pod.
         workload: The top of its chain of owners.
-        treatment: What the drain does with it.
+        action: What the drain does with it.
         wave: The wave that evicts it, starting at 1, or 0 if none does.
-        waited_for: The PDBs that delayed or blocked its eviction.
+        blocking_pdbs: The PDBs that delayed or blocked its eviction.
         deletion: Its deletion, once it is evicted.
     """
 
     pod: Pod
     workload: WorkloadKey
-    treatment: Treatment
+    action: DrainAction
     wave: int = 0
-    waited_for: list[Budget] = field(default_factory=list)
+    blocking_pdbs: list[PdbState] = field(default_factory=list)
     deletion: Deletion | None = None
 
     @property
@@ -93,12 +93,12 @@ class Drained(Struct, eq=False):
         return self.pod.spec.node_name
 
     @property
-    def goes(self) -> bool:
+    def is_evictable(self) -> bool:
         """Whether the drain tries to evict it."""
-        return self.treatment in (Treatment.EVICT, Treatment.DELETE)
+        return self.action in (DrainAction.EVICT, DrainAction.DELETE)
 
     @property
-    def task(self) -> Task | None:
+    def task(self) -> TrackedPod | None:
         """Its replacement pod, if any."""
         return None if self.deletion is None else self.deletion.replacement
 
@@ -111,39 +111,43 @@ class NodeDrainer(Controller):
         waves: The number of the last wave.
     """
 
-    def __init__(self, world: World, nodes: Sequence[str], options: DrainOptions, waves: int = 0) -> None:
+    def __init__(
+        self, api_state: ApiState, nodes: Sequence[str], options: DrainOptions, waves: int = 0
+    ) -> None:
         self.pods = [
-            Drained(pod, world.workload_of(pod), treatment_of(pod, force=options.force))
+            PodOnDrainedNode(pod, api_state.workload_of(pod), drain_action(pod, force=options.force))
             for node in nodes
-            for pod in world.pods_on([node], finished=True)
+            for pod in api_state.pods_on([node], finished=True)
             if options.pod_selector.matches(pod.metadata.labels)
         ]
         self.waves, self._options = waves, options
-        self._remaining = [drained for drained in self.pods if drained.goes]
-        self._budgets = DisruptionBudgets(world)
+        self._remaining = [drained for drained in self.pods if drained.is_evictable]
+        self._pdbs = DisruptionBudgets(api_state)
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Evict every remaining pod that its PDB allows."""
-        self._budgets.refresh()
+        self._pdbs.refresh()
         evicted = False
-        unchanged = self._budgets.unchanged(
-            {pdb for drained in self._remaining for pdb in drained.waited_for}
+        unchanged = self._pdbs.unchanged(
+            {pdb for drained in self._remaining for pdb in drained.blocking_pdbs}
         )
         for drained in self._remaining:
-            if drained.waited_for and unchanged.issuperset(drained.waited_for):
+            if drained.blocking_pdbs and unchanged.issuperset(drained.blocking_pdbs):
                 continue
-            pod = world.pod((drained.pod.namespace, drained.pod.name))
+            pod = api_state.pod((drained.pod.namespace, drained.pod.name))
             if (
                 pod is not drained.pod
             ):  # preempted by a pod that tolerates the cordon, or replaced by a rollout
                 drained.wave = max(self.waves, 1)
-                drained.deletion = next((e.deletion for e in world.evictions if e.pod is drained.pod), None)
-            elif not self._options.disable_eviction and (blocking := self._budgets.request_eviction(pod)):
-                drained.waited_for = blocking
+                drained.deletion = next(
+                    (e.deletion for e in api_state.evictions if e.pod is drained.pod), None
+                )
+            elif not self._options.disable_eviction and (blocking := self._pdbs.request_eviction(pod)):
+                drained.blocking_pdbs = blocking
             else:
                 drained.wave, evicted = self.waves + 1, True
-                drained.deletion = world.evict_pod(
-                    pod, shutdown_of(world, pod), grace=self._options.grace_period
+                drained.deletion = api_state.evict_pod(
+                    pod, shutdown_mode(api_state, pod), grace_period=self._options.grace_period
                 )
         self._remaining = [drained for drained in self._remaining if not drained.wave]
         self.waves += evicted

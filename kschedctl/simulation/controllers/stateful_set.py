@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.controllers.rollout import ON_DELETE, WorkloadRollout
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, WorkloadRollout
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.world import World
-from kschedctl.workloads.stateful_set import creates_in_order, ordinal_of, ordinals_of
-from kschedctl.workloads.stateful_set_update import partition_of, replaces_on_delete
+from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
+from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
 
 
 class StatefulSetRollout(WorkloadRollout):
@@ -20,50 +20,60 @@ class StatefulSetRollout(WorkloadRollout):
     """
 
     def __init__(
-        self, world: World, workload: StatefulSet, new: Sequence[Pod], updated: Sequence[Pod] = ()
+        self,
+        api_state: ApiState,
+        workload: StatefulSet,
+        new_pods: Sequence[Pod],
+        updated_pods: Sequence[Pod] = (),
     ) -> None:
-        super().__init__(world, workload, new, updated)
-        self._workload, self._ordinals = workload, ordinals_of(workload)
-        self._updates = {ordinal_of(pod.name): pod for pod in new}
-        world.retiring.update(map(pod_key, self._outdated(self._old_pods())))
+        super().__init__(api_state, workload, new_pods, updated_pods)
+        self._workload, self._ordinals = workload, desired_ordinals(workload)
+        self._new_pod_by_ordinal = {pod_ordinal(pod.name): pod for pod in new_pods}
+        api_state.outdated_pods.update(map(pod_key, self._outdated_pods(self._old_pods())))
 
-    def on_idle(self, world: World) -> bool:
+    def on_idle(self, api_state: ApiState) -> bool:
         """Take the next step, once all new pods are scheduled."""
-        old = self._old_pods()
+        old_pods = self._old_pods()
         strategy = self._workload.spec.update_strategy
-        if strategy is not None and strategy.type == "Recreate" and (outdated := self._outdated(old)):
+        if (
+            strategy is not None
+            and strategy.type == "Recreate"
+            and (outdated := self._outdated_pods(old_pods))
+        ):
             self._delete(outdated)
             return True
-        if missing := sorted(self._updates.keys() - {ordinal_of(pod.name) for pod in old}):
+        if missing := sorted(self._new_pod_by_ordinal.keys() - {pod_ordinal(pod.name) for pod in old_pods}):
             self._steps += len(missing)
-            self._create([self._updates.pop(ordinal) for ordinal in missing])
+            self._create([self._new_pod_by_ordinal.pop(ordinal) for ordinal in missing])
             return True
-        outdated = self._outdated(old)
-        if not outdated or self._blocker(old) or self._unscheduled() or self._unready_updated():
+        outdated = self._outdated_pods(old_pods)
+        if not outdated or self._blocking_reason(old_pods) or self._unscheduled() or self._unready_updated():
             return False
-        pod = max(outdated, key=lambda p: (ordinal_of(p.name) not in self._ordinals, ordinal_of(p.name)))
+        pod = max(outdated, key=lambda p: (pod_ordinal(p.name) not in self._ordinals, pod_ordinal(p.name)))
         self._steps += 1
         self._delete([pod])
-        self._create(filter(None, [self._updates.pop(ordinal_of(pod.name), None)]))
+        self._create(filter(None, [self._new_pod_by_ordinal.pop(pod_ordinal(pod.name), None)]))
         return True
 
-    def _outdated(self, old: Sequence[Pod]) -> list[Pod]:
+    def _outdated_pods(self, old_pods: Sequence[Pod]) -> list[Pod]:
         return [
             p
-            for p in old
-            if (ordinal := ordinal_of(p.name)) in self._updates or ordinal not in self._ordinals
+            for p in old_pods
+            if (ordinal := pod_ordinal(p.name)) in self._new_pod_by_ordinal or ordinal not in self._ordinals
         ]
 
-    def _blocker(self, old: Sequence[Pod]) -> str:
-        unready = [pod for pod in self._by_readiness(old)[0] if ordinal_of(pod.name) in self._ordinals]
-        if not unready or not creates_in_order(self._workload) or not self._outdated(old):
+    def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
+        unready = [
+            pod for pod in self._split_by_readiness(old_pods)[0] if pod_ordinal(pod.name) in self._ordinals
+        ]
+        if not unready or not creates_in_order(self._workload) or not self._outdated_pods(old_pods):
             return ""
-        first = min(unready, key=lambda pod: ordinal_of(pod.name))
+        first = min(unready, key=lambda pod: pod_ordinal(pod.name))
         return f"{first.full_name}: not ready, and OrderedReady waits for it"
 
-    def _why_kept(self) -> str:
+    def _kept_reason(self) -> str:
         return (
-            ON_DELETE
-            if replaces_on_delete(self._workload)
-            else f"below partition {partition_of(self._workload)}"
+            ON_DELETE_REASON
+            if uses_on_delete_strategy(self._workload)
+            else f"below partition {update_partition(self._workload)}"
         )

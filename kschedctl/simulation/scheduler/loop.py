@@ -8,21 +8,21 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.cluster.group_members import GroupKey
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_group_members import GroupKey
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.observer import SILENT, Observer
-from kschedctl.run.story import RunEvent
+from kschedctl.run.event_log import RunEvent
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.simulation.informer import Informer
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 
-Inspect = Callable[[Decision], Any]
+DecisionInspector = Callable[[Decision], Any]
 """Extracts what a report needs from a decision, before the cluster changes again."""
 
 _PROGRESS_INTERVAL: Final = 64
 
 
-class Reporting(Struct, frozen=True):
+class ReportingOptions(Struct, frozen=True):
     """What a simulation records for its report.
 
     Attributes:
@@ -32,7 +32,7 @@ class Reporting(Struct, frozen=True):
         observer: Receives progress updates.
     """
 
-    inspect: Inspect | None = None
+    inspect: DecisionInspector | None = None
     inspect_all: bool = False
     record_events: bool = False
     observer: Observer = SILENT
@@ -49,9 +49,9 @@ class SchedulerLoop(ABC):
         group_messages: The last status of each pod group, or None if the loop ignores groups.
     """
 
-    def __init__(self, informer: Informer, reporting: Reporting) -> None:
+    def __init__(self, informer: Informer, reporting: ReportingOptions) -> None:
         self._informer, self._reporting = informer, reporting
-        self._world, self._session = informer.world, informer.session
+        self._api_state, self._session = informer.api_state, informer.session
         self.passes = self.hints_taken = self._cycles = 0
         self.seconds = 0.0
         self.events: Sequence[RunEvent] = ()
@@ -62,35 +62,41 @@ class SchedulerLoop(ABC):
     def run_until_idle(self) -> None:
         """Schedule and terminate pods until nothing is left to do."""
 
-    def explain(self, task: Task) -> None:
+    def explain(self, tracked_pod: TrackedPod) -> None:
         """Record why a pending pod is unschedulable in the cluster as it is now."""
-        assert task.record is not None
-        decision = self._session.scheduler.decide(task.record, self._session.cluster)
+        assert tracked_pod.record is not None
+        decision = self._session.scheduler.decide(tracked_pod.record, self._session.cluster)
         if decision.outcome is not Outcome.SCHEDULED:
-            self._record_failure(task, decision)
+            self._record_failure(tracked_pod, decision)
 
-    def _record_failure(self, task: Task, decision: Decision) -> None:
-        task.fail(decision)
+    def _record_failure(self, tracked_pod: TrackedPod, decision: Decision) -> None:
+        tracked_pod.record_failure(decision)
         if self._reporting.inspect is not None:
-            key = (decision.pod.pod_class.index, task.message)
+            key = (decision.pod.pod_class.index, tracked_pod.message)
             if key not in self._inspected or self._inspected[key][0] is not decision.evaluation:
                 self._inspected[key] = decision.evaluation, self._reporting.inspect(decision)
-            task.inspected = self._inspected[key][1]
+            tracked_pod.inspected = self._inspected[key][1]
 
-    def _on_cycle(self, task: Task | None, decision: Decision, queued: Callable[[], int]) -> None:
+    def _on_cycle(
+        self, tracked_pod: TrackedPod | None, decision: Decision, queue_length: Callable[[], int]
+    ) -> None:
         self._cycles += 1
         if self._cycles % _PROGRESS_INTERVAL == 0:
-            self._reporting.observer.progress("pods", self._cycles, self._cycles + queued())
-        if task is not None and self._reporting.inspect_all and self._reporting.inspect is not None:
-            task.inspected = self._reporting.inspect(decision)
+            self._reporting.observer.progress("pods", self._cycles, self._cycles + queue_length())
+        if tracked_pod is not None and self._reporting.inspect_all and self._reporting.inspect is not None:
+            tracked_pod.inspected = self._reporting.inspect(decision)
 
-    def _new_pods(self) -> Iterator[tuple[Task, PodRecord]]:
+    def _new_pods(self) -> Iterator[tuple[TrackedPod, PodRecord]]:
         """Take the pods that were created since the last call and still need a node."""
-        tasks, self._informer.creation.schedulable = self._informer.creation.schedulable, []
-        for task in dict.fromkeys(tasks):
-            if task.record is not None and self._is_pending(task):
-                yield task, task.record
+        tracked_pods, self._informer.pod_creation.schedulable = self._informer.pod_creation.schedulable, []
+        for tracked_pod in dict.fromkeys(tracked_pods):
+            if tracked_pod.record is not None and self._is_pending(tracked_pod):
+                yield tracked_pod, tracked_pod.record
 
-    def _is_pending(self, task: Task) -> bool:
-        world = self._world
-        return task.node is None and world.task_of.get(task.key) is task and task.key not in world.requested
+    def _is_pending(self, tracked_pod: TrackedPod) -> bool:
+        api_state = self._api_state
+        return (
+            tracked_pod.node is None
+            and api_state.tracked_by_key.get(tracked_pod.key) is tracked_pod
+            and tracked_pod.key not in api_state.uncreated_pods
+        )

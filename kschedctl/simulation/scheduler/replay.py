@@ -10,33 +10,33 @@ from typing import Any, Final, TypeGuard
 from msgspec import Struct
 from msgspec.structs import replace as with_fields
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.cluster.pods import PodRecord
-from kschedctl.cluster.start_times import NO_START, start_of
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.run.entries import Entry
-from kschedctl.run.queued_pod import Pool
-from kschedctl.run.story import Happening, RunEvent
-from kschedctl.run.written_entries import carry_out
+from kschedctl.run.event_log import EventType, RunEvent
+from kschedctl.run.queued_pod import Subqueue
+from kschedctl.run.timed_changes import TimedChange
+from kschedctl.run.timeline_entries import apply_entry
 from kschedctl.scheduling.decision import Outcome
-from kschedctl.simulation.apply import delete_workload, release
+from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.scheduler.arrivals import Arrival
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
-from kschedctl.simulation.scheduler.loop import Reporting
+from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.task import PodOrigin, Task
-from kschedctl.workloads import WORKLOADS, Workload
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.workloads import WORKLOAD_TYPES, Workload
 
 _NANOSECONDS: Final = 1_000_000_000
 
 
-class Replay(Struct, frozen=True):
+class ReplaySettings(Struct, frozen=True):
     """Replay options.
 
     Attributes:
@@ -68,30 +68,30 @@ class PodWait(Struct, frozen=True):
     """How long a pod waited.
 
     Attributes:
-        task: The pod.
+        tracked_pod: The pod.
         arrived: When it arrived, in seconds since the start.
         scheduled: When it was first bound, if ever.
         attempts: The number of scheduling attempts.
     """
 
-    task: Task
+    tracked_pod: TrackedPod
     arrived: float
     scheduled: float | None
     attempts: int
 
 
-class Waiting(Struct, frozen=True):
+class StillQueuedPod(Struct, frozen=True):
     """A pod that is still queued when the replay ends.
 
     Attributes:
-        task: The pod.
-        pool: The part of the queue that holds it.
+        tracked_pod: The pod.
+        sub_queue: The part of the queue that holds it.
         gated: Whether a PreEnqueue plugin holds it.
         plugins: The plugins that rejected or gated it. Empty after an error.
     """
 
-    task: Task
-    pool: Pool
+    tracked_pod: TrackedPod
+    sub_queue: Subqueue
     gated: bool
     plugins: tuple[AnyPlugin, ...]
 
@@ -103,18 +103,18 @@ class QueueResult(Struct, frozen=True):
         waits: The waiting time of each pod, in order of arrival.
         lengths: The queue lengths after each change.
         waiting: The pods still queued at the end.
-        to_come: The number of changes and pod terminations that were due after the end.
+        remaining_events: The number of changes and pod terminations that were due after the end.
         seconds: The simulated duration.
     """
 
     waits: Sequence[PodWait]
     lengths: Sequence[QueueLength]
-    waiting: Sequence[Waiting]
-    to_come: int
+    waiting: Sequence[StillQueuedPod]
+    remaining_events: int
     seconds: float
 
 
-class _Times(Struct):
+class _PodTimes(Struct):
     arrived: float
     scheduled: float | None = None
     attempts: int = 0
@@ -128,156 +128,177 @@ class ReplayLoop(InFlightLoop):
 
     skips_futile_retries = False  # the report counts attempts
 
-    def __init__(self, replay: Replay, informer: Informer, reporting: Reporting) -> None:
-        world, cluster = informer.world, informer.session.cluster
-        self._times: dict[Task, _Times] = {}
-        self._durations: dict[Task, float] = {}
+    def __init__(self, replay: ReplaySettings, informer: Informer, reporting: ReportingOptions) -> None:
+        api_state, cluster = informer.api_state, informer.session.cluster
+        self._times: dict[TrackedPod, _PodTimes] = {}
+        self._durations: dict[TrackedPod, float] = {}
         self._lengths: list[QueueLength] = []
-        self._recorded = {
+        self._recorded_owners = {
             (arrival.pod.namespace, name)
             for arrival in replay.arrivals
             if arrival.pod and (owner := arrival.pod.metadata.controller)
             for name in (owner.name, owner.name.rpartition("-")[0])  # the owner's own Deployment or CronJob
         }
-        self._began = _began(informer.session, replay.arrivals)
-        delayed, world.watch.created = [task for task in world.watch.created if not task.withdrawn], []
-        super().__init__(informer, reporting, datetime.fromtimestamp(int(self._began), UTC))
+        self._start_time = _replay_start(informer.session, replay.arrivals)
+        delayed, api_state.watch.created = (
+            [tracked_pod for tracked_pod in api_state.watch.created if not tracked_pod.withdrawn],
+            [],
+        )
+        super().__init__(informer, reporting, datetime.fromtimestamp(int(self._start_time), UTC))
         self._until, informer.bind = replay.until, self._bind
         for record in cluster.pods.records:  # an arrival may refer to any pod
             if record.pod.node_name:
-                self._run.adopt(record)
+                self._run.track_running_pod(record)
         for arrival in replay.arrivals:
-            self._at(arrival.at.since(self._began), partial(self._arrive, arrival))
-        ages = {task: self._created(task) for task in delayed}
-        last = max(filter(None, ages.values()), default=0.0)
-        for task, age in ages.items():
-            del world.tasks[task]
-            if task.record is not None:
-                cluster.drop_nomination(task.record.id)
-            self._at(last if age is None else age, partial(self._submit, task))
+            self._schedule_at(arrival.at.offset_from(self._start_time), partial(self._on_arrival, arrival))
+        offsets = {tracked_pod: self._creation_offset(tracked_pod) for tracked_pod in delayed}
+        last_offset = max(filter(None, offsets.values()), default=0.0)
+        for tracked_pod, offset in offsets.items():
+            del api_state.tracked_pods[tracked_pod]
+            if tracked_pod.record is not None:
+                cluster.drop_nomination(tracked_pod.record.id)
+            self._schedule_at(last_offset if offset is None else offset, partial(self._submit, tracked_pod))
 
-    def _at(self, seconds: float, action: Callable[[], None]) -> None:
-        self._run.later(Entry(max(seconds, self._run.clock.seconds), lambda _: action()))
+    def _schedule_at(self, seconds: float, action: Callable[[], None]) -> None:
+        self._run.add_timed_change(TimedChange(max(seconds, self._run.clock.seconds), lambda _: action()))
 
-    def _created(self, task: Task) -> float | None:
-        at = start_of(task.pod.metadata.creation_timestamp) if task.was_pending else NO_START
-        return None if at == NO_START else at / _NANOSECONDS - self._began
+    def _creation_offset(self, tracked_pod: TrackedPod) -> float | None:
+        created_ns = (
+            parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
+            if tracked_pod.was_pending
+            else NO_START_TIME
+        )
+        return None if created_ns == NO_START_TIME else created_ns / _NANOSECONDS - self._start_time
 
-    def _submit(self, task: Task) -> None:
-        if not task.withdrawn:
-            self._world.tasks[task] = None
-            self._world.watch.created.append(task)
+    def _submit(self, tracked_pod: TrackedPod) -> None:
+        if not tracked_pod.withdrawn:
+            self._api_state.tracked_pods[tracked_pod] = None
+            self._api_state.watch.created.append(tracked_pod)
 
     def _sync(self) -> None:
-        for task in self._world.watch.created:
-            if task.origin is not PodOrigin.PREEMPTED:
-                self._times.setdefault(task, _Times(self._run.clock.seconds))
+        for tracked_pod in self._api_state.watch.created:
+            if tracked_pod.origin is not PodOrigin.PREEMPTED:
+                self._times.setdefault(tracked_pod, _PodTimes(self._run.clock.seconds))
         super()._sync()
 
-    def _arrive(self, arrival: Arrival) -> None:
-        world, pod = self._world, arrival.pod
+    def _on_arrival(self, arrival: Arrival) -> None:
+        api_state, pod = self._api_state, arrival.pod
         if pod is None:
-            self._write(arrival.action)
-        elif world.pod(pod_key(pod)) is not None:
-            exists = f"pods {pod.name!r} already exists"
-            world.tasks[
-                Task(pod, None, world.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, exists)
+            self._apply_action(arrival.action)
+        elif api_state.pod(pod_key(pod)) is not None:
+            message = f"pods {pod.name!r} already exists"
+            api_state.tracked_pods[
+                TrackedPod(
+                    pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, message
+                )
             ] = None
         else:
-            task = world.create_pod(pod)
+            tracked_pod = api_state.create_pod(pod)
             if arrival.duration is not None:
-                self._durations[task] = arrival.duration
+                self._durations[tracked_pod] = arrival.duration
             if arrival.end is not None:
-                self._at(arrival.end.since(self._began), partial(self._end, task, task.key))
+                self._schedule_at(
+                    arrival.end.offset_from(self._start_time),
+                    partial(self._end_pod, tracked_pod, tracked_pod.key),
+                )
 
-    def _write(self, action: Mapping[str, Any]) -> None:
+    def _apply_action(self, action: Mapping[str, Any]) -> None:
         """Apply a create, update, patch or delete entry. Everything except a pod goes through the world."""
-        api, world = self._run.api, self._world
-        carry_out(action, api, self._session.admission)
-        for write in list(api.changes):
+        api, api_state = self._run.api, self._api_state
+        apply_entry(action, api, self._session.admission)
+        for write in list(api.watch_events):
             match write.old, write.new:
                 case (AdmittedPod(), _) | (_, AdmittedPod()):
                     continue
                 case None, Node() as node:
-                    add_nodes(world, node, 1)
+                    add_nodes(api_state, node, 1)
                 case Node() as node, None:
-                    remove_nodes(world, [node])
+                    remove_nodes(api_state, [node])
                 case (_, Node() as new) | (None, PersistentVolume() | PersistentVolumeClaim() as new):
-                    release(world, new)
+                    apply_object(api_state, new)
                 case _, new if self._has_controller(new):
-                    release(world, new)
+                    apply_object(api_state, new)
                 case old, None if self._has_controller(old):
-                    delete_workload(world, old)
+                    delete_workload(api_state, old)
                 case _, TopLevel() as new:
-                    world.put(new)
+                    api_state.put(new)
                 case TopLevel() as old, None:
-                    world.drop(old)
-            api.changes.remove(write)
+                    api_state.drop(old)
+            api.watch_events.remove(write)
         for reconcile in self._informer.reconcilers:
-            reconcile(world)
+            reconcile(api_state)
 
     def _has_controller(self, obj: object) -> TypeGuard[Workload]:
         """Return whether an object is a workload whose pods are not among the arrivals, as they are in a recording."""
-        return isinstance(obj, WORKLOADS) and (obj.namespace, obj.name) not in self._recorded
+        return isinstance(obj, WORKLOAD_TYPES) and (obj.namespace, obj.name) not in self._recorded_owners
 
-    def _end(self, task: Task, key: Key) -> None:
+    def _end_pod(self, tracked_pod: TrackedPod, key: Key) -> None:
         """Complete a running pod, or delete one that is still pending. Its task stays in the report."""
-        world, pod = self._world, self._world.pod(key)
-        if pod is None or world.task_of.get(key) is not task:
+        api_state, pod = self._api_state, self._api_state.pod(key)
+        if pod is None or api_state.tracked_by_key.get(key) is not tracked_pod:
             return
-        if not task.placed:
-            task.message = (
+        if not tracked_pod.placed:
+            tracked_pod.message = (
                 f"it was still pending at its end time, {self._run.clock.seconds:g} s after the start"
             )
-        world.finish_pod(pod)
+        api_state.finish_pod(pod)
 
     def _on_event(self, event: RunEvent) -> None:
-        if (task := self._task(event.pod)) is not None and task in self._times:
-            self._times[task].attempts += event.happening in (Happening.SCHEDULED, Happening.FAILED)
+        if (tracked_pod := self._find_tracked(event.pod)) is not None and tracked_pod in self._times:
+            self._times[tracked_pod].attempts += event.event_type in (EventType.SCHEDULED, EventType.FAILED)
         super()._on_event(event)
 
-    def _bind(self, task: Task, record: PodRecord, node: str) -> None:
-        now, times = self._run.clock.seconds, self._times.get(task) or _Times(0)
+    def _bind(self, tracked_pod: TrackedPod, record: PodRecord, node: str) -> None:
+        now, times = self._run.clock.seconds, self._times.get(tracked_pod) or _PodTimes(0)
         times.scheduled = now if times.scheduled is None else times.scheduled
-        if task in self._durations:
-            self._at(now + self._durations[task], partial(self._end, task, task.key))
-        self._world.bind(task, record, node)
+        if tracked_pod in self._durations:
+            self._schedule_at(
+                now + self._durations[tracked_pod], partial(self._end_pod, tracked_pod, tracked_pod.key)
+            )
+        self._api_state.bind(tracked_pod, record, node)
 
     def _on_rest(self) -> None:
-        queue, gated = self._run.queue, self._run.kept_out
-        now = QueueLength(self._run.clock.seconds, queue.backing_off, queue.unschedulable - gated, gated)
-        before = self._lengths[-1] if self._lengths else None
-        if before is not None and with_fields(now, at=before.at) == before:
+        queue, gated = self._run.queue, self._run.gated_count
+        lengths = QueueLength(
+            self._run.clock.seconds, queue.backoff_count, queue.unschedulable_count - gated, gated
+        )
+        previous = self._lengths[-1] if self._lengths else None
+        if previous is not None and with_fields(lengths, at=previous.at) == previous:
             return
-        if before is not None and before.at == now.at:
+        if previous is not None and previous.at == lengths.at:
             self._lengths.pop()
-        self._lengths.append(now)
+        self._lengths.append(lengths)
 
     @property
     def queue_result(self) -> QueueResult:
         """The waiting times and queue lengths."""
         waits = [
-            PodWait(task, times.arrived, times.scheduled, times.attempts)
-            for task in self._world.tasks
-            if (times := self._times.get(task)) is not None and task.outcome is not Outcome.INVALID
+            PodWait(tracked_pod, times.arrived, times.scheduled, times.attempts)
+            for tracked_pod in self._api_state.tracked_pods
+            if (times := self._times.get(tracked_pod)) is not None
+            and tracked_pod.outcome is not Outcome.INVALID
         ]
         until = self.seconds if self._until is None else self._until
-        return QueueResult(waits, self._lengths, list(self._waiting()), self._run.to_come, until)
+        return QueueResult(
+            waits, self._lengths, list(self._still_queued()), self._run.outstanding_change_count, until
+        )
 
-    def _waiting(self) -> Iterable[Waiting]:
-        for task in self._world.tasks:
-            queued = self._run.queue.find("/".join(task.key))
-            if queued is None or queued.pool is None:
+    def _still_queued(self) -> Iterable[StillQueuedPod]:
+        for tracked_pod in self._api_state.tracked_pods:
+            queued = self._run.queue.find("/".join(tracked_pod.key))
+            if queued is None or queued.subqueue is None:
                 continue
             framework = self._session.scheduler.frameworks[queued.record.pod.spec.scheduler_name]
-            plugins = tuple(plugin for plugin in framework.plugins if plugin.name in queued.rejectors)
-            yield Waiting(task, queued.pool, bool(queued.gate), plugins)
+            plugins = tuple(
+                plugin for plugin in framework.plugins if plugin.name in queued.unschedulable_plugins
+            )
+            yield StillQueuedPod(tracked_pod, queued.subqueue, bool(queued.gating_plugin), plugins)
 
 
-def _began(session: Session, arrivals: Sequence[Arrival]) -> float:
+def _replay_start(session: Session, arrivals: Sequence[Arrival]) -> float:
     """Return the replay's start in Unix time: the earliest timestamp of a pending pod or an arrival."""
-    dates = [arrival.at.seconds for arrival in arrivals if arrival.at.dated]
-    pending = (start_of(record.pod.metadata.creation_timestamp) for record in session.pending())
-    dates += [at / _NANOSECONDS for at in pending if at != NO_START]
-    at = session.cluster.looked_at
-    return min(dates, default=0.0 if at is None else at / _NANOSECONDS)
+    timestamps = [arrival.at.seconds for arrival in arrivals if arrival.at.is_timestamp]
+    pending = (parse_start_time(record.pod.metadata.creation_timestamp) for record in session.pending())
+    timestamps += [timestamp_ns / _NANOSECONDS for timestamp_ns in pending if timestamp_ns != NO_START_TIME]
+    timestamp_ns = session.cluster.looked_at
+    return min(timestamps, default=0.0 if timestamp_ns is None else timestamp_ns / _NANOSECONDS)

@@ -8,22 +8,22 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
-    REQUIRED,
+    REQUIRED_AFFINITY_FIELD,
     claim_volume,
     container,
-    merged,
-    name_of,
+    deep_merge,
+    resource_name,
     with_labels,
     with_spec,
 )
 
 
-def postgres_cluster(resource: CustomField) -> Iterator[HeldTemplate]:
+def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield one template per instance. Its PVCs have their real names, so existing volumes are reused."""
-    name, spec = name_of(resource), resource["spec"]
+    name, spec = resource_name(resource), resource["spec"]
     labels = {"cnpg.io/cluster": name, "cnpg.io/podRole": "instance"}
     pod = {
         **spec.pick("priorityClassName", "schedulerName", "topologySpreadConstraints"),
@@ -32,7 +32,7 @@ def postgres_cluster(resource: CustomField) -> Iterator[HeldTemplate]:
         "containers": [container("postgres", spec["resources"].resources(), spec["imageName"].text())],
     }
     annotations = resource["metadata"]["annotations"]
-    held = HeldTemplate(
+    pod_template = EmbeddedTemplate(
         {
             "metadata": {key: spec["inheritedMetadata"][key].mapping() for key in ("labels", "annotations")},
             "spec": pod,
@@ -40,17 +40,22 @@ def postgres_cluster(resource: CustomField) -> Iterator[HeldTemplate]:
         (),
         int(annotations["cnpg.io/hibernation"].value != "on"),
         "",
-        made=True,
-        unmodeled=(*spec.used("plugins", "ephemeralVolumeSource"), *annotations.used("cnpg.io/podPatch")),
-        unmodeled_update=spec.used("instances"),
+        is_synthesized=True,
+        unmodeled=(
+            *spec.paths_in_use("plugins", "ephemeralVolumeSource"),
+            *annotations.paths_in_use("cnpg.io/podPatch"),
+        ),
+        unmodeled_update=spec.paths_in_use("instances"),
     )
     storage = {"": spec["storage"], "-wal": spec["walStorage"]}
     for tablespace in spec["tablespaces"].entries():
         storage[f"-tbs-{re.sub('[_$]', '-', tablespace['name'].text()).lower()}"] = tablespace["storage"]
-    for serial in range(1, spec["instances"].groups() + 1):
+    for serial in range(1, spec["instances"].group_count() + 1):
         claims = {f"{name}-{serial}{suffix}": _claim(config) for suffix, config in storage.items() if config}
         volumes = [claim_volume(f"data-{index}", claim) for index, claim in enumerate(claims)]
-        yield replace(with_spec(with_labels(held, labels), volumes=volumes), name=str(serial), claims=claims)
+        yield replace(
+            with_spec(with_labels(pod_template, labels), volumes=volumes), name=str(serial), claims=claims
+        )
 
 
 def _claim(storage: CustomField) -> dict[str, Any]:
@@ -69,7 +74,7 @@ def _affinity(config: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
         "topologyKey": config["topologyKey"].text("kubernetes.io/hostname"),
     }
     by_type = {
-        "required": {REQUIRED: [term]},
+        "required": {REQUIRED_AFFINITY_FIELD: [term]},
         "preferred": {
             "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]
         },
@@ -78,5 +83,5 @@ def _affinity(config: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
     generated = by_type.get(config["podAntiAffinityType"].text("preferred"), {}) if enabled else {}
     return config.pick("nodeAffinity") | {
         "podAffinity": config["additionalPodAffinity"].mapping(),
-        "podAntiAffinity": merged(config["additionalPodAntiAffinity"], generated),
+        "podAntiAffinity": deep_merge(config["additionalPodAntiAffinity"], generated),
     }

@@ -6,31 +6,33 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
     template_at,
 )
 
 
-def rollout(resource: CustomField) -> Iterator[HeldTemplate]:
+def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a Rollout's template, or a placeholder for the one that its `workloadRef` names."""
     spec = resource["spec"]
     reference, replicas = spec["workloadRef"], spec["replicas"].count()
     if reference:
         target = f"{reference['kind'].text()}/{reference['name'].text()}"
-        held = HeldTemplate({"spec": {}}, reference.path, replicas, "", made=True, template_from=target)
+        pod_template = EmbeddedTemplate(
+            {"spec": {}}, reference.path, replicas, "", is_synthesized=True, template_from=target
+        )
         if reference["scaleDown"].text() == "progressively":
-            held = replace(held, unmodeled=reference.used("scaleDown"))
+            pod_template = replace(pod_template, unmodeled=reference.paths_in_use("scaleDown"))
     else:
-        held = template_at(spec["template"], replicas)
-    yield replace(held, unmodeled_update=spec.used("strategy"))
+        pod_template = template_at(spec["template"], replicas)
+    yield replace(pod_template, unmodeled_update=spec.paths_in_use("strategy"))
 
 
-def clone_set(resource: CustomField) -> Iterator[HeldTemplate]:
+def clone_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a CloneSet's template. Its PVCs are deleted with their pod, like generic ephemeral volumes."""
     spec = resource["spec"]
-    held = template_at(spec["template"], spec["replicas"].count())
+    pod_template = template_at(spec["template"], spec["replicas"].count())
     claims = {
         c["metadata"]["name"].text(): c["spec"].claim_spec() for c in spec["volumeClaimTemplates"].entries()
     }
@@ -43,5 +45,9 @@ def clone_set(resource: CustomField) -> Iterator[HeldTemplate]:
         volumes += [
             volume.mapping() for volume in pod["volumes"].entries() if volume["name"].text() not in claims
         ]
-        held = replace(held, data={**held.data, "spec": pod.mapping() | {"volumes": volumes}}, made=True)
-    yield replace(held, unmodeled_update=spec["updateStrategy"].used("maxSurge", "partition"))
+        pod_template = replace(
+            pod_template,
+            data={**pod_template.data, "spec": pod.mapping() | {"volumes": volumes}},
+            is_synthesized=True,
+        )
+    yield replace(pod_template, unmodeled_update=spec["updateStrategy"].paths_in_use("maxSurge", "partition"))

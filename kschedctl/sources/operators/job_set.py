@@ -7,13 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
     claim_volume,
-    exclusive,
-    name_of,
+    resource_name,
     template_at,
+    with_exclusive_placement,
     with_labels,
     with_spec,
 )
@@ -23,38 +23,47 @@ _EXCLUSIVE: Final = f"alpha.{_PREFIX}/exclusive-topology"
 _BY_NODE_SELECTOR: Final = f"alpha.{_PREFIX}/node-selector"
 
 
-def job_set(resource: CustomField) -> Iterator[HeldTemplate]:
+def job_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a template per replicated Job, or per Job if each gets its own topology domain."""
-    name, annotations = name_of(resource), resource["metadata"]["annotations"]
+    name, annotations = resource_name(resource), resource["metadata"]["annotations"]
     for replicated in resource["spec"]["replicatedJobs"].entries():
         job, suffix = replicated["template"], replicated["name"].text()
-        own, parallelism = job["metadata"]["annotations"], job["spec"]["parallelism"].count()
+        job_annotations, parallelism = job["metadata"]["annotations"], job["spec"]["parallelism"].count()
         pods = min(parallelism, job["spec"]["completions"].count(parallelism))
-        held = _with_claims(template_at(job["spec"]["template"], pods, suffix), resource)
-        held = with_labels(held, {f"{_PREFIX}/jobset-name": name, f"{_PREFIX}/replicatedjob-name": suffix})
-        unmodeled = (*annotations.used(_BY_NODE_SELECTOR), *own.used(_BY_NODE_SELECTOR))
+        pod_template = _with_claims(template_at(job["spec"]["template"], pods, suffix), resource)
+        pod_template = with_labels(
+            pod_template, {f"{_PREFIX}/jobset-name": name, f"{_PREFIX}/replicatedjob-name": suffix}
+        )
+        unmodeled = (
+            *annotations.paths_in_use(_BY_NODE_SELECTOR),
+            *job_annotations.paths_in_use(_BY_NODE_SELECTOR),
+        )
         if any(entry["status"].text() == "Complete" for entry in replicated["dependsOn"].entries()):
-            unmodeled += replicated.used("dependsOn")
-        held = replace(held, unmodeled=unmodeled)
-        topology_key = (own[_EXCLUSIVE] or annotations[_EXCLUSIVE]).text()
+            unmodeled += replicated.paths_in_use("dependsOn")
+        pod_template = replace(pod_template, unmodeled=unmodeled)
+        topology_key = (job_annotations[_EXCLUSIVE] or annotations[_EXCLUSIVE]).text()
         if not topology_key or not replicated["replicas"].count():
-            yield replace(held, replicas=pods * replicated["replicas"].count())
+            yield replace(pod_template, replicas=pods * replicated["replicas"].count())
             continue
-        for index in range(replicated["replicas"].groups()):
+        for index in range(replicated["replicas"].group_count()):
             group = f"{resource['metadata']['namespace'].text()}/{name}-{suffix}-{index}"
-            single = replace(held, name=f"{suffix}-{index}")
-            yield exclusive(single, f"{_PREFIX}/job-key", group, topology_key, namespaceSelector={})
+            job_template = replace(pod_template, name=f"{suffix}-{index}")
+            yield with_exclusive_placement(
+                job_template, f"{_PREFIX}/job-key", group, topology_key, namespaceSelector={}
+            )
 
 
-def _with_claims(held: HeldTemplate, resource: CustomField) -> HeldTemplate:
+def _with_claims(pod_template: EmbeddedTemplate, resource: CustomField) -> EmbeddedTemplate:
     """Add the shared PVCs that a container mounts (upstream addVolumes)."""
-    pod = CustomField(held.data, held.path)["spec"]
+    pod = CustomField(pod_template.data, pod_template.path)["spec"]
     containers = (*pod["containers"].entries(), *pod["initContainers"].entries())
     mounted = {mount["name"].text() for entry in containers for mount in entry["volumeMounts"].entries()}
     for policy in resource["spec"]["volumeClaimPolicies"].entries():
         for template in policy["templates"].entries():
             if (volume := template["metadata"]["name"].text()) in mounted:
-                claim = f"{volume}-{name_of(resource)}"
-                held = with_spec(held, volumes=[claim_volume(volume, claim)])
-                held = replace(held, claims={**held.claims, claim: template["spec"].claim_spec()})
-    return held
+                claim = f"{volume}-{resource_name(resource)}"
+                pod_template = with_spec(pod_template, volumes=[claim_volume(volume, claim)])
+                pod_template = replace(
+                    pod_template, claims={**pod_template.claims, claim: template["spec"].claim_spec()}
+                )
+    return pod_template

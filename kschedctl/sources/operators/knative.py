@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
     container,
-    name_of,
+    resource_name,
     template_at,
     with_labels,
     with_spec,
@@ -27,7 +27,7 @@ _QUEUE_PROXY: Final = container("queue-proxy", {"requests": {"cpu": "25m"}})
 _DEFAULT_PORT: Final = 8080
 
 
-def revision(resource: CustomField) -> Iterator[HeldTemplate]:
+def revision(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the revision of a Service or a Configuration."""
     template = resource["spec"]["template"]
     annotations = template["metadata"]["annotations"]
@@ -37,7 +37,7 @@ def revision(resource: CustomField) -> Iterator[HeldTemplate]:
         return (annotations[f"{prefix}-scale"] or annotations[f"{prefix}Scale"]).count(default)
 
     replicas = max(scale("min", 0), scale("initial", 1))
-    held = template_at(template, min(replicas, scale("max", 0) or replicas))
+    pod_template = template_at(template, min(replicas, scale("max", 0) or replicas))
     spec = {key: value for key, value in template["spec"].mapping().items() if key not in _REVISION_FIELDS}
     for key, stem in (("containers", "user-container"), ("initContainers", "init-container")):
         entries = template["spec"][key].entries()
@@ -47,25 +47,25 @@ def revision(resource: CustomField) -> Iterator[HeldTemplate]:
     sizing = [
         key for key in annotations.mapping() if str(key).startswith("queue.sidecar.serving.knative.dev/")
     ]
-    held = replace(
-        held,
-        data={**held.data, "spec": spec},
-        unmodeled=annotations.used(*sizing),
-        elastic=scale("max", 0) != held.replicas,
+    pod_template = replace(
+        pod_template,
+        data={**pod_template.data, "spec": spec},
+        unmodeled=annotations.paths_in_use(*sizing),
+        elastic=scale("max", 0) != pod_template.replicas,
     )
     labels = {
-        f"serving.knative.dev/{kind.lower()}": name_of(resource)
+        f"serving.knative.dev/{kind.lower()}": resource_name(resource)
         for kind in ("Configuration", resource["kind"].text())
     }
-    yield with_spec(with_labels(held, labels), containers=[_QUEUE_PROXY])
+    yield with_spec(with_labels(pod_template, labels), containers=[_QUEUE_PROXY])
 
 
-def _defaulted(written: CustomField, name: str) -> dict[str, Any]:
+def _defaulted(container_field: CustomField, name: str) -> dict[str, Any]:
     """Name a container and its port. Drop its probes, which are valid only after Knative rewrites them."""
     kept = {
         k: v
-        for k, v in written.mapping().items()
+        for k, v in container_field.mapping().items()
         if k not in ("readinessProbe", "livenessProbe", "startupProbe")
     }
-    ports = [{"containerPort": _DEFAULT_PORT} | port for port in written["ports"].mappings()]
-    return kept | {"name": written["name"].text(name), "ports": ports}
+    ports = [{"containerPort": _DEFAULT_PORT} | port for port in container_field["ports"].mappings()]
+    return kept | {"name": container_field["name"].text(name), "ports": ports}

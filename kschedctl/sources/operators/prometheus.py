@@ -7,12 +7,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
     container,
-    merged,
-    name_of,
+    deep_merge,
+    resource_name,
     with_labels,
     with_spec,
 )
@@ -30,18 +30,24 @@ _POD_FIELDS: Final = (
 _SHARD: Final = "operator.prometheus.io/shard"
 
 
-def prometheus(resource: CustomField) -> Iterator[HeldTemplate]:
+def prometheus(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield one StatefulSet per shard."""
-    name, spec = name_of(resource), resource["spec"]
+    name, spec = resource_name(resource), resource["spec"]
     containers = [container("prometheus", spec["resources"].resources(), spec["image"].text())]
     if spec["thanos"]:
         containers.append(container("thanos-sidecar", spec["thanos"]["resources"].resources()))
-    for shard in range(max(spec["shards"].groups(), 1)):
-        held = _stateful_set(resource, containers, {"operator.prometheus.io/name": name, _SHARD: str(shard)})
-        yield replace(held, full_name=f"{held.full_name}-shard-{shard}") if shard else held
+    for shard in range(max(spec["shards"].group_count(), 1)):
+        pod_template = _stateful_set(
+            resource, containers, {"operator.prometheus.io/name": name, _SHARD: str(shard)}
+        )
+        yield (
+            replace(pod_template, full_name=f"{pod_template.full_name}-shard-{shard}")
+            if shard
+            else pod_template
+        )
 
 
-def alertmanager(resource: CustomField) -> Iterator[HeldTemplate]:
+def alertmanager(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the StatefulSet."""
     resources = resource["spec"]["resources"].resources()
     resources["requests"].setdefault("memory", "200Mi")
@@ -52,8 +58,8 @@ def alertmanager(resource: CustomField) -> Iterator[HeldTemplate]:
 
 def _stateful_set(
     resource: CustomField, containers: list[dict[str, Any]], labels: dict[str, str]
-) -> HeldTemplate:
-    app, name, spec = resource["kind"].text().lower(), name_of(resource), resource["spec"]
+) -> EmbeddedTemplate:
+    app, name, spec = resource["kind"].text().lower(), resource_name(resource), resource["spec"]
     labels = labels | {
         app: name,
         "app.kubernetes.io/name": app,
@@ -61,13 +67,17 @@ def _stateful_set(
         "app.kubernetes.io/managed-by": "prometheus-operator",
     }
     pod = spec.pick(*_POD_FIELDS) | {
-        "containers": _patched([*containers, container("config-reloader", _RELOADER)], spec["containers"]),
-        "initContainers": _patched([container("init-config-reloader", _RELOADER)], spec["initContainers"]),
+        "containers": _merge_containers(
+            [*containers, container("config-reloader", _RELOADER)], spec["containers"]
+        ),
+        "initContainers": _merge_containers(
+            [container("init-config-reloader", _RELOADER)], spec["initContainers"]
+        ),
         "topologySpreadConstraints": [
-            _spread(c, labels) for c in spec["topologySpreadConstraints"].entries()
+            _spread_constraint(c, labels) for c in spec["topologySpreadConstraints"].entries()
         ],
     }
-    held = HeldTemplate(
+    pod_template = EmbeddedTemplate(
         {
             "metadata": {key: spec["podMetadata"][key].mapping() for key in ("labels", "annotations")},
             "spec": pod,
@@ -75,39 +85,42 @@ def _stateful_set(
         (),
         spec["replicas"].count(),
         "",
-        made=True,
+        is_synthesized=True,
         full_name=f"{app}-{name}",
-        unmodeled=spec.used("hostNetwork", "shardingStrategy", "paused"),
+        unmodeled=spec.paths_in_use("hostNetwork", "shardingStrategy", "paused"),
     )
     storage, volume, claims = spec["storage"], f"{app}-{name}-db", []
     if storage["ephemeral"] and not storage["emptyDir"]:
-        held = with_spec(held, volumes=[{"name": volume, "ephemeral": storage["ephemeral"].mapping()}])
+        pod_template = with_spec(
+            pod_template, volumes=[{"name": volume, "ephemeral": storage["ephemeral"].mapping()}]
+        )
     elif (template := storage["volumeClaimTemplate"]) and not storage["emptyDir"]:
         metadata = template["metadata"].mapping() | {"name": template["metadata"]["name"].text(volume)}
         claims.append({"metadata": metadata, "spec": template["spec"].claim_spec()})
     policy = spec["podManagementPolicy"].text("Parallel")
     return replace(
-        with_labels(held, labels), stateful={"volumeClaimTemplates": claims, "podManagementPolicy": policy}
+        with_labels(pod_template, labels),
+        stateful_set_spec={"volumeClaimTemplates": claims, "podManagementPolicy": policy},
     )
 
 
-def _patched(generated: list[dict[str, Any]], patches: CustomField) -> list[dict[str, Any]]:
+def _merge_containers(generated: list[dict[str, Any]], patches: CustomField) -> list[dict[str, Any]]:
     """Merge containers by name. Mounts and probes are left out, as they refer to generated volumes and ports."""
     by_name = {entry["name"]: entry for entry in generated}
     for patch in patches.entries():
         fields = patch.pick("name", "image", "ports", "restartPolicy") | {
             "resources": patch["resources"].resources()
         }
-        by_name[patch["name"].text()] = merged(
+        by_name[patch["name"].text()] = deep_merge(
             CustomField(by_name.get(patch["name"].text()), patch.path), fields
         )
     return list(by_name.values())
 
 
-def _spread(constraint: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
+def _spread_constraint(constraint: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
     """Follow MakeK8sTopologySpreadConstraint."""
     result = constraint.mapping()
     if scope := result.pop("additionalLabelSelectors", None):
         added = {key: value for key, value in labels.items() if key != _SHARD or scope == "OnShard"}
-        result["labelSelector"] = merged(constraint["labelSelector"], {"matchLabels": added})
+        result["labelSelector"] = deep_merge(constraint["labelSelector"], {"matchLabels": added})
     return result

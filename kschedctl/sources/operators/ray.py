@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
     container,
-    name_of,
+    resource_name,
     template_at,
     with_labels,
     with_spec,
@@ -24,33 +24,37 @@ _SUBMITTER: Final = container(
 )
 
 
-def ray_cluster(resource: CustomField) -> Iterator[HeldTemplate]:
+def ray_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the head and the worker groups."""
-    return _cluster(resource, resource["spec"])
+    return _cluster_templates(resource, resource["spec"])
 
 
-def ray_service(resource: CustomField) -> Iterator[HeldTemplate]:
+def ray_service(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the pods of the service's cluster."""
-    return _cluster(resource, resource["spec"]["rayClusterConfig"])
+    return _cluster_templates(resource, resource["spec"]["rayClusterConfig"])
 
 
-def ray_job(resource: CustomField) -> Iterator[HeldTemplate]:
+def ray_job(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the pods of the job's own cluster, if it has one, and its submitter."""
     spec = resource["spec"]
     mode = spec["submissionMode"].text("K8sJobMode")
     if not spec["clusterSelector"].mapping():
-        yield from _cluster(resource, spec["rayClusterSpec"], [_SUBMITTER] if mode == "SidecarMode" else [])
+        yield from _cluster_templates(
+            resource, spec["rayClusterSpec"], [_SUBMITTER] if mode == "SidecarMode" else []
+        )
     if mode == "K8sJobMode" and spec["submitterPodTemplate"]:
         yield template_at(spec["submitterPodTemplate"], 1, "submitter")
     elif mode == "K8sJobMode":
-        yield HeldTemplate({"spec": {"containers": [_SUBMITTER]}}, spec.path, 1, "submitter", made=True)
+        yield EmbeddedTemplate(
+            {"spec": {"containers": [_SUBMITTER]}}, spec.path, 1, "submitter", is_synthesized=True
+        )
 
 
-def _cluster(
+def _cluster_templates(
     resource: CustomField, spec: CustomField, sidecars: Sequence[Mapping[str, Any]] = ()
-) -> Iterator[HeldTemplate]:
+) -> Iterator[EmbeddedTemplate]:
     def labels(role: str, group: str) -> dict[str, str]:
-        values = {"is-ray-node": "yes", "cluster": name_of(resource), "node-type": role, "group": group}
+        values = {"is-ray-node": "yes", "cluster": resource_name(resource), "node-type": role, "group": group}
         return {f"ray.io/{key}": value for key, value in values.items()}
 
     if elastic := spec["enableInTreeAutoscaling"].flag():
@@ -58,18 +62,20 @@ def _cluster(
         sidecars = [*sidecars, container("autoscaler", resources.resources() if resources else _AUTOSCALER)]
     head = with_spec(template_at(spec["headGroupSpec"]["template"], 1, "head"), containers=list(sidecars))
     unmodeled = (
-        *spec.used("historyServerOptions"),
-        *spec["gcsFaultToleranceOptions"].used("storage"),
-        *resource["metadata"]["labels"].used("ray.io/scheduler-name", "ray.io/gang-scheduling-enabled"),
+        *spec.paths_in_use("historyServerOptions"),
+        *spec["gcsFaultToleranceOptions"].paths_in_use("storage"),
+        *resource["metadata"]["labels"].paths_in_use(
+            "ray.io/scheduler-name", "ray.io/gang-scheduling-enabled"
+        ),
     )
     yield replace(with_labels(head, labels("head", "headgroup")), unmodeled=unmodeled, elastic=elastic)
     for index, group in enumerate(spec["workerGroupSpecs"].entries()):
         name = group["groupName"].text(str(index))
-        workers = template_at(group["template"], _workers(group), f"{name}-worker")
+        workers = template_at(group["template"], _desired_replicas(group), f"{name}-worker")
         yield with_labels(workers, labels("worker", name))
 
 
-def _workers(group: CustomField) -> int:
+def _desired_replicas(group: CustomField) -> int:
     """Follow GetWorkerGroupDesiredReplicas."""
     replicas = group["replicas"].count(0)
     clamped = max(group["minReplicas"].count(0), min(replicas, group["maxReplicas"].count(replicas)))

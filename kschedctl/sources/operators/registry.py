@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.sources.held_template import HeldTemplate
+from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.cloudnative_pg import postgres_cluster
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.deployments import clone_set, rollout
-from kschedctl.sources.operators.field import CustomField
 from kschedctl.sources.operators.job_set import job_set
 from kschedctl.sources.operators.knative import revision
 from kschedctl.sources.operators.leader_worker_set import leader_worker_set
@@ -22,9 +22,9 @@ from kschedctl.sources.operators.spark import SparkPods
 class Operator(Struct, frozen=True):
     """Adapts a function of a custom resource to `TemplateSource`."""
 
-    templates: Callable[[CustomField], Iterator[HeldTemplate]]
+    templates: Callable[[CustomField], Iterator[EmbeddedTemplate]]
 
-    def held(self, data: Mapping[str, Any]) -> Iterator[HeldTemplate]:
+    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         """Return an object's pod templates."""
         return self.templates(CustomField(data))
 

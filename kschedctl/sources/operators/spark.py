@@ -13,12 +13,12 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import BadValueError, HeldTemplate
-from kschedctl.sources.lines import FieldPath
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import (
-    merged,
-    name_of,
+    deep_merge,
+    resource_name,
     with_labels,
     with_spec,
 )
@@ -40,7 +40,7 @@ class SparkPods(Struct, frozen=True):
 
     spec: FieldPath = ("spec",)
 
-    def held(self, data: Mapping[str, Any]) -> Iterator[HeldTemplate]:
+    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         """Return the driver and executor templates.
 
         Raises:
@@ -50,15 +50,16 @@ class SparkPods(Struct, frozen=True):
         for step in self.spec:
             spec = spec[str(step)]
         conf = spec["sparkConf"]
-        keys = [key for key in conf.mapping() if any(part in str(key) for part in _UNMODELED_CONF)]
-        for role, count in (("driver", 1), ("executor", _executors(spec))):
-            held = with_labels(
-                _template(spec, role, count), {"sparkoperator.k8s.io/app-name": name_of(CustomField(data))}
+        keys = [key for key in conf.mapping() if any(fragment in str(key) for fragment in _UNMODELED_CONF)]
+        for role, count in (("driver", 1), ("executor", _initial_executor_number(spec))):
+            pod_template = with_labels(
+                _template(spec, role, count),
+                {"sparkoperator.k8s.io/app-name": resource_name(CustomField(data))},
             )
             yield replace(
-                held,
+                pod_template,
                 elastic=_is_dynamic(spec),
-                unmodeled=(*conf.used(*keys), *spec.used("batchScheduler", "sparkConfigMap")),
+                unmodeled=(*conf.paths_in_use(*keys), *spec.paths_in_use("batchScheduler", "sparkConfigMap")),
             )
 
 
@@ -68,7 +69,7 @@ def _is_dynamic(spec: CustomField) -> bool:
     )
 
 
-def _executors(spec: CustomField) -> int:
+def _initial_executor_number(spec: CustomField) -> int:
     """Follow GetInitialExecutorNumber, after the operator's defaults."""
     conf, dynamic = spec["sparkConf"], spec["dynamicAllocation"]
     instances = spec["executor"]["instances"] or conf["spark.executor.instances"]
@@ -82,41 +83,51 @@ def _executors(spec: CustomField) -> int:
     return max(1, instances.count(0), *(bound.count(0) for bound in bounds))
 
 
-def _template(spec: CustomField, role: str, count: int) -> HeldTemplate:
-    part, conf = spec[role], spec["sparkConf"]
-    base = part["template"]
+def _template(spec: CustomField, role: str, count: int) -> EmbeddedTemplate:
+    role_spec, conf = spec[role], spec["sparkConf"]
+    base = role_spec["template"]
     first, *others = base["spec"]["containers"].entries() or [CustomField(None)]
-    main = {"name": "spark", "image": (part["image"] or spec["image"]).text("spark")} | first.mapping()
-    main["resources"] = merged(first["resources"], _resources(spec, role))
-    pod = base["spec"].mapping() | part.pick("affinity", "hostNetwork", "priorityClassName")
+    main = {"name": "spark", "image": (role_spec["image"] or spec["image"]).text("spark")} | first.mapping()
+    main["resources"] = deep_merge(first["resources"], _resources(spec, role))
+    pod = base["spec"].mapping() | role_spec.pick("affinity", "hostNetwork", "priorityClassName")
     pod["containers"] = [main, *(other.mapping() for other in others)]
     metadata = {
-        f"{key}s": _prefixed(conf, f"{role}.{key}") | part[f"{key}s"].mapping()
+        f"{key}s": _conf_with_prefix(conf, f"{role}.{key}") | role_spec[f"{key}s"].mapping()
         for key in ("label", "annotation")
     }
-    held = HeldTemplate(
-        {"metadata": merged(base["metadata"], metadata), "spec": pod}, part.path, count, role, made=True
+    pod_template = EmbeddedTemplate(
+        {"metadata": deep_merge(base["metadata"], metadata), "spec": pod},
+        role_spec.path,
+        count,
+        role,
+        is_synthesized=True,
     )
-    users = (part, first, *others, *part["sidecars"].entries(), *part["initContainers"].entries())
+    users = (
+        role_spec,
+        first,
+        *others,
+        *role_spec["sidecars"].entries(),
+        *role_spec["initContainers"].entries(),
+    )
     mounted = {mount["name"].text() for user in users for mount in user["volumeMounts"].entries()}
-    scheduler = part["schedulerName"] or conf[f"spark.kubernetes.{role}.scheduler.name"]
+    scheduler = role_spec["schedulerName"] or conf[f"spark.kubernetes.{role}.scheduler.name"]
     return with_spec(
-        with_labels(held, {"spark-role": role}),
-        containers=part["sidecars"].mappings(),
-        initContainers=part["initContainers"].mappings(),
-        tolerations=part["tolerations"].mappings(),
+        with_labels(pod_template, {"spark-role": role}),
+        containers=role_spec["sidecars"].mappings(),
+        initContainers=role_spec["initContainers"].mappings(),
+        tolerations=role_spec["tolerations"].mappings(),
         volumes=[
             volume.mapping() for volume in spec["volumes"].entries() if volume["name"].text() in mounted
         ],
         schedulerName=(scheduler or conf["spark.kubernetes.scheduler.name"]).text(),
-        nodeSelector=_prefixed(conf, "node.selector")
+        nodeSelector=_conf_with_prefix(conf, "node.selector")
         | spec["nodeSelector"].mapping()
-        | _prefixed(conf, f"{role}.node.selector")
-        | part["nodeSelector"].mapping(),
+        | _conf_with_prefix(conf, f"{role}.node.selector")
+        | role_spec["nodeSelector"].mapping(),
     )
 
 
-def _prefixed(conf: CustomField, name: str) -> dict[str, str]:
+def _conf_with_prefix(conf: CustomField, name: str) -> dict[str, str]:
     prefix = f"spark.kubernetes.{name}."
     return {
         key.removeprefix(prefix): conf[key].text() for key in conf.mapping() if str(key).startswith(prefix)
@@ -124,32 +135,32 @@ def _prefixed(conf: CustomField, name: str) -> dict[str, str]:
 
 
 def _resources(spec: CustomField, role: str) -> dict[str, Any]:
-    part, conf = spec[role], spec["sparkConf"]
+    role_spec, conf = spec[role], spec["sparkConf"]
     cores = (
-        part["coreRequest"]
+        role_spec["coreRequest"]
         or conf[f"spark.kubernetes.{role}.request.cores"]
-        or part["cores"]
+        or role_spec["cores"]
         or conf[f"spark.{role}.cores"]
     )
-    memory = _memory(spec, role)
-    limits = {"memory": f"{max(memory, _mebibytes(part['memoryLimit'], 0))}Mi"}
-    if limit := part["coreLimit"] or conf[f"spark.kubernetes.{role}.limit.cores"]:
+    memory = _memory_mebibytes(spec, role)
+    limits = {"memory": f"{max(memory, _mebibytes(role_spec['memoryLimit'], 0))}Mi"}
+    if limit := role_spec["coreLimit"] or conf[f"spark.kubernetes.{role}.limit.cores"]:
         limits["cpu"] = limit.quantity()
-    if gpu := part["gpu"]["name"].text():
-        limits[gpu] = str(part["gpu"]["quantity"].count())
+    if gpu := role_spec["gpu"]["name"].text():
+        limits[gpu] = str(role_spec["gpu"]["quantity"].count())
     return {
         "requests": {"cpu": cores.quantity() if cores else "1", "memory": f"{memory}Mi"},
         "limits": limits,
     }
 
 
-def _memory(spec: CustomField, role: str) -> int:
+def _memory_mebibytes(spec: CustomField, role: str) -> int:
     """Return the heap plus overhead in MiB, and for an executor also its off-heap and PySpark memory."""
-    part, conf = spec[role], spec["sparkConf"]
-    heap = _mebibytes(part["memory"] or conf[f"spark.{role}.memory"], 1024)
+    role_spec, conf = spec[role], spec["sparkConf"]
+    heap = _mebibytes(role_spec["memory"] or conf[f"spark.{role}.memory"], 1024)
     minimum = _mebibytes(conf[f"spark.{role}.minMemoryOverhead"], _MIN_OVERHEAD)
     overhead = max(math.floor(heap * _overhead_factor(spec, role)), minimum)
-    total = heap + _mebibytes(part["memoryOverhead"] or conf[f"spark.{role}.memoryOverhead"], overhead)
+    total = heap + _mebibytes(role_spec["memoryOverhead"] or conf[f"spark.{role}.memoryOverhead"], overhead)
     if role == "executor" and _is_true(conf["spark.memory.offHeap.enabled"]):
         total += _mebibytes(conf["spark.memory.offHeap.size"], 0, unit="b")
     if role == "executor" and spec["type"].text() == "Python":
@@ -159,19 +170,19 @@ def _memory(spec: CustomField, role: str) -> int:
 
 def _overhead_factor(spec: CustomField, role: str) -> float:
     conf = spec["sparkConf"]
-    written = (
+    setting = (
         conf[f"spark.{role}.memoryOverheadFactor"]
         or spec["memoryOverheadFactor"]
         or conf["spark.kubernetes.memoryOverheadFactor"]
     )
-    if not written:
+    if not setting:
         return _NON_JVM_FACTOR if spec["type"].text() in ("Python", "R") else _JVM_FACTOR
     try:
-        factor = float(str(written.value))
+        factor = float(str(setting.value))
     except ValueError:
         factor = math.nan
     if not 0 <= factor <= 100:
-        raise BadValueError(written.path, "a number", written.value)
+        raise BadValueError(setting.path, "a number", setting.value)
     return factor
 
 

@@ -7,42 +7,49 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.held_template import BadValueError, HeldTemplate
-from kschedctl.sources.operators.field import CustomField
+from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
+from kschedctl.sources.operators.custom_field import CustomField
 
-REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+REQUIRED_AFFINITY_FIELD: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-def name_of(resource: CustomField) -> str:
+def resource_name(resource: CustomField) -> str:
     """Return the name of a custom resource, or the stem of its generateName."""
     return resource["metadata"]["name"].text() or resource["metadata"]["generateName"].text().rstrip("-")
 
 
-def template_at(template: CustomField, replicas: int, suffix: str = "") -> HeldTemplate:
+def template_at(template: CustomField, replicas: int, suffix: str = "") -> EmbeddedTemplate:
     """Return a required pod template as it is written."""
     if not template["spec"]:
         raise BadValueError(template.path, "a pod template with a spec", template.value)
     template["spec"].mapping()
-    return HeldTemplate(template.mapping(), template.path, replicas, suffix)
+    return EmbeddedTemplate(template.mapping(), template.path, replicas, suffix)
 
 
-def merged(base: CustomField, added: Any) -> Any:
+def deep_merge(base: CustomField, added: Any) -> Any:
     """Merge mappings by key and append lists. Any other value replaces the old one."""
     if isinstance(added, Mapping):
-        return base.mapping() | {key: merged(base[key], value) for key, value in added.items()}
+        return base.mapping() | {key: deep_merge(base[key], value) for key, value in added.items()}
     return [*(entry.value for entry in base.entries()), *added] if isinstance(added, list) else added
 
 
-def with_labels(held: HeldTemplate, labels: Mapping[str, str]) -> HeldTemplate:
+def with_labels(pod_template: EmbeddedTemplate, labels: Mapping[str, str]) -> EmbeddedTemplate:
     """Add the labels that an operator gives its pods, which affinity terms and PDBs may select."""
-    return replace(held, data=merged(CustomField(held.data, held.path), {"metadata": {"labels": labels}}))
+    return replace(
+        pod_template,
+        data=deep_merge(CustomField(pod_template.data, pod_template.path), {"metadata": {"labels": labels}}),
+    )
 
 
-def with_spec(held: HeldTemplate, **added: Any) -> HeldTemplate:
+def with_spec(pod_template: EmbeddedTemplate, **added: Any) -> EmbeddedTemplate:
     """Add to the pod spec. The result differs from the manifest, so suggested fixes do not patch it."""
     if not (added := {name: value for name, value in added.items() if value}):
-        return held
-    return replace(held, data=merged(CustomField(held.data, held.path), {"spec": added}), made=True)
+        return pod_template
+    return replace(
+        pod_template,
+        data=deep_merge(CustomField(pod_template.data, pod_template.path), {"spec": added}),
+        is_synthesized=True,
+    )
 
 
 def container(name: str, resources: Mapping[str, Any], image: str = "") -> dict[str, Any]:
@@ -55,7 +62,9 @@ def claim_volume(name: str, claim: str) -> dict[str, Any]:
     return {"name": name, "persistentVolumeClaim": {"claimName": claim}}
 
 
-def exclusive(held: HeldTemplate, label: str, group: str, topology_key: str, **scope: Any) -> HeldTemplate:
+def with_exclusive_placement(
+    pod_template: EmbeddedTemplate, label: str, group: str, topology_key: str, **scope: Any
+) -> EmbeddedTemplate:
     """Keep a group's pods in one topology domain, and other groups out of it."""
     from hashlib import sha256
 
@@ -63,10 +72,10 @@ def exclusive(held: HeldTemplate, label: str, group: str, topology_key: str, **s
 
     def terms(*expressions: Mapping[str, Any]) -> dict[str, Any]:
         selector = {"matchExpressions": [{"key": label, **expression} for expression in expressions]}
-        return {REQUIRED: [{"labelSelector": selector, "topologyKey": topology_key, **scope}]}
+        return {REQUIRED_AFFINITY_FIELD: [{"labelSelector": selector, "topologyKey": topology_key, **scope}]}
 
     affinity = {
         "podAffinity": terms({"operator": "In", "values": [value]}),
         "podAntiAffinity": terms({"operator": "Exists"}, {"operator": "NotIn", "values": [value]}),
     }
-    return with_spec(with_labels(held, {label: value}), affinity=affinity)
+    return with_spec(with_labels(pod_template, {label: value}), affinity=affinity)

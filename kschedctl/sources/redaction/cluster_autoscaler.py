@@ -11,8 +11,8 @@ from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags, spl
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, AutoscalerConfigMap, resolve_priorities
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import NODE_GROUP, GroupMatcher
-from kschedctl.sources.redaction.values import Scope
+from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
+from kschedctl.sources.redaction.values import RedactionScope
 
 
 def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
@@ -23,8 +23,8 @@ def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
     matcher = GroupMatcher(names)
 
     def resolve(obj: TopLevel) -> TopLevel:
-        if isinstance(obj, Node) and (group := matcher.group_of(obj)):
-            annotations = {**obj.metadata.annotations, NODE_GROUP: group}
+        if isinstance(obj, Node) and (group := matcher.group_for_node(obj)):
+            annotations = {**obj.metadata.annotations, NODE_GROUP_ANNOTATION: group}
             return replace(obj, metadata=replace(obj.metadata, annotations=annotations))
         if isinstance(obj, AutoscalerConfigMap) and obj.kschedctl_priorities:
             return replace(obj, kschedctl_priorities=resolve_priorities(obj.kschedctl_priorities, names))
@@ -33,13 +33,16 @@ def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
     return list(map(resolve, objects)) if names else objects
 
 
-def redact_command(command: AutoscalerCommand, scope: Scope) -> AutoscalerCommand:
+def redact_command(command: AutoscalerCommand, scope: RedactionScope) -> AutoscalerCommand:
     """Replace the names in flags. Numbers, and the keys of labels and taints, are kept."""
-    known = [(name, value) for name, value in split_flags(command.flags) if name in FLAG_FIELDS]
-    return replace(command, flags=tuple(f"--{name}={_value(name, value, scope)}" for name, value in known))
+    known_flags = [(name, value) for name, value in split_flags(command.flags) if name in FLAG_FIELDS]
+    return replace(
+        command,
+        flags=tuple(f"--{name}={_redact_flag_value(name, value, scope)}" for name, value in known_flags),
+    )
 
 
-def _value(name: str, value: str, scope: Scope) -> str:
+def _redact_flag_value(name: str, value: str, scope: RedactionScope) -> str:
     try:
         AutoscalerFlags().with_flag(name, value)
     except ValueError:

@@ -10,16 +10,20 @@ from typing import Final, Protocol
 
 from msgspec import Struct, field
 
-from kschedctl.objects.injectors import INJECTED_CONTAINERS
 from kschedctl.objects.karpenter import CONTROLLER_IMAGE
-from kschedctl.objects.names import label_value_problems
-from kschedctl.objects.platforms import PLATFORM_OF_SCHEDULER
+from kschedctl.objects.name_validation import label_value_problems
+from kschedctl.objects.platforms import PLATFORM_BY_SCHEDULER
+from kschedctl.objects.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.objects.well_known import TOPOLOGY_LABELS, ZONE_SEPARATOR
-from kschedctl.sources.redaction.derived import Derived, ordered_tokens
-from kschedctl.sources.redaction.expressions import compared_texts, compares_alone, with_texts
+from kschedctl.sources.redaction.cel_literals import (
+    compared_literals,
+    only_compares_strings,
+    replace_literals,
+)
+from kschedctl.sources.redaction.derived_names import DerivedName, ordered_tokens
 
-_FIRST_NAMESPACES: Final = "a"
-_NAMESPACES_AFTER: Final = {
+_FIRST_NAMESPACE_PREFIX: Final = "a"
+_PREFIX_AFTER_NAMESPACE: Final = {
     "default": "group",
     "kube-node-lease": "kube-node-lease-",
     "kube-public": "kube-public-",
@@ -29,7 +33,7 @@ _NAMESPACES_AFTER: Final = {
 _LATEST = "latest"
 _LIST_SEPARATOR = "/"
 _MIN_DIGITS = 4
-_WORDS_OF_HANDLES: Final = frozenset(
+_HANDLE_KEYWORDS: Final = frozenset(
     {
         *(
             "",
@@ -46,17 +50,17 @@ _WORDS_OF_HANDLES: Final = frozenset(
         *("resourceGroups", "resourcegroups", "Microsoft.Compute", "microsoft.compute"),
     }
 )
-_ZONES_OF_HANDLES: Final = frozenset({"zones", "regions"})
+_HANDLE_ZONE_KEYWORDS: Final = frozenset({"zones", "regions"})
 _VOLUME_PREFIX: Final = "vol-"
 """The prefix that identifies an EBS volume ID."""
-_EVERY_ADDRESS: Final = frozenset({"", "0.0.0.0", "::", "127.0.0.1", "::1"})
+_KEPT_ADDRESSES: Final = frozenset({"", "0.0.0.0", "::", "127.0.0.1", "::1"})
 _NUMBER = re.compile(r"-?[0-9]+")
 
-_WELL_KNOWN: Final = frozenset({"*", *INJECTED_CONTAINERS, *PLATFORM_OF_SCHEDULER})
+_WELL_KNOWN: Final = frozenset({"*", *INJECTED_CONTAINERS, *PLATFORM_BY_SCHEDULER})
 """Public container and scheduler names that results depend on."""
 
 
-class Sort(StrEnum):
+class NameCategory(StrEnum):
     """Categories of cluster-wide names. The value is the prefix of their replacements."""
 
     NODE = "node"
@@ -66,10 +70,10 @@ class Sort(StrEnum):
     OTHER = "object"
 
 
-class Names(Protocol):
+class NameMapper(Protocol):
     """Supplies the replacement for each name. An empty name stays empty."""
 
-    def plain(self, sort: Sort, name: str) -> str:
+    def cluster_scoped(self, category: NameCategory, name: str) -> str:
         """Return the replacement for a cluster-scoped name."""
 
     def namespace(self, name: str) -> str:
@@ -78,10 +82,10 @@ class Names(Protocol):
     def local(self, namespace: str, name: str) -> str:
         """Return the replacement for the name of a namespaced object of any kind."""
 
-    def derived(self, namespace: str, name: str, parts: Derived) -> None:
+    def derived(self, namespace: str, name: str, parts: DerivedName) -> None:
         """Record that `name` is derived from another local name: `prefix + inner + suffix`."""
 
-    def compared(self, key: str) -> None:
+    def record_numeric_label(self, key: str) -> None:
         """Record that a label's values are compared as numbers."""
 
     def value(self, key: str, value: str) -> str:
@@ -93,7 +97,7 @@ class Names(Protocol):
     def text(self, text: str) -> str:
         """Replace an arbitrary string, preserving equality and order."""
 
-    def handle(self, handle: str) -> str:
+    def volume_handle(self, handle: str) -> str:
         """Replace a volume handle part by part, because its structure affects scheduling."""
 
     def address(self, address: str) -> str:
@@ -106,16 +110,16 @@ class Names(Protocol):
         """Return the replacement for a string that device selectors may compare with."""
 
 
-class Collected(Struct):
+class NameCollector(Struct):
     """The first pass, which records each name and returns it unchanged."""
 
-    plains: dict[Sort, set[str]] = field(default_factory=lambda: defaultdict(set))
+    cluster_scoped_names: dict[NameCategory, set[str]] = field(default_factory=lambda: defaultdict(set))
     namespaces: set[str] = field(default_factory=set)
-    locals: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    namespaced_names: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """The names of namespaced objects, by namespace."""
-    derivations: dict[tuple[str, str], Derived] = field(default_factory=dict)
+    derivations: dict[tuple[str, str], DerivedName] = field(default_factory=dict)
     """The parts of each derived name, by `(namespace, name)`."""
-    compared_keys: set[str] = field(default_factory=set)
+    numeric_labels: set[str] = field(default_factory=set)
     """Labels whose values are compared as numbers."""
     values: set[str] = field(default_factory=set)
     zones: set[str] = field(default_factory=set)
@@ -125,12 +129,12 @@ class Collected(Struct):
     texts: set[str] = field(default_factory=set)
     addresses: set[str] = field(default_factory=set)
     device_texts: set[str] = field(default_factory=set)
-    looks_into_texts: bool = False
+    inspects_strings: bool = False
     """Whether a device selector inspects strings, in which case they cannot be replaced."""
 
-    def plain(self, sort: Sort, name: str) -> str:
+    def cluster_scoped(self, category: NameCategory, name: str) -> str:
         """Record a cluster-scoped name."""
-        self.plains[sort].add(name)
+        self.cluster_scoped_names[category].add(name)
         return name
 
     def namespace(self, name: str) -> str:
@@ -140,17 +144,17 @@ class Collected(Struct):
 
     def local(self, namespace: str, name: str) -> str:
         """Record the name of a namespaced object."""
-        self.locals[namespace].add(name)
+        self.namespaced_names[namespace].add(name)
         return name
 
-    def derived(self, namespace: str, name: str, parts: Derived) -> None:
+    def derived(self, namespace: str, name: str, parts: DerivedName) -> None:
         """Record a derived name, its parts, and the name that it is derived from."""
-        self.locals[namespace] |= {name, parts.inner}
+        self.namespaced_names[namespace] |= {name, parts.base_name}
         self.derivations.setdefault((namespace, name), parts.with_volume_name(self.text))
 
-    def compared(self, key: str) -> None:
+    def record_numeric_label(self, key: str) -> None:
         """Record a label whose values are compared as numbers."""
-        self.compared_keys.add(key)
+        self.numeric_labels.add(key)
 
     def value(self, key: str, value: str) -> str:
         """Record a label value."""
@@ -173,9 +177,9 @@ class Collected(Struct):
             self.texts.add(text)
         return text
 
-    def handle(self, handle: str) -> str:
+    def volume_handle(self, handle: str) -> str:
         """Record the parts of a volume handle."""
-        self.texts |= {_name_in(part) for part in handle.split(_LIST_SEPARATOR)}
+        self.texts |= {_strip_volume_prefix(part) for part in handle.split(_LIST_SEPARATOR)}
         return handle
 
     def address(self, address: str) -> str:
@@ -185,8 +189,8 @@ class Collected(Struct):
 
     def selector(self, expression: str) -> str:
         """Record the strings that a selector compares with, and whether it does more than compare them."""
-        self.looks_into_texts |= not compares_alone(expression)
-        self.device_texts |= set(compared_texts(expression))
+        self.inspects_strings |= not only_compares_strings(expression)
+        self.device_texts |= set(compared_literals(expression))
         return expression
 
     def device_text(self, text: str) -> str:
@@ -195,35 +199,38 @@ class Collected(Struct):
         return text
 
 
-class Replacements:
+class NameReplacer:
     """The replacements for the collected names.
 
     Attributes:
         originals: The original name for each replacement, for names that are replaced as a whole.
     """
 
-    def __init__(self, collected: Collected) -> None:
+    def __init__(self, collected: NameCollector) -> None:
         self.originals: dict[str, str] = {}
-        self._plains = {sort: self._ranked(sort, names) for sort, names in collected.plains.items()}
-        self._namespaces = self._ranked_between(collected.namespaces)
-        self._texts = self._ranked("text", collected.texts - _WORDS_OF_HANDLES)
-        self._locals = self._local_names(collected)
-        nodes = self._plains.get(Sort.NODE, {})
+        self._cluster_scoped = {
+            category: self._number_in_order(category, names)
+            for category, names in collected.cluster_scoped_names.items()
+        }
+        self._namespaces = self._number_namespaces(collected.namespaces)
+        self._texts = self._number_in_order("text", collected.texts - _HANDLE_KEYWORDS)
+        self._namespaced = self._number_namespaced_names(collected)
+        nodes = self._cluster_scoped.get(NameCategory.NODE, {})
         parts = {part for zone in collected.zones - nodes.keys() for part in zone.split("-")}
         # Rank zones and other label values together, since topology domains are processed in name order.
-        self._domains = self._ranked("v", parts | collected.values - nodes.keys() - collected.zones)
+        self._domains = self._number_in_order("v", parts | collected.values - nodes.keys() - collected.zones)
         self._zones = collected.zones
-        self._compared = collected.compared_keys
+        self._numeric_labels = collected.numeric_labels
         self._values = self._domains | nodes
-        self._repositories = self._ranked("image", collected.repositories)
-        self._tags = self._ranked("t", collected.tags - {_LATEST})
-        self._addresses = self._counted_addresses(collected.addresses)
-        device_texts = set() if collected.looks_into_texts else collected.device_texts
-        self._device_texts = self._ranked("w", device_texts - nodes.keys()) | nodes
+        self._repositories = self._number_in_order("image", collected.repositories)
+        self._tags = self._number_in_order("t", collected.tags - {_LATEST})
+        self._addresses = self._assign_addresses(collected.addresses)
+        device_texts = set() if collected.inspects_strings else collected.device_texts
+        self._device_texts = self._number_in_order("w", device_texts - nodes.keys()) | nodes
 
-    def plain(self, sort: Sort, name: str) -> str:
+    def cluster_scoped(self, category: NameCategory, name: str) -> str:
         """Return the replacement for a cluster-scoped name."""
-        return self._plains[sort][name] if name else ""
+        return self._cluster_scoped[category][name] if name else ""
 
     def namespace(self, name: str) -> str:
         """Return the replacement for a namespace."""
@@ -231,19 +238,23 @@ class Replacements:
 
     def local(self, namespace: str, name: str) -> str:
         """Return the replacement for the name of a namespaced object."""
-        return self._locals[namespace, name] if name else ""
+        return self._namespaced[namespace, name] if name else ""
 
-    def derived(self, namespace: str, name: str, parts: Derived) -> None:
+    def derived(self, namespace: str, name: str, parts: DerivedName) -> None:
         """Do nothing; the first pass recorded this."""
 
-    def compared(self, key: str) -> None:
+    def record_numeric_label(self, key: str) -> None:
         """Do nothing; the first pass recorded this."""
 
     def value(self, key: str, value: str) -> str:
         """Replace a label value. An invalid one is kept, because being invalid affects the result."""
         if key in TOPOLOGY_LABELS:
             return ZONE_SEPARATOR.join(map(self._zone, value.split(ZONE_SEPARATOR)))
-        if not value or (key in self._compared and _NUMBER.fullmatch(value)) or label_value_problems(value):
+        if (
+            not value
+            or (key in self._numeric_labels and _NUMBER.fullmatch(value))
+            or label_value_problems(value)
+        ):
             return value
         return self._zone(value) if value in self._zones else self._values[value]
 
@@ -264,15 +275,15 @@ class Replacements:
         """Return the replacement for a free-form string."""
         return self._texts.get(text, text)
 
-    def handle(self, handle: str) -> str:
+    def volume_handle(self, handle: str) -> str:
         """Replace a volume handle, keeping cloud keywords and mapping zones as in node labels."""
         parts = handle.split(_LIST_SEPARATOR)
-        found = []
+        replaced_parts = []
         for before, part in zip(["", *parts], parts, strict=False):
-            name = _name_in(part)
-            replaced = self._zone(name) if before in _ZONES_OF_HANDLES else self._texts.get(name, name)
-            found.append(f"{part[: len(part) - len(name)]}{replaced}")
-        return _LIST_SEPARATOR.join(found)
+            name = _strip_volume_prefix(part)
+            replaced = self._zone(name) if before in _HANDLE_ZONE_KEYWORDS else self._texts.get(name, name)
+            replaced_parts.append(f"{part[: len(part) - len(name)]}{replaced}")
+        return _LIST_SEPARATOR.join(replaced_parts)
 
     def address(self, address: str) -> str:
         """Return the replacement for an address."""
@@ -280,30 +291,31 @@ class Replacements:
 
     def selector(self, expression: str) -> str:
         """Replace the compared literals in a device selector."""
-        return with_texts(expression, self.device_text)
+        return replace_literals(expression, self.device_text)
 
     def device_text(self, text: str) -> str:
         """Return the replacement for a string from a device."""
         return self._device_texts.get(text, text)
 
-    def _counted_addresses(self, addresses: set[str]) -> dict[str, str]:
+    def _assign_addresses(self, addresses: set[str]) -> dict[str, str]:
         """Assign addresses from the benchmarking range 198.18.0.0/15."""
-        ordered = sorted(addresses - _EVERY_ADDRESS)
-        found = {
-            one: f"198.{18 + (i >> 16)}.{i >> 8 & 255}.{i & 255}" for i, one in enumerate(ordered, start=1)
+        ordered = sorted(addresses - _KEPT_ADDRESSES)
+        replacements = {
+            address: f"198.{18 + (i >> 16)}.{i >> 8 & 255}.{i & 255}"
+            for i, address in enumerate(ordered, start=1)
         }
-        self.originals |= {token: name for name, token in found.items()}
-        return found
+        self.originals |= {token: name for name, token in replacements.items()}
+        return replacements
 
     def _zone(self, value: str) -> str:
         """Replace a zone or region name part by part, so that a region remains a prefix of its zones."""
         zone = value.strip()
         if label_value_problems(zone):
             return value
-        node = self._plains.get(Sort.NODE, {}).get(zone)
+        node = self._cluster_scoped.get(NameCategory.NODE, {}).get(zone)
         return node or "-".join(self._domains.get(part, part) for part in zone.split("-"))
 
-    def _ranked(self, prefix: str, names: Iterable[str], end: str = "") -> dict[str, str]:
+    def _number_in_order(self, prefix: str, names: Iterable[str], end: str = "") -> dict[str, str]:
         """Number the names in their sort order when followed by `end`."""
         ordered = sorted(set(names) - {""}, key=lambda name: name + end)
         width = max(_MIN_DIGITS, len(str(len(ordered))))
@@ -311,24 +323,28 @@ class Replacements:
         self.originals |= {token: name for name, token in ranked.items()}
         return ranked
 
-    def _ranked_between(self, namespaces: set[str]) -> dict[str, str]:
+    def _number_namespaces(self, namespaces: set[str]) -> dict[str, str]:
         """Return replacements that preserve the namespaces' sort order, including relative to unredacted ones."""
         groups: dict[str, list[str]] = defaultdict(list)
-        for name in namespaces - {*_NAMESPACES_AFTER, ""}:
-            kept = [known for known in _NAMESPACES_AFTER if _list_key(known) < _list_key(name)]
-            groups[_NAMESPACES_AFTER[kept[-1]] if kept else _FIRST_NAMESPACES].append(name)
-        found: dict[str, str] = {}
+        for name in namespaces - {*_PREFIX_AFTER_NAMESPACE, ""}:
+            preceding = [
+                built_in for built_in in _PREFIX_AFTER_NAMESPACE if _list_key(built_in) < _list_key(name)
+            ]
+            groups[_PREFIX_AFTER_NAMESPACE[preceding[-1]] if preceding else _FIRST_NAMESPACE_PREFIX].append(
+                name
+            )
+        replacements: dict[str, str] = {}
         for prefix, names in groups.items():
-            found |= self._ranked(prefix, names, _LIST_SEPARATOR)
-        return found
+            replacements |= self._number_in_order(prefix, names, _LIST_SEPARATOR)
+        return replacements
 
-    def _local_names(self, collected: Collected) -> dict[tuple[str, str], str]:
-        count = sum(map(len, collected.locals.values()))
+    def _number_namespaced_names(self, collected: NameCollector) -> dict[tuple[str, str], str]:
+        count = sum(map(len, collected.namespaced_names.values()))
         width = max(_MIN_DIGITS, len(str(count)))
-        found: dict[tuple[str, str], str] = {}
+        replacements: dict[tuple[str, str], str] = {}
         first = 1
-        for namespace in sorted(collected.locals, key=_list_key):
-            names = sorted(collected.locals[namespace] - {""})
+        for namespace in sorted(collected.namespaced_names, key=_list_key):
+            names = sorted(collected.namespaced_names[namespace] - {""})
             derivations = {
                 name: collected.derivations[namespace, name].with_volume_name(self.text)
                 for name in names
@@ -337,8 +353,8 @@ class Replacements:
             tokens = ordered_tokens(names, derivations, first, width)
             first += len(names)
             self.originals |= {token: name for name, token in tokens.items()}
-            found |= {(namespace, name): token for name, token in tokens.items()}
-        return found
+            replacements |= {(namespace, name): token for name, token in tokens.items()}
+        return replacements
 
 
 def _list_key(namespace: str) -> str:
@@ -346,7 +362,7 @@ def _list_key(namespace: str) -> str:
     return namespace + _LIST_SEPARATOR
 
 
-def _name_in(part: str) -> str:
+def _strip_volume_prefix(part: str) -> str:
     """Return the part of a volume handle segment to replace."""
     return part.removeprefix(_VOLUME_PREFIX)
 

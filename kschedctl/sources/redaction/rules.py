@@ -11,32 +11,32 @@ from msgspec.structs import replace
 
 from kschedctl.objects import (
     apps,
-    autoscaling,
     constraints,
     containers,
     core,
-    groups,
+    dra,
     karpenter,
     karpenter_labels,
     platforms,
+    pod_groups,
     pod_volumes,
-    resource,
     storage,
+    workload_autoscalers,
 )
 from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
-from kschedctl.objects.kinds import BY_TYPE, kind_of
+from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
-from kschedctl.sources.redaction.names import Sort
+from kschedctl.sources.redaction.names import NameCategory
 from kschedctl.sources.redaction.rewriting import Rule, rewrite
 from kschedctl.sources.redaction.scheduler_configuration import redact_aks_scheduler
 from kschedctl.sources.redaction.values import (
-    Scope,
+    RedactionScope,
     annotation_value,
     label_value,
     labels,
@@ -45,7 +45,7 @@ from kschedctl.sources.redaction.values import (
     scheduler_name,
     uid,
 )
-from kschedctl.sources.shape import ShapeError, decode
+from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
 _DROPPED_ANNOTATIONS: Final = (
     "scheduler.alpha.kubernetes.io/",
@@ -60,16 +60,16 @@ _IQN: Final = "iqn.2001-01.example:"
 """The prefix that keeps a redacted iSCSI qualified name valid."""
 
 
-def rewrite_object(obj: m.TopLevel, scope: Scope) -> m.TopLevel:
+def rewrite_object(obj: m.TopLevel, scope: RedactionScope) -> m.TopLevel:
     """Return an object with all names in it replaced."""
     obj = rewrite(obj, scope, RULES)
-    meta, kind = obj.metadata, BY_TYPE[type(obj)]
+    meta, kind = obj.metadata, KIND_BY_TYPE[type(obj)]
     namespace = scope.names.namespace(meta.namespace) if meta.namespace else ""
     name = object_name(kind, meta.name, scope)
     return replace(obj, metadata=replace(meta, name=name, namespace=namespace, uid=uid(meta.uid, scope)))
 
 
-def _metadata(meta: m.ObjectMeta, scope: Scope) -> m.ObjectMeta:
+def _redact_metadata(meta: m.ObjectMeta, scope: RedactionScope) -> m.ObjectMeta:
     annotations = {
         key: annotation_value(key, value, scope)
         for key, value in meta.annotations.items()
@@ -79,12 +79,12 @@ def _metadata(meta: m.ObjectMeta, scope: Scope) -> m.ObjectMeta:
     return replace(meta, labels=labels(meta.labels, scope), annotations=annotations)
 
 
-def _owner(owner: m.OwnerReference, scope: Scope) -> m.OwnerReference:
+def _redact_owner(owner: m.OwnerReference, scope: RedactionScope) -> m.OwnerReference:
     name = object_name(kind_of(owner.api_version, owner.kind), owner.name, scope)
     return replace(owner, name=name, uid=uid(owner.uid, scope))
 
 
-def _label_selector(selector: m.LabelSelector, scope: Scope) -> m.LabelSelector:
+def _label_selector(selector: m.LabelSelector, scope: RedactionScope) -> m.LabelSelector:
     expressions = tuple(
         replace(e, values=tuple(label_value(e.key, value, scope) for value in e.values))
         for e in selector.match_expressions
@@ -92,10 +92,10 @@ def _label_selector(selector: m.LabelSelector, scope: Scope) -> m.LabelSelector:
     return replace(selector, match_labels=labels(selector.match_labels, scope), match_expressions=expressions)
 
 
-def _node_selector_term(term: m.NodeSelectorTerm, scope: Scope) -> m.NodeSelectorTerm:
+def _node_selector_term(term: m.NodeSelectorTerm, scope: RedactionScope) -> m.NodeSelectorTerm:
     for expression in term.match_expressions:
         if expression.operator in _COMPARISONS:
-            scope.names.compared(expression.key)
+            scope.names.record_numeric_label(expression.key)
     expressions = tuple(
         replace(e, values=tuple(label_value(e.key, value, scope) for value in e.values))
         for e in term.match_expressions
@@ -107,26 +107,26 @@ def _node_selector_term(term: m.NodeSelectorTerm, scope: Scope) -> m.NodeSelecto
 
 
 def _node_claim_requirement(
-    requirement: karpenter.NodeClaimRequirement, scope: Scope
+    requirement: karpenter.NodeClaimRequirement, scope: RedactionScope
 ) -> karpenter.NodeClaimRequirement:
-    if requirement.operator in karpenter_labels.BOUNDS:
-        scope.names.compared(requirement.key)
+    if requirement.operator in karpenter_labels.BOUND_OPERATORS:
+        scope.names.record_numeric_label(requirement.key)
     return replace(
         requirement, values=tuple(label_value(requirement.key, v, scope) for v in requirement.values)
     )
 
 
-def _toleration(toleration: constraints.Toleration, scope: Scope) -> constraints.Toleration:
+def _toleration(toleration: constraints.Toleration, scope: RedactionScope) -> constraints.Toleration:
     if toleration.operator in _COMPARISONS:
-        scope.names.compared(toleration.key)
+        scope.names.record_numeric_label(toleration.key)
     return replace(toleration, value=scope.names.value(toleration.key, toleration.value))
 
 
-def _taint(taint: Any, scope: Scope) -> Any:
+def _taint(taint: Any, scope: RedactionScope) -> Any:
     return replace(taint, value=scope.names.value(taint.key, taint.value)) if taint.value else taint
 
 
-def _pod_spec(spec: p.PodSpec, scope: Scope) -> p.PodSpec:
+def _pod_spec(spec: p.PodSpec, scope: RedactionScope) -> p.PodSpec:
     selector = spec.node_selector
     return replace(
         spec,
@@ -138,95 +138,101 @@ def _pod_spec(spec: p.PodSpec, scope: Scope) -> p.PodSpec:
     )
 
 
-def _workload_reference(reference: p.WorkloadReference, scope: Scope) -> p.WorkloadReference:
+def _workload_reference(reference: p.WorkloadReference, scope: RedactionScope) -> p.WorkloadReference:
     name, group = (scope.names.local(scope.namespace, n) for n in (reference.name, reference.pod_group))
     return replace(reference, name=name, pod_group=group, pod_group_replica_key="")
 
 
 def _template_reference(
-    reference: groups.WorkloadTemplateReference, scope: Scope
-) -> groups.WorkloadTemplateReference:
+    reference: pod_groups.WorkloadTemplateReference, scope: RedactionScope
+) -> pod_groups.WorkloadTemplateReference:
     name = scope.names.local(scope.namespace, reference.workload_name)
     return replace(reference, workload_name=name, template_name="", pod_group_template_name="")
 
 
-def _workload_pod_group(group: groups.WorkloadPodGroup, scope: Scope) -> groups.WorkloadPodGroup:
+def _workload_pod_group(
+    group: pod_groups.WorkloadPodGroup, scope: RedactionScope
+) -> pod_groups.WorkloadPodGroup:
     return replace(group, name=scope.names.local(scope.namespace, group.name))
 
 
-def _ephemeral(source: pod_volumes.EphemeralVolumeSource, scope: Scope) -> pod_volumes.EphemeralVolumeSource:
+def _redact_ephemeral_volume(
+    source: pod_volumes.EphemeralVolumeSource, scope: RedactionScope
+) -> pod_volumes.EphemeralVolumeSource:
     """Redact an ephemeral volume's claim template, or drop it if it is not a valid PVC."""
     try:
         claim = decode(source.volume_claim_template, storage.PersistentVolumeClaim)
-    except ShapeError:
+    except SchemaMismatchError:
         return pod_volumes.EphemeralVolumeSource()
-    rewritten = msgspec.json.encode(_template(rewrite(claim, scope, RULES), scope))
+    rewritten = msgspec.json.encode(_clear_template_identity(rewrite(claim, scope, RULES), scope))
     return replace(source, volume_claim_template=msgspec.json.decode(rewritten))
 
 
-def _images(names: Iterable[str], scope: Scope) -> tuple[str, ...]:
+def _images(names: Iterable[str], scope: RedactionScope) -> tuple[str, ...]:
     return tuple(scope.names.image(name) for name in names)
 
 
-def _affinity_term(term: constraints.PodAffinityTerm, scope: Scope) -> constraints.PodAffinityTerm:
+def _affinity_term(term: constraints.PodAffinityTerm, scope: RedactionScope) -> constraints.PodAffinityTerm:
     return replace(term, namespaces=tuple(map(scope.names.namespace, term.namespaces)))
 
 
-def _claim_reference(reference: storage.ObjectReference, scope: Scope) -> storage.ObjectReference:
-    inside = Scope(scope.names, reference.namespace or "default")
+def _claim_reference(reference: storage.ObjectReference, scope: RedactionScope) -> storage.ObjectReference:
+    claim_scope = RedactionScope(scope.names, reference.namespace or "default")
     return replace(
         reference,
         namespace=scope.names.namespace(reference.namespace),
-        name=object_name(kind_of("v1", reference.kind or "PersistentVolumeClaim"), reference.name, inside),
+        name=object_name(
+            kind_of("v1", reference.kind or "PersistentVolumeClaim"), reference.name, claim_scope
+        ),
         uid=uid(reference.uid, scope),
     )
 
 
-def _consumer(consumer: resource.ResourceClaimConsumer, scope: Scope) -> resource.ResourceClaimConsumer:
+def _redact_consumer(consumer: dra.ResourceClaimConsumer, scope: RedactionScope) -> dra.ResourceClaimConsumer:
     name = scope.names.local(scope.namespace, consumer.name)
     return replace(consumer, name=name, uid=uid(consumer.uid, scope))
 
 
-def _pool(pool: str, scope: Scope) -> str:
-    return scope.names.plain(Sort.POOL, pool)
+def _redact_pool(pool: str, scope: RedactionScope) -> str:
+    return scope.names.cluster_scoped(NameCategory.POOL, pool)
 
 
-def _taint_selector(selector: resource.DeviceTaintSelector, scope: Scope) -> resource.DeviceTaintSelector:
-    return selector if selector.pool is None else replace(selector, pool=_pool(selector.pool, scope))
+def _taint_selector(selector: dra.DeviceTaintSelector, scope: RedactionScope) -> dra.DeviceTaintSelector:
+    return selector if selector.pool is None else replace(selector, pool=_redact_pool(selector.pool, scope))
 
 
-def _volume_id(disk: Any, scope: Scope) -> Any:
-    return replace(disk, volume_id=scope.names.handle(disk.volume_id))
+def _volume_id(disk: Any, scope: RedactionScope) -> Any:
+    return replace(disk, volume_id=scope.names.volume_handle(disk.volume_id))
 
 
-def _iqn(name: str, scope: Scope) -> str:
+def _iqn(name: str, scope: RedactionScope) -> str:
     return f"{_IQN}{scope.names.text(name)}" if name else ""
 
 
-def _expression(value: Any, scope: Scope) -> Any:
+def _redact_expression(value: Any, scope: RedactionScope) -> Any:
     return replace(value, expression=scope.names.selector(value.expression))
 
 
-def _attribute(attribute: resource.DeviceAttribute, scope: Scope) -> resource.DeviceAttribute:
-    one, several = attribute.string_value, attribute.string_values
+def _redact_attribute(attribute: dra.DeviceAttribute, scope: RedactionScope) -> dra.DeviceAttribute:
+    single, values = attribute.string_value, attribute.string_values
     return replace(
         attribute,
-        string_value=None if one is None else scope.names.device_text(one),
-        string_values=None if several is None else tuple(map(scope.names.device_text, several)),
+        string_value=None if single is None else scope.names.device_text(single),
+        string_values=None if values is None else tuple(map(scope.names.device_text, values)),
     )
 
 
-def _template(template: Any, _: Scope) -> Any:
+def _clear_template_identity(template: Any, _: RedactionScope) -> Any:
     """Clear a template's identity, which the objects created from it do not inherit."""
     return replace(template, metadata=replace(template.metadata, name="", namespace="", uid=""))
 
 
-def _pod_template(template: p.PodTemplateSpec, scope: Scope) -> Any:
+def _pod_template(template: p.PodTemplateSpec, scope: RedactionScope) -> Any:
     """Also drop the digest, which could confirm a guess about the original template."""
-    return _template(replace(template, kschedctl_digest=""), scope)
+    return _clear_template_identity(replace(template, kschedctl_digest=""), scope)
 
 
-def _stateful_set(spec: apps.StatefulSetSpec, scope: Scope) -> apps.StatefulSetSpec:
+def _stateful_set(spec: apps.StatefulSetSpec, scope: RedactionScope) -> apps.StatefulSetSpec:
     """Replace the name of a claim template like that of a volume, because it becomes one."""
     claims = tuple(
         replace(
@@ -238,8 +244,8 @@ def _stateful_set(spec: apps.StatefulSetSpec, scope: Scope) -> apps.StatefulSetS
 
 
 RULES: Final[dict[type, Rule]] = {
-    m.ObjectMeta: _metadata,
-    m.OwnerReference: _owner,
+    m.ObjectMeta: _redact_metadata,
+    m.OwnerReference: _redact_owner,
     m.LabelSelector: _label_selector,
     m.NodeSelectorTerm: _node_selector_term,
     m.Condition: lambda condition, _: replace(condition, message=""),
@@ -255,7 +261,7 @@ RULES: Final[dict[type, Rule]] = {
     constraints.Toleration: _toleration,
     constraints.PodAffinityTerm: _affinity_term,
     p.WorkloadReference: _workload_reference,
-    pod_volumes.EphemeralVolumeSource: _ephemeral,
+    pod_volumes.EphemeralVolumeSource: _redact_ephemeral_volume,
     core.ServiceSpec: lambda spec, scope: replace(
         spec, selector=None if spec.selector is None else labels(spec.selector, scope)
     ),
@@ -274,44 +280,46 @@ RULES: Final[dict[type, Rule]] = {
     ),
     apps.StatefulSetSpec: _stateful_set,
     p.PodTemplateSpec: _pod_template,
-    apps.JobTemplateSpec: _template,
-    resource.ResourceClaimTemplateSpec: _template,
+    apps.JobTemplateSpec: _clear_template_identity,
+    dra.ResourceClaimTemplateSpec: _clear_template_identity,
     storage.ObjectReference: _claim_reference,
     storage.CsiPersistentVolumeSource: lambda source, scope: replace(
-        source, volume_handle=scope.names.handle(source.volume_handle)
+        source, volume_handle=scope.names.volume_handle(source.volume_handle)
     ),
     storage.TopologySelectorLabelRequirement: lambda requirement, scope: replace(
         requirement,
         values=tuple(label_value(requirement.key, value, scope) for value in requirement.values),
     ),
     storage.CsiNodeDriver: lambda driver, _: replace(driver, node_id=""),
-    resource.ResourcePool: lambda pool, scope: replace(pool, name=_pool(pool.name, scope)),
-    resource.DeviceTaint: _taint,
-    resource.DeviceTaintSelector: _taint_selector,
-    resource.DeviceAllocationResult: lambda result, scope: replace(result, pool=_pool(result.pool, scope)),
-    resource.AllocatedDeviceStatus: lambda status, scope: replace(status, pool=_pool(status.pool, scope)),
-    resource.ResourceClaimConsumer: _consumer,
-    groups.WorkloadTemplateReference: _template_reference,
-    groups.WorkloadPodGroup: _workload_pod_group,
+    dra.ResourcePool: lambda pool, scope: replace(pool, name=_redact_pool(pool.name, scope)),
+    dra.DeviceTaint: _taint,
+    dra.DeviceTaintSelector: _taint_selector,
+    dra.DeviceAllocationResult: lambda result, scope: replace(result, pool=_redact_pool(result.pool, scope)),
+    dra.AllocatedDeviceStatus: lambda status, scope: replace(status, pool=_redact_pool(status.pool, scope)),
+    dra.ResourceClaimConsumer: _redact_consumer,
+    pod_groups.WorkloadTemplateReference: _template_reference,
+    pod_groups.WorkloadPodGroup: _workload_pod_group,
     containers.ContainerPort: lambda port, scope: replace(port, host_ip=scope.names.address(port.host_ip)),
     pod_volumes.GcePersistentDisk: lambda disk, scope: replace(
-        disk, pd_name=scope.names.handle(disk.pd_name)
+        disk, pd_name=scope.names.volume_handle(disk.pd_name)
     ),
     pod_volumes.AwsElasticBlockStore: _volume_id,
-    pod_volumes.AzureDisk: lambda disk, scope: replace(disk, disk_uri=scope.names.handle(disk.disk_uri)),
+    pod_volumes.AzureDisk: lambda disk, scope: replace(
+        disk, disk_uri=scope.names.volume_handle(disk.disk_uri)
+    ),
     pod_volumes.Cinder: _volume_id,
     pod_volumes.PortworxVolume: _volume_id,
     pod_volumes.Iscsi: lambda disk, scope: replace(disk, iqn=_iqn(disk.iqn, scope)),
     pod_volumes.Rbd: lambda disk, scope: replace(
         disk, pool=disk.pool if disk.pool == _DEFAULT_POOL else scope.names.text(disk.pool)
     ),
-    resource.CelSelector: _expression,
-    resource.DerivedAttribute: _expression,
-    resource.DeviceAttribute: _attribute,
+    dra.CelSelector: _redact_expression,
+    dra.DerivedAttribute: _redact_expression,
+    dra.DeviceAttribute: _redact_attribute,
     apps.StatefulSetStatus: lambda status, scope: replace(
         status, update_revision=label_value("controller-revision-hash", status.update_revision, scope)
     ),
-    autoscaling.AutoscalerTarget: lambda target, scope: replace(
+    workload_autoscalers.AutoscalerTarget: lambda target, scope: replace(
         target, name=scope.names.local(scope.namespace, target.name)
     ),
     platforms.OpenShiftSchedulerSpec: lambda spec, scope: replace(
@@ -322,7 +330,7 @@ RULES: Final[dict[type, Rule]] = {
     ),
     AutoscalerCommand: redact_command,
     platforms.AksSchedulerSpec: redact_aks_scheduler,
-    karpenter.NodeClaimTemplate: _template,
+    karpenter.NodeClaimTemplate: _clear_template_identity,
     karpenter.NodeClaimRequirement: _node_claim_requirement,
     karpenter.Ec2Subnet: lambda subnet, scope: replace(
         subnet,

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from kschedctl.objects import (
     platforms,
 )
-from kschedctl.sources.auxiliary import embedded_configuration
+from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.redaction.values import (
-    Scope,
+    RedactionScope,
     label_value,
     node_name,
     scheduler_name,
@@ -24,13 +24,15 @@ _KEPT_CONFIGURATION_FIELDS: Final = frozenset(
 )
 
 
-def redact_aks_scheduler(spec: platforms.AksSchedulerSpec, scope: Scope) -> platforms.AksSchedulerSpec:
+def redact_aks_scheduler(
+    spec: platforms.AksSchedulerSpec, scope: RedactionScope
+) -> platforms.AksSchedulerSpec:
     """Redact the configuration that an AKS SchedulerConfiguration embeds."""
-    data = _configuration(embedded_configuration(spec.raw_config), "", scope)
+    data = _redact_configuration(embedded_configuration(spec.raw_config), "", scope)
     return replace(spec, raw_config=json.dumps(data, default=str) if data else "")
 
 
-def _configuration(value: Any, field: str, scope: Scope) -> Any:
+def _redact_configuration(value: Any, field: str, scope: RedactionScope) -> Any:
     """Replace the strings in a scheduler configuration, except plugin names, resource names, keys and enums."""
     match value:
         case {"key": str(key), "operator": str(operator), "values": list(values)}:
@@ -40,9 +42,9 @@ def _configuration(value: Any, field: str, scope: Scope) -> Any:
             ]
             return {"key": key, "operator": operator, "values": replaced}
         case dict():
-            return {key: _configuration(item, key, scope) for key, item in value.items()}
+            return {key: _redact_configuration(item, key, scope) for key, item in value.items()}
         case list():
-            return [_configuration(item, field, scope) for item in value]
+            return [_redact_configuration(item, field, scope) for item in value]
         case str() if field not in _KEPT_CONFIGURATION_FIELDS:
             return scheduler_name(value, scope)
         case _:

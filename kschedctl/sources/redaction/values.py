@@ -13,16 +13,16 @@ from kschedctl.objects import (
     platforms,
 )
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
-from kschedctl.objects.injectors import INJECTION_LABELS
 from kschedctl.objects.kinds import Kind, RedactedName
-from kschedctl.objects.node_group_members import NODE_GROUP
+from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
+from kschedctl.objects.sidecar_injectors import INJECTION_LABELS
 from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
-from kschedctl.sources.redaction.names import Names, Sort
+from kschedctl.sources.redaction.names import NameCategory, NameMapper
 
-_SORTS: Final = {
-    RedactedName.NODE: Sort.NODE,
-    RedactedName.VOLUME: Sort.VOLUME,
-    RedactedName.SLICE: Sort.SLICE,
+_CATEGORY_BY_KIND: Final = {
+    RedactedName.NODE: NameCategory.NODE,
+    RedactedName.VOLUME: NameCategory.VOLUME,
+    RedactedName.SLICE: NameCategory.SLICE,
 }
 _KEPT_LABELS: Final = frozenset(
     {
@@ -50,14 +50,14 @@ _POD_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
 _DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 
-class Scope(Struct, frozen=True):
+class RedactionScope(Struct, frozen=True):
     """The replacements to use and the namespace of the current object, empty if it is cluster-scoped."""
 
-    names: Names
+    names: NameMapper
     namespace: str
 
 
-def object_name(kind: Kind | None, name: str, scope: Scope) -> str:
+def object_name(kind: Kind | None, name: str, scope: RedactionScope) -> str:
     """Return the replacement for an object's name, or for a reference to it. `kind` is None if unsupported."""
     redacted_as = kind.redacted_as if kind else RedactedName.OBJECT
     if redacted_as is RedactedName.KEPT or not name:
@@ -68,10 +68,10 @@ def object_name(kind: Kind | None, name: str, scope: Scope) -> str:
         return scope.names.namespace(name)
     if scope.namespace and (kind is None or kind.namespaced):
         return scope.names.local(scope.namespace, name)
-    return scope.names.plain(_SORTS.get(redacted_as, Sort.OTHER), name)
+    return scope.names.cluster_scoped(_CATEGORY_BY_KIND.get(redacted_as, NameCategory.OTHER), name)
 
 
-def uid(text: str, scope: Scope) -> str:
+def uid(text: str, scope: RedactionScope) -> str:
     """Keep a generated UID. Replace a handwritten one, which often contains the object's name."""
     namespace, slash, name = text.partition("/")
     if not slash:
@@ -79,7 +79,7 @@ def uid(text: str, scope: Scope) -> str:
     return f"{scope.names.namespace(namespace)}/{scope.names.local(namespace, name)}"
 
 
-def label_value(key: str, value: str, scope: Scope) -> str:
+def label_value(key: str, value: str, scope: RedactionScope) -> str:
     """Return the replacement for a label value."""
     if key in _KEPT_LABELS or not value:
         return value
@@ -92,29 +92,29 @@ def label_value(key: str, value: str, scope: Scope) -> str:
     return scope.names.value(key, value)
 
 
-def labels(pairs: Mapping[str, str], scope: Scope) -> dict[str, str]:
+def labels(pairs: Mapping[str, str], scope: RedactionScope) -> dict[str, str]:
     """Replace the values in a label map or an equality-based selector."""
     return {key: label_value(key, value, scope) for key, value in pairs.items()}
 
 
-def node_name(name: str, scope: Scope) -> str:
+def node_name(name: str, scope: RedactionScope) -> str:
     """Replace a node name."""
-    return scope.names.plain(Sort.NODE, name)
+    return scope.names.cluster_scoped(NameCategory.NODE, name)
 
 
-def annotation_value(key: str, value: str, scope: Scope) -> str:
+def annotation_value(key: str, value: str, scope: RedactionScope) -> str:
     """Replace the names in the value of a kept annotation."""
     if key in NODE_SELECTOR_ANNOTATIONS:
         terms = (term.partition("=") for term in value.split(",") if "=" in term)
-        selector = labels({label.strip(): wanted.strip() for label, _, wanted in terms}, scope)
-        return ",".join(f"{label}={wanted}" for label, wanted in selector.items())
+        selector = labels({label.strip(): label_text.strip() for label, _, label_text in terms}, scope)
+        return ",".join(f"{label}={label_text}" for label, label_text in selector.items())
     if key == SAFE_LOCAL_VOLUMES:
         return ",".join(map(scope.names.text, value.split(",")))
-    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP):
+    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP_ANNOTATION):
         return scope.names.text(value)
     return node_name(value, scope) if key == _NODE_ANNOTATION else value
 
 
-def scheduler_name(name: str, scope: Scope) -> str:
+def scheduler_name(name: str, scope: RedactionScope) -> str:
     """Replace a scheduler name other than the default one."""
     return name if name == _DEFAULT_SCHEDULER else scope.names.text(name)

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
-from kschedctl.objects.quantity import Quantity, QuantityError, parse
-from kschedctl.simulation.world import World
+from kschedctl.objects.quantity import Quantity, QuantityError, parse_quantity
+from kschedctl.simulation.api_state import ApiState
 
 _PERCENTAGE = re.compile(r"[0-9]{1,9}(\.[0-9]{1,6})?%")
 
@@ -46,8 +46,8 @@ def parse_headroom(text: str) -> Headroom:
     if resource and _PERCENTAGE.fullmatch(amount) and float(amount[:-1]) <= 100:
         return Headroom(resource, percent=float(amount[:-1]))
     try:
-        if resource and equals and not amount.endswith("%") and parse(amount).nano >= 0:
-            return Headroom(resource, amount=parse(amount))
+        if resource and equals and not amount.endswith("%") and parse_quantity(amount).nano >= 0:
+            return Headroom(resource, amount=parse_quantity(amount))
     except QuantityError:
         pass
     raise UsageError(
@@ -61,36 +61,41 @@ def check_resources(headroom: Sequence[Headroom], nodes: Sequence[Node]) -> None
     Raises:
         UsageError: There are nodes, but none has the resource.
     """
-    known = sorted({name for node in nodes for name in _allocatable(node)})
-    for kept in headroom:
-        if nodes and kept.resource not in known:
-            raise UsageError(f"headroom {kept}: no node has any {kept.resource}", hint=_hint(kept, known))
+    known_resources = sorted({name for node in nodes for name in _allocatable(node)})
+    for reservation in headroom:
+        if nodes and reservation.resource not in known_resources:
+            raise UsageError(
+                f"headroom {reservation}: no node has any {reservation.resource}",
+                hint=_unknown_resource_hint(reservation, known_resources),
+            )
 
 
-def _hint(kept: Headroom, known: Sequence[str]) -> str:
-    meant = [name for name in known if kept.resource in name] or get_close_matches(kept.resource, known)
-    question = f"Did you mean {' or '.join(meant)}? " if meant else ""
-    return f"{question}The nodes have {', '.join(known)}."
+def _unknown_resource_hint(reservation: Headroom, known_resources: Sequence[str]) -> str:
+    close_matches = [name for name in known_resources if reservation.resource in name] or get_close_matches(
+        reservation.resource, known_resources
+    )
+    did_you_mean = f"Did you mean {' or '.join(close_matches)}? " if close_matches else ""
+    return f"{did_you_mean}The nodes have {', '.join(known_resources)}."
 
 
-def keep_free(world: World, headroom: Sequence[Headroom]) -> None:
+def reserve_headroom(api_state: ApiState, headroom: Sequence[Headroom]) -> None:
     """Subtract the headroom from every node's allocatable resources."""
-    for node in world.all(Node) if headroom else ():
-        world.put(without_headroom(node, headroom))
+    for node in api_state.all(Node) if headroom else ():
+        api_state.put(without_headroom(node, headroom))
 
 
 def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
     """Subtract the headroom from one node's allocatable resources."""
     allocatable = dict(_allocatable(node))
-    for kept in (kept for kept in headroom if kept.resource in allocatable):
-        units = Quantity.milli_value if kept.resource == "cpu" else Quantity.value
-        total = units(parse(allocatable[kept.resource]))
-        if kept.percent is not None:
-            left = total * (100 - Fraction(str(kept.percent))) // 100
+    for reservation in (reservation for reservation in headroom if reservation.resource in allocatable):
+        to_units = Quantity.milli_value if reservation.resource == "cpu" else Quantity.value
+        total = to_units(parse_quantity(allocatable[reservation.resource]))
+        if reservation.percent is not None:
+            remaining = total * (100 - Fraction(str(reservation.percent))) // 100
         else:
-            assert kept.amount is not None
-            left = max(total - units(kept.amount), 0)
-        allocatable[kept.resource] = f"{left}m" if kept.resource == "cpu" else left
+            assert reservation.amount is not None
+            remaining = max(total - to_units(reservation.amount), 0)
+        allocatable[reservation.resource] = f"{remaining}m" if reservation.resource == "cpu" else remaining
     return replace(node, status=replace(node.status, allocatable=allocatable))
 
 

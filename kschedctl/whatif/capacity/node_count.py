@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kschedctl.workloads.limits import SUPPORTED_NODES
 
-_LEAP: Final = 16
+_MAX_GROWTH_FACTOR: Final = 16
 """The maximum growth factor between trials. The first nodes may add less capacity than later ones."""
 
 
@@ -18,46 +18,54 @@ class NodeCountResult(Struct, frozen=True):
 
     Attributes:
         nodes: A count that is enough while one fewer is not, or None if the search found none.
-        tried: The largest count tried.
+        max_tried: The largest count tried.
     """
 
     nodes: int | None
-    tried: int
+    max_tried: int
 
 
 def fewest_nodes(
-    sets_with: Callable[[int], int], target: int, now: int = 0, shapes: int = 1
+    count_sets_with: Callable[[int], int], target: int, current_sets: int = 0, node_type_count: int = 1
 ) -> NodeCountResult:
     """Extrapolate from the gain per node so far, alternating with bisection once the target is reached.
 
     If nothing else limits the pods, identical nodes add identical capacity, so a few trials are enough.
 
     Args:
-        sets_with: Returns how many sets fit with a number of added nodes. It may stop counting at the target.
+        count_sets_with: Returns how many sets fit with a number of added nodes. It may stop counting at the target.
         target: The number of sets that must fit.
-        now: The number that fit without added nodes.
-        shapes: The number of node types. Beyond 8 nodes per type, a trial that gains nothing ends the search.
+        current_sets: The number that fit without added nodes.
+        node_type_count: The number of node types. Beyond 8 nodes per type, a trial that gains nothing ends the search.
     """
-    low, gained, high = 0, now, 1
-    while (sets := sets_with(high)) < target:
-        if high >= SUPPORTED_NODES or (sets <= gained and high > 8 * shapes):
+    low, sets_at_low, high = 0, current_sets, 1
+    while (sets := count_sets_with(high)) < target:
+        if high >= SUPPORTED_NODES or (sets <= sets_at_low and high > 8 * node_type_count):
             return NodeCountResult(None, high)
-        low, gained = high, sets
-        ahead = _estimate(low, gained, target, now) if gained > now else 2 * low
-        high = min(ahead, _LEAP * low, SUPPORTED_NODES)
-    most, halve = high, False
+        low, sets_at_low = high, sets
+        next_estimate = (
+            _extrapolate_node_count(low, sets_at_low, target, current_sets)
+            if sets_at_low > current_sets
+            else 2 * low
+        )
+        high = min(next_estimate, _MAX_GROWTH_FACTOR * low, SUPPORTED_NODES)
+    max_tried, should_bisect = high, False
     while high - low > 1:
-        by_gain = _estimate(low, gained, target, now) if gained > now else high
-        middle = (low + high) // 2 if halve else min(by_gain, high - 1)
-        halve = not halve
-        sets = sets_with(middle)
+        extrapolated = (
+            _extrapolate_node_count(low, sets_at_low, target, current_sets)
+            if sets_at_low > current_sets
+            else high
+        )
+        middle = (low + high) // 2 if should_bisect else min(extrapolated, high - 1)
+        should_bisect = not should_bisect
+        sets = count_sets_with(middle)
         if sets >= target:
             high = middle
         else:
-            low, gained = middle, sets
-    return NodeCountResult(high, most)
+            low, sets_at_low = middle, sets
+    return NodeCountResult(high, max_tried)
 
 
-def _estimate(nodes: int, sets: int, target: int, now: int) -> int:
+def _extrapolate_node_count(nodes: int, sets: int, target: int, current_sets: int) -> int:
     """Extrapolate linearly to the node count that reaches the target. The result exceeds `nodes`."""
-    return max(nodes + 1, -(-nodes * (target - now) // (sets - now)))
+    return max(nodes + 1, -(-nodes * (target - current_sets) // (sets - current_sets)))

@@ -30,7 +30,7 @@ class ChangeContext(Struct, frozen=True):
     rollout: RolloutMode = RolloutMode.ROLLING
     namespace: str | None = None
 
-    def reference(self, text: str) -> str:
+    def qualify_reference(self, text: str) -> str:
         """Prefix `KIND/NAME` with the namespace, if one is set."""
         return f"{self.namespace}/{text}" if self.namespace and text.count("/") == 1 else text
 
@@ -45,7 +45,7 @@ class ChangeContext(Struct, frozen=True):
             raise UsageError("a patch must be an object with kind and metadata.name")
         return Patch(dict(data), self.rollout, self.namespace or DEFAULT_NAMESPACE)
 
-    def path(self, text: str) -> str:
+    def resolve_path(self, text: str) -> str:
         """Resolve a path against `directory`."""
         if self.directory is None or text == "-":
             return text

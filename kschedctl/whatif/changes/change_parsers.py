@@ -7,11 +7,11 @@ import re
 from typing import Final
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.names import label_key_problems, label_value_problems
+from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.node import Taint
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.sources.document import load_documents
-from kschedctl.sources.written_nodes import written_nodes
+from kschedctl.sources.node_templates import load_node_templates
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import (
     AddNode,
@@ -24,123 +24,129 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
-from kschedctl.workloads.limits import MOST_NODES, MOST_REPLICAS
+from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_REPLICAS
 
-_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-_LIKE: Final = "like="
+_TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+_LIKE_PREFIX: Final = "like="
 _INTEGER: Final = re.compile(r"-?\d{1,10}")
 _HIGHEST_PRIORITY: Final = 2_000_001_000
 
 
-class Malformed(ValueError):
+class MalformedChangeError(ValueError):
     """A change's argument is malformed. The message names the faulty part."""
 
 
-def fail_domain(text: str, context: ChangeContext) -> list[Change]:
+def parse_fail_domain(text: str, context: ChangeContext) -> list[Change]:
     """Parse `KEY=VALUE`."""
     key, equals, value = text.partition("=")
     if not equals or not value:
-        raise Malformed(f"missing value for label {key}" if key else "missing label")
+        raise MalformedChangeError(f"missing value for label {key}" if key else "missing label")
     _check_label(key, value)
     return [FailDomain(key, value, context.fail_mode)]
 
 
-def add_node(text: str, context: ChangeContext) -> list[Change]:
+def parse_add_node(text: str, context: ChangeContext) -> list[Change]:
     """Parse `FILE[=N]` or `like=NODE[=N]`. NODE may be a label selector."""
-    if text.startswith(_LIKE):
-        name, count = _counted(text.removeprefix(_LIKE))
+    if text.startswith(_LIKE_PREFIX):
+        name, count = _split_name_and_count(text.removeprefix(_LIKE_PREFIX))
         if not name:
-            raise Malformed("missing node name")
+            raise MalformedChangeError("missing node name")
         return [AddNode(count, like=name)]
-    name, count = (text, 1) if os.path.exists(context.path(text)) else _counted(text)
-    path = context.path(name)
+    name, count = (text, 1) if os.path.exists(context.resolve_path(text)) else _split_name_and_count(text)
+    path = context.resolve_path(name)
     if path != "-" and not os.path.exists(path):
-        raise Malformed(f"file {path} not found; to copy an existing node, use like={name}")
-    nodes = written_nodes(path)
+        raise MalformedChangeError(f"file {path} not found; to copy an existing node, use like={name}")
+    nodes = load_node_templates(path)
     if not nodes:
-        raise Malformed(f"{path} contains no Node")
+        raise MalformedChangeError(f"{path} contains no Node")
     return [AddNode(count, template=node) for node in nodes]
 
 
-def _counted(text: str) -> tuple[str, int]:
+def _split_name_and_count(text: str) -> tuple[str, int]:
     """`NAME=3` -> NAME, 3; `NAME` -> NAME, 1."""
     name, equals, number = text.rpartition("=")
-    return (name, _number(number, MOST_NODES)) if equals and number.isdecimal() else (text, 1)
+    return (name, _parse_bounded_int(number, MAX_ADDED_NODES)) if equals and number.isdecimal() else (text, 1)
 
 
-def _number(text: str, most: int) -> int:
-    if len(text) > len(str(most)) or int(text) > most:
-        raise Malformed(f"{text} exceeds the limit of {most:,}")
+def _parse_bounded_int(text: str, max_value: int) -> int:
+    if len(text) > len(str(max_value)) or int(text) > max_value:
+        raise MalformedChangeError(f"{text} exceeds the limit of {max_value:,}")
     return int(text)
 
 
-def scale(text: str, context: ChangeContext) -> list[Change]:
+def parse_scale(text: str, context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME=N`."""
     workload, equals, number = text.rpartition("=")
     if not equals:
-        raise Malformed("missing replica count")
+        raise MalformedChangeError("missing replica count")
     if not number.isdecimal():
-        raise Malformed(f"invalid replica count {number!r}")
-    return [Scale(context.reference(_reference(workload)), _number(number, MOST_REPLICAS))]
+        raise MalformedChangeError(f"invalid replica count {number!r}")
+    return [
+        Scale(
+            context.qualify_reference(_validate_reference(workload)), _parse_bounded_int(number, MAX_REPLICAS)
+        )
+    ]
 
 
-def replicas(text: str, context: ChangeContext) -> list[Change]:
+def parse_replicas(text: str, context: ChangeContext) -> list[Change]:
     """Parse `current`, `min` or `max`."""
     if text not in tuple(ReplicaMode):
-        raise Malformed("unknown mode (to set a count, use --scale)")
+        raise MalformedChangeError("unknown mode (to set a count, use --scale)")
     return [Autoscale(ReplicaMode(text))]
 
 
-def priority(text: str, context: ChangeContext) -> list[Change]:
+def parse_priority(text: str, context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME=CLASS` or `KIND/NAME=NUMBER`."""
-    reference, equals, wanted = text.rpartition("=")
-    if not equals or not wanted:
-        raise Malformed("missing PriorityClass or priority value")
-    value = int(wanted) if _INTEGER.fullmatch(wanted) else wanted
+    reference, equals, priority_text = text.rpartition("=")
+    if not equals or not priority_text:
+        raise MalformedChangeError("missing PriorityClass or priority value")
+    value = int(priority_text) if _INTEGER.fullmatch(priority_text) else priority_text
     if isinstance(value, int) and abs(value) > _HIGHEST_PRIORITY:
-        raise Malformed(f"priority {value} is out of range")
-    return [Prioritize(context.reference(_reference(reference)), value)]
+        raise MalformedChangeError(f"priority {value} is out of range")
+    return [Prioritize(context.qualify_reference(_validate_reference(reference)), value)]
 
 
-def delete(text: str, context: ChangeContext) -> list[Change]:
+def parse_delete(text: str, context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME`."""
-    return [Delete(context.reference(_reference(text)))]
+    return [Delete(context.qualify_reference(_validate_reference(text)))]
 
 
-def taint(text: str, context: ChangeContext) -> list[Change]:
+def parse_taint(text: str, context: ChangeContext) -> list[Change]:
     """Parse `NODE KEY[=VALUE]:EFFECT`. A trailing `-` removes the taint and makes the effect optional."""
-    nodes, written = _nodes_and(text, "taint")
-    remove = written.endswith("-")
-    pair, colon, effect = written.removesuffix("-").rpartition(":")
+    nodes, taint_text = _split_nodes_and_argument(text, "taint")
+    remove = taint_text.endswith("-")
+    key_and_value, colon, effect = taint_text.removesuffix("-").rpartition(":")
     if not colon and remove:
-        pair, effect = effect, ""
+        key_and_value, effect = effect, ""
     elif not colon:
-        raise Malformed(f"taint {written!r} is missing an effect")
-    if effect not in (*_EFFECTS, "") or (not effect and not remove):
-        raise Malformed(f"invalid taint effect {effect!r}; expected one of {', '.join(_EFFECTS)}")
-    key, _, value = pair.partition("=")
+        raise MalformedChangeError(f"taint {taint_text!r} is missing an effect")
+    if effect not in (*_TAINT_EFFECTS, "") or (not effect and not remove):
+        raise MalformedChangeError(
+            f"invalid taint effect {effect!r}; expected one of {', '.join(_TAINT_EFFECTS)}"
+        )
+    key, _, value = key_and_value.partition("=")
     _check_label(key, value)
     return [TaintNodes(nodes, Taint(key=key, value=value, effect=effect), remove)]
 
 
-def label(text: str, context: ChangeContext) -> list[Change]:
+def parse_label(text: str, context: ChangeContext) -> list[Change]:
     """Parse `NODE KEY=VALUE`, or `NODE KEY-` to remove a label."""
-    nodes, written = _nodes_and(text, "label")
-    key, equals, value = written.partition("=")
-    if not equals and not written.endswith("-"):
-        raise Malformed(f"label {written!r} needs a value, or a trailing - to remove it")
+    nodes, label_text = _split_nodes_and_argument(text, "label")
+    key, equals, value = label_text.partition("=")
+    if not equals and not label_text.endswith("-"):
+        raise MalformedChangeError(f"label {label_text!r} needs a value, or a trailing - to remove it")
     if not equals:
         key = key.removesuffix("-")
     _check_label(key, value)
     return [LabelNodes(nodes, key, value if equals else None)]
 
 
-def patch(text: str, context: ChangeContext) -> list[Change]:
+def parse_patch(text: str, context: ChangeContext) -> list[Change]:
     """Read a file with one patch per document."""
     if text.startswith(("{", "[")):
-        raise Malformed("inline patches are not supported; pass a file, or - for stdin")
+        raise MalformedChangeError("inline patches are not supported; pass a file, or - for stdin")
     changes: list[Change] = []
-    for document in load_documents(context.path(text)):
+    for document in load_documents(context.resolve_path(text)):
         try:
             changes.append(context.patch(document.data if isinstance(document.data, dict) else {}))
         except UsageError as error:
@@ -148,26 +154,26 @@ def patch(text: str, context: ChangeContext) -> list[Change]:
     return changes
 
 
-def _nodes_and(text: str, what: str) -> tuple[str, str]:
+def _split_nodes_and_argument(text: str, argument_name: str) -> tuple[str, str]:
     """Split at the last space, because a node selector may contain spaces."""
-    nodes, _, word = text.rpartition(" ")
+    nodes, _, argument = text.rpartition(" ")
     if not nodes.strip():
-        raise Malformed(f"expected nodes and a {what}, separated by a space")
-    return nodes.strip(), word
+        raise MalformedChangeError(f"expected nodes and a {argument_name}, separated by a space")
+    return nodes.strip(), argument
 
 
-def _reference(text: str) -> str:
+def _validate_reference(text: str) -> str:
     """Validate `[NAMESPACE/]KIND/NAME`."""
     parts = text.split("/")
     if len(parts) == 1 and text:
-        raise Malformed(f"{text!r} has no kind")
+        raise MalformedChangeError(f"{text!r} has no kind")
     if len(parts) > 3 or not all(parts):
-        raise Malformed(f"expected KIND/NAME or NAMESPACE/KIND/NAME, got {text!r}")
+        raise MalformedChangeError(f"expected KIND/NAME or NAMESPACE/KIND/NAME, got {text!r}")
     return text
 
 
 def _check_label(key: str, value: str) -> None:
     if problems := label_key_problems(key):
-        raise Malformed(f"invalid label key {key!r}: {problems[0]}")
+        raise MalformedChangeError(f"invalid label key {key!r}: {problems[0]}")
     if problems := label_value_problems(value):
-        raise Malformed(f"invalid label value {value!r}: {problems[0]}")
+        raise MalformedChangeError(f"invalid label value {value!r}: {problems[0]}")

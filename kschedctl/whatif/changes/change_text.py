@@ -10,7 +10,7 @@ from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes import change_parsers as parsers
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.change_forms import CHANGES
+from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 from kschedctl.whatif.changes.changes import (
     AddNode,
     Autoscale,
@@ -32,7 +32,7 @@ def parse_change(kind: str, text: str, context: ChangeContext, *, name: str = ""
     """Parse one argument into changes.
 
     Args:
-        kind: A key of `CHANGES`.
+        kind: A key of `CHANGE_SYNTAXES`.
         text: The argument.
         context: The parsing settings.
         name: The name to use in errors. Defaults to `kind`.
@@ -41,36 +41,36 @@ def parse_change(kind: str, text: str, context: ChangeContext, *, name: str = ""
         UsageError: The argument is malformed.
         InputError: A file that it names is invalid.
     """
-    known = CHANGES[kind]
+    syntax = CHANGE_SYNTAXES[kind]
     try:
         if not text.strip():
-            raise parsers.Malformed("the value is empty")
+            raise parsers.MalformedChangeError("the value is empty")
         return _PARSERS[kind](text.strip(), context)
-    except parsers.Malformed as error:
-        hint = f"Write {known.form}, for example {known.quoted_example}."
+    except parsers.MalformedChangeError as error:
+        hint = f"Write {syntax.metavar}, for example {syntax.quoted_example}."
         raise UsageError(f"{name or kind} {text!r}: {error}", hint=hint) from error
 
 
-def told_change(kind: str, text: str, context: ChangeContext) -> str:
+def describe_change_argument(kind: str, text: str, context: ChangeContext) -> str:
     """Describe a change for a report."""
     unreachable = kind in ("fail-domain", "remove-node") and context.fail_mode is FailMode.UNREACHABLE
     return f"{kind} {text} (unreachable)" if unreachable else f"{kind} {text}"
 
 
-def text_of(change: Change) -> str:
+def describe_change(change: Change) -> str:
     """Describe a change object in command-line syntax, with object names instead of file names."""
     match change:
         case DrainNodes(nodes):
             return f"drain {nodes}"
         case RemoveNode(nodes, mode):
-            return told_change("remove-node", nodes, ChangeContext(fail_mode=mode))
+            return describe_change_argument("remove-node", nodes, ChangeContext(fail_mode=mode))
         case Cordon(nodes, cordoned):
             return f"{'cordon' if cordoned else 'uncordon'} {nodes}"
         case FailDomain(key, value, mode):
-            return told_change("fail-domain", f"{key}={value}", ChangeContext(fail_mode=mode))
+            return describe_change_argument("fail-domain", f"{key}={value}", ChangeContext(fail_mode=mode))
         case AddNode(count, like, template):
-            shape = f"like={like}" if like else template.name if template else ""
-            return f"add-node {shape}" if count == 1 else f"add-node {shape}={count}"
+            node_source = f"like={like}" if like else template.name if template else ""
+            return f"add-node {node_source}" if count == 1 else f"add-node {node_source}={count}"
         case Scale(workload, replicas):
             return f"scale {workload}={replicas}"
         case Autoscale(mode):
@@ -96,15 +96,15 @@ _PARSERS: Final[Mapping[str, Callable[[str, ChangeContext], list[Change]]]] = Ma
         "remove-node": lambda text, context: [RemoveNode(text, context.fail_mode)],
         "cordon": lambda text, context: [Cordon(text)],
         "uncordon": lambda text, context: [Cordon(text, cordoned=False)],
-        "fail-domain": parsers.fail_domain,
-        "add-node": parsers.add_node,
-        "scale": parsers.scale,
-        "replicas": parsers.replicas,
-        "priority": parsers.priority,
-        "delete": parsers.delete,
-        "taint": parsers.taint,
-        "label": parsers.label,
-        "patch": parsers.patch,
+        "fail-domain": parsers.parse_fail_domain,
+        "add-node": parsers.parse_add_node,
+        "scale": parsers.parse_scale,
+        "replicas": parsers.parse_replicas,
+        "priority": parsers.parse_priority,
+        "delete": parsers.parse_delete,
+        "taint": parsers.parse_taint,
+        "label": parsers.parse_label,
+        "patch": parsers.parse_patch,
     }
 )
 """The parser for each kind of change."""

@@ -22,17 +22,23 @@ from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLED_KINDS, ignored_fields
+from kschedctl.objects.template_digest import ROLLOUT_KINDS, ignored_fields
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.simulation.apply import delete_workload, release
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
+from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
-from kschedctl.simulation.nodes import add_nodes, evict_intolerant, fail_domain, remove_nodes, shutdown_of
+from kschedctl.simulation.nodes import (
+    add_nodes,
+    evict_intolerant_pods,
+    fail_domain,
+    remove_nodes,
+    shutdown_mode,
+)
 from kschedctl.simulation.replicas import scale
-from kschedctl.simulation.world import Shutdown, World
-from kschedctl.sources.auxiliary import auxiliary_problems
-from kschedctl.sources.lines import path_text
+from kschedctl.sources.auxiliary_objects import auxiliary_problems
+from kschedctl.sources.line_map import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.unknown_fields import unknown_field_text
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
@@ -42,17 +48,17 @@ from kschedctl.whatif.changes.targets import (
     find_nodes_to_drain,
     find_object,
 )
-from kschedctl.workloads import WORKLOADS
-from kschedctl.workloads.controllers import is_daemon, is_static
-from kschedctl.workloads.replicated import with_changed_template
-from kschedctl.workloads.workload import Workload, WorkloadKey, key_of
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.replica_sets import with_changed_template
+from kschedctl.workloads.workload import Workload, WorkloadKey, workload_key
 
 
 class Change(ABC):
     """A change to a simulated cluster."""
 
     @abstractmethod
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """Apply the change.
 
         Raises:
@@ -67,7 +73,7 @@ class Cordon(Change):
     nodes: str
     cordoned: bool = True
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         for node in find_nodes(world, self.nodes):
             world.put(with_cordon(node, self.cordoned))
@@ -83,21 +89,23 @@ class DrainNodes(Change):
 
     nodes: str
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         nodes = find_nodes_to_drain(world, self.nodes)
         for node in nodes:
             world.put(with_cordon(node, True))
         pods = [
-            p for p in world.pods_on([node.name for node in nodes]) if not is_daemon(p) and not is_static(p)
+            p
+            for p in world.pods_on([node.name for node in nodes])
+            if not is_daemon_set_pod(p) and not is_static_pod(p)
         ]
         budgets = DisruptionBudgets(world)
         for pod in pods:
-            for budget in (blocking := budgets.request_eviction(pod)):
-                permanent = len(blocking) > 1 or not is_healthy(pod)
-                world.bypassed[budget.name] = permanent or world.bypassed.get(budget.name, False)
+            for budget in (blocking_pdbs := budgets.request_eviction(pod)):
+                permanent = len(blocking_pdbs) > 1 or not is_healthy(pod)
+                world.bypassed_pdbs[budget.name] = permanent or world.bypassed_pdbs.get(budget.name, False)
         for pod in pods:
-            world.evict_pod(pod, Shutdown.IMMEDIATE if pod.is_terminating else shutdown_of(world, pod))
+            world.evict_pod(pod, ShutdownMode.IMMEDIATE if pod.is_terminating else shutdown_mode(world, pod))
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +115,7 @@ class RemoveNode(Change):
     nodes: str
     mode: FailMode = FailMode.GONE
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         remove_nodes(world, find_nodes(world, self.nodes), self.mode)
 
@@ -120,10 +128,14 @@ class FailDomain(Change):
     value: str
     mode: FailMode = FailMode.GONE
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        known = {node.name: node for node in (*world.loaded.all(Node), *world.all(Node))}  # some may be gone
-        nodes = select_nodes([known[name] for name in sorted(known)], f"{self.key}={self.value}")
+        nodes_by_name = {
+            node.name: node for node in (*world.loaded.all(Node), *world.all(Node))
+        }  # some may be gone
+        nodes = select_nodes(
+            [nodes_by_name[name] for name in sorted(nodes_by_name)], f"{self.key}={self.value}"
+        )
         fail_domain(world, self.key, self.value, nodes, self.mode)
 
 
@@ -145,7 +157,7 @@ class AddNode(Change):
     name: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         like = find_nodes(world, self.like)[0] if self.like else None
         add_nodes(world, self.node(like, ClusterLabels(world.all(Node))), self.count, like)
@@ -160,7 +172,7 @@ class AddNode(Change):
             labels, zone = cluster.with_kubelet_labels(labels), zone or labels.get(ZONE, "")
             if self.name:
                 labels = {**labels, HOSTNAME: self.name}
-        labels = {**cluster.in_zone(labels, zone), **self.labels}
+        labels = {**cluster.labels_in_zone(labels, zone), **self.labels}
         metadata = replace(source.metadata, name=self.name or source.name, labels=labels)
         return default_node(replace(source, metadata=metadata))
 
@@ -172,26 +184,26 @@ class Scale(Change):
     workload: str
     replicas: int
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        found = find_object(world, self.workload)
-        if not isinstance(found, WORKLOADS):
+        workload = find_object(world, self.workload)
+        if not isinstance(workload, WORKLOAD_TYPES):
             raise UsageError(f"cannot scale {self.workload}: not a workload")
-        owner = _owning_deployment(world, found)
-        if owner and self.replicas < len(world.pods_of(found)):
-            world.unscaled.append(
-                f"{key_of(found)} was not scaled down: {owner} would undo it; scale that instead"
+        owner = _owning_deployment(world, workload)
+        if owner and self.replicas < len(world.pods_of(workload)):
+            world.ignored_scaling.append(
+                f"{workload_key(workload)} was not scaled down: {owner} would undo it; scale that instead"
             )
         else:
-            scale(world, found, self.replicas)
+            scale(world, workload, self.replicas)
 
 
-def _owning_deployment(world: World, workload: Workload) -> WorkloadKey | None:
+def _owning_deployment(world: ApiState, workload: Workload) -> WorkloadKey | None:
     owner = workload.metadata.controller
     deployment = (
         owner and owner.kind == "Deployment" and world.find(Deployment, owner.name, workload.namespace)
     )
-    return key_of(deployment) if deployment else None
+    return workload_key(deployment) if deployment else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,7 +212,7 @@ class Autoscale(Change):
 
     mode: ReplicaMode
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         world.replica_mode = ReplicaMode(self.mode)
 
@@ -217,12 +229,12 @@ class Prioritize(Change):
     reference: str
     priority: int | str
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         check_priority(self.priority, world.all(PriorityClass))
-        found = find_object(world, self.reference)
-        pods = world.pods_of(found) if isinstance(found, WORKLOADS) else []
-        for obj in (found, *pods):
+        target = find_object(world, self.reference)
+        pods = world.pods_of(target) if isinstance(target, WORKLOAD_TYPES) else []
+        for obj in (target, *pods):
             world.put(with_priority(obj, self.priority))
 
 
@@ -232,24 +244,24 @@ class Delete(Change):
 
     reference: str
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        found = find_object(world, self.reference)
-        match found:
+        target = find_object(world, self.reference)
+        match target:
             case Node():
-                remove_nodes(world, [found])
-            case Pod() if is_static(found):
+                remove_nodes(world, [target])
+            case Pod() if is_static_pod(target):
                 world.notes.append(
-                    f"static pod {found.full_name} keeps running; only its kubelet can remove it"
+                    f"static pod {target.full_name} keeps running; only its kubelet can remove it"
                 )
             case Pod():
-                world.evict_pod(found)
-            case _ if isinstance(found, WORKLOADS):
-                delete_workload(world, found)
-                if owner := _owning_deployment(world, found):
-                    world.resized.setdefault(owner)
+                world.evict_pod(target)
+            case _ if isinstance(target, WORKLOAD_TYPES):
+                delete_workload(world, target)
+                if owner := _owning_deployment(world, target):
+                    world.scaled_workloads.setdefault(owner)
             case _:
-                world.drop(found)
+                world.drop(target)
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,13 +272,13 @@ class TaintNodes(Change):
     taint: Taint
     remove: bool = False
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         nodes = find_nodes(world, self.nodes)
         for node in nodes:
             world.put(without_taint(node, self.taint) if self.remove else with_taint(node, self.taint))
         if self.taint.effect == "NoExecute" and not self.remove:
-            evict_intolerant(world, [node.name for node in nodes], self.taint, Shutdown.IMMEDIATE)
+            evict_intolerant_pods(world, [node.name for node in nodes], self.taint, ShutdownMode.IMMEDIATE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,7 +289,7 @@ class LabelNodes(Change):
     key: str
     value: str | None
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         for node in find_nodes(world, self.nodes):
             world.put(with_label(node, self.key, self.value))
@@ -297,26 +309,26 @@ class Patch(Change):
     rollout: RolloutMode = RolloutMode.ROLLING
     namespace: str = DEFAULT_NAMESPACE
 
-    def apply(self, world: World) -> None:
+    def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         metadata = self.patch.get("metadata") or {}
-        where = metadata.get("namespace") or self.namespace
-        reference = f"{where}/{self.patch.get('kind')}/{metadata.get('name')}"
+        namespace = metadata.get("namespace") or self.namespace
+        reference = f"{namespace}/{self.patch.get('kind')}/{metadata.get('name')}"
         old = find_object(world, reference)
-        unknown = unknown_field_text(self.patch, type(old))
-        if unknown is not None:
-            raise UsageError(f"cannot patch {reference}: {unknown}")
+        unknown_field_error = unknown_field_text(self.patch, type(old))
+        if unknown_field_error is not None:
+            raise UsageError(f"cannot patch {reference}: {unknown_field_error}")
         data = msgspec.to_builtins(old)
-        same = {key: data[key] for key in ("apiVersion", "kind") if key in data}
+        type_meta = {key: data[key] for key in ("apiVersion", "kind") if key in data}
         try:
-            new = msgspec.convert(merge_patch(data, {**self.patch, **same}), type(old))
+            new = msgspec.convert(merge_patch(data, {**self.patch, **type_meta}), type(old))
         except msgspec.ValidationError as error:
             raise UsageError(f"cannot patch {reference}: {error}") from error
-        for path, raw in QuantityCheck().bad(new):
+        for path, raw in QuantityCheck().find_invalid(new):
             raise UsageError(f"cannot patch {reference}: {quantity_message(path, raw)}")
         for problem in auxiliary_problems(new):
             raise UsageError(f"cannot patch {reference}: {path_text(problem.path)}: {problem.message}")
-        if isinstance(new, ROLLED_KINDS) and ignored_fields(
+        if isinstance(new, ROLLOUT_KINDS) and ignored_fields(
             (self.patch.get("spec") or {}).get("template") or {}
         ):
             new = with_changed_template(new)
@@ -325,4 +337,4 @@ class Patch(Change):
         ):
             world.put(new)
         else:
-            release(world, new, self.rollout)
+            apply_object(world, new, self.rollout)

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-from kschedctl.workloads.controllers import is_daemon, is_static
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class PodSize(Struct, frozen=True):
@@ -25,16 +25,23 @@ class PodSize(Struct, frozen=True):
     pods: int
 
 
-def common_sizes(cluster: ClusterState, most: int) -> list[PodSize]:
+def common_bound_pod_sizes(cluster: ClusterState, max_sizes: int) -> list[PodSize]:
     """Return the most common sizes of bound pods, ignoring DaemonSet pods and static pods."""
     records = cluster.pods.records
-    placed = (records[pod] for pod in np.flatnonzero(cluster.pods.node >= 0).tolist())
-    return sizes_of((one for one in placed if not is_daemon(one.pod) and not is_static(one.pod)), most)
+    bound_pods = (records[pod] for pod in np.flatnonzero(cluster.pods.node >= 0).tolist())
+    return most_common_sizes(
+        (
+            record
+            for record in bound_pods
+            if not is_daemon_set_pod(record.pod) and not is_static_pod(record.pod)
+        ),
+        max_sizes,
+    )
 
 
-def sizes_of(pods: Iterable[PodRecord], most: int) -> list[PodSize]:
+def most_common_sizes(pods: Iterable[PodRecord], max_sizes: int) -> list[PodSize]:
     """Return the most common sizes of some pods. Ties are in order of appearance."""
     sizes: Counter[tuple[tuple[str, int], ...]] = Counter()
     for demand, count in Counter([record.pod_class.demand for record in pods]).items():
         sizes[tuple(sorted(request for request in demand.requests.items() if request[1] > 0))] += count
-    return [PodSize(dict(size), count) for size, count in sizes.most_common() if size][:most]
+    return [PodSize(dict(size), count) for size, count in sizes.most_common() if size][:max_sizes]

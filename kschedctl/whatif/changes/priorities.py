@@ -13,11 +13,11 @@ from kschedctl.objects.apps import (
     CronJob,
 )
 from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import names_text
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.written import WrittenPodSpec
-from kschedctl.workloads import WORKLOADS
+from kschedctl.workloads import WORKLOAD_TYPES
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -31,11 +31,16 @@ def check_priority(priority: int | str, objects: Iterable[TopLevel]) -> None:
     if isinstance(priority, int):
         return
     classes = [*SYSTEM_PRIORITY_CLASSES, *(obj for obj in objects if isinstance(obj, PriorityClass))]
-    names = [one.name for one in sorted(classes, key=lambda one: (one.value, one.name))]
+    names = [
+        priority_class.name
+        for priority_class in sorted(
+            classes, key=lambda priority_class: (priority_class.value, priority_class.name)
+        )
+    ]
     if priority not in names:
         raise UsageError(
             f"PriorityClass {priority} not found",
-            hint=f"Use a number or an existing class: {names_text(names)}.",
+            hint=f"Use a number or an existing class: {format_names(names)}.",
         )
 
 
@@ -47,31 +52,37 @@ def with_priority(obj: _T, priority: int | str) -> _T:
     """
     match obj:
         case Pod():
-            return replace(obj, spec=_spec(obj.spec, priority))
+            return replace(obj, spec=_with_spec_priority(obj.spec, priority))
         case CronJob():
-            job = replace(obj.spec.job_template, spec=_in_template(obj.spec.job_template.spec, priority))
+            job = replace(
+                obj.spec.job_template, spec=_with_template_priority(obj.spec.job_template.spec, priority)
+            )
             return replace(obj, spec=replace(obj.spec, job_template=job))
-        case _ if isinstance(obj, WORKLOADS):
-            return replace(obj, spec=_in_template(obj.spec, priority))
+        case _ if isinstance(obj, WORKLOAD_TYPES):
+            return replace(obj, spec=_with_template_priority(obj.spec, priority))
     raise UsageError(f"cannot set the priority of {obj.name}: not a pod or workload")
 
 
-def _in_template(spec: Any, priority: int | str) -> Any:
-    return replace(spec, template=replace(spec.template, spec=_spec(spec.template.spec, priority)))
+def _with_template_priority(spec: Any, priority: int | str) -> Any:
+    return replace(
+        spec, template=replace(spec.template, spec=_with_spec_priority(spec.template.spec, priority))
+    )
 
 
-def _spec(spec: PodSpec, priority: int | str) -> PodSpec:
+def _with_spec_priority(spec: PodSpec, priority: int | str) -> PodSpec:
     """Set the priority. For a PriorityClass, admission fills in the value and the preemption policy."""
-    named = isinstance(priority, str)
-    changed = replace(
+    is_class_name = isinstance(priority, str)
+    new_spec = replace(
         spec,
-        priority_class_name=priority if named else "",
-        priority=None if named else priority,
+        priority_class_name=priority if is_class_name else "",
+        priority=None if is_class_name else priority,
         preemption_policy=None,
     )
-    if not isinstance(changed, WrittenPodSpec):
-        return changed
+    if not isinstance(new_spec, ManifestPodSpec):
+        return new_spec
     fields = ("priority", "priorityClassName", "preemptionPolicy")
-    rest = {name: value for name, value in (changed.written.get("spec") or {}).items() if name not in fields}
-    document = {**rest, "priorityClassName" if named else "priority": priority}
-    return replace(changed, written={**changed.written, "spec": document})
+    other_fields = {
+        name: value for name, value in (new_spec.written.get("spec") or {}).items() if name not in fields
+    }
+    document = {**other_fields, "priorityClassName" if is_class_name else "priority": priority}
+    return replace(new_spec, written={**new_spec.written, "spec": document})

@@ -18,87 +18,99 @@ from kschedctl.objects.apps import (
     StatefulSet,
 )
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.replacement import successor
-from kschedctl.simulation.world import World
-from kschedctl.workloads import Expansion, Workload, WorkloadKey, generated_names, key_of
-from kschedctl.workloads.daemon_set import pinned
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.workloads import Expansion, Workload, WorkloadKey, generated_names, workload_key
+from kschedctl.workloads.daemon_set import pin_to_node
 from kschedctl.workloads.job import expand_cron_job, expand_job
-from kschedctl.workloads.replicated import expand_deployment, expand_replicas
-from kschedctl.workloads.stateful_set import expand_stateful_set, ordinals_of
-from kschedctl.workloads.workload import known_as
+from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
+from kschedctl.workloads.stateful_set import desired_ordinals, expand_stateful_set
+from kschedctl.workloads.workload import user_facing_key
 
 
-class WantedPods(Struct, frozen=True):
+class ReplicaSource(Struct, frozen=True):
     """A pod or workload whose additional pods are counted.
 
     Attributes:
         source: The pod or workload.
-        share: The number of its pods per set.
-        running: Whether it is a pod from the cluster, and so has already passed admission.
+        pods_per_set: The number of its pods per set.
+        is_admitted: Whether it is a pod from the cluster, and so has already passed admission.
     """
 
     source: Pod | Workload
-    share: int = 1
-    running: bool = False
+    pods_per_set: int = 1
+    is_admitted: bool = False
 
     @property
     def key(self) -> WorkloadKey:
         """The source's key. An unnamed pod uses its `generateName`."""
-        key = known_as(self.source)
+        key = user_facing_key(self.source)
         return key if key.name else key._replace(name=self.source.metadata.generate_name)
 
 
-def more_pods(world: World, ask: WantedPods, wanted: int) -> list[Pod]:
+def create_extra_replicas(
+    api_state: ApiState, replica_source: ReplicaSource, replica_count: int
+) -> list[Pod]:
     """Return additional pods, and create the ReplicaSet, Job or claims that they need.
 
     Raises:
         UsageError: The source is a DaemonSet.
     """
-    expansion = _expansion(world, ask.source, wanted)
+    expansion = _expand_source(api_state, replica_source.source, replica_count)
     for obj in expansion.others:
-        world.create(obj)
-    return [world.with_claims(_confined(pod)) for pod in expansion.pods]
+        api_state.create(obj)
+    return [api_state.create_generated_claims(_node_name_to_affinity(pod)) for pod in expansion.pods]
 
 
-def _confined(pod: Pod) -> Pod:
+def _node_name_to_affinity(pod: Pod) -> Pod:
     """Turn a template's `nodeName` into node affinity, because copies are placed by the scheduler."""
     node = pod.spec.node_name
-    return replace(pod, spec=pinned(replace(pod.spec, node_name=""), node)) if node else pod
+    return replace(pod, spec=pin_to_node(replace(pod.spec, node_name=""), node)) if node else pod
 
 
-def has_claims_of_its_own(pod: Pod, ask: WantedPods) -> bool:
+def needs_own_claims(pod: Pod, replica_source: ReplicaSource) -> bool:
     """Return whether each copy needs its own PVC or ResourceClaim."""
-    if isinstance(ask.source, StatefulSet) and ask.source.spec.volume_claim_templates:
+    if isinstance(replica_source.source, StatefulSet) and replica_source.source.spec.volume_claim_templates:
         return True
-    templates = any(entry.resource_claim_template_name for entry in pod.spec.resource_claims)
-    return templates or any(volume.ephemeral is not None for volume in pod.spec.volumes)
+    has_claim_templates = any(entry.resource_claim_template_name for entry in pod.spec.resource_claims)
+    return has_claim_templates or any(volume.ephemeral is not None for volume in pod.spec.volumes)
 
 
-def _expansion(world: World, source: Pod | Workload, wanted: int) -> Expansion:
-    taken = world.names_in(source.namespace)
+def _expand_source(api_state: ApiState, source: Pod | Workload, replica_count: int) -> Expansion:
+    used_names = api_state.pod_names_in(source.namespace)
     match source:
         case Pod():
-            names = islice(generated_names(f"{source.name or source.metadata.generate_name}-", taken), wanted)
-            return Expansion(tuple(successor(source, name) for name in names))
+            names = islice(
+                generated_names(f"{source.name or source.metadata.generate_name}-", used_names), replica_count
+            )
+            return Expansion(tuple(replacement_pod(source, name) for name in names))
         case Deployment():
-            return expand_deployment(source, world.all(ReplicaSet), wanted, taken)
+            return expand_deployment(source, api_state.all(ReplicaSet), replica_count, used_names)
         case ReplicaSet() | ReplicationController():
-            return expand_replicas(source, wanted, taken)
+            return expand_replicas(source, replica_count, used_names)
         case StatefulSet():
-            after = ordinals_of(source).stop if f"{source.name}-{ordinals_of(source).start}" in taken else 0
-            free = (i for i in count(after or ordinals_of(source).start) if f"{source.name}-{i}" not in taken)
-            return expand_stateful_set(source, islice(free, wanted))
+            next_ordinal = (
+                desired_ordinals(source).stop
+                if f"{source.name}-{desired_ordinals(source).start}" in used_names
+                else 0
+            )
+            free_ordinals = (
+                i
+                for i in count(next_ordinal or desired_ordinals(source).start)
+                if f"{source.name}-{i}" not in used_names
+            )
+            return expand_stateful_set(source, islice(free_ordinals, replica_count))
         case Job():
-            return expand_job(_wide(source, wanted), taken)
+            return expand_job(_with_parallelism(source, replica_count), used_names)
         case CronJob():
             template = source.spec.job_template
-            job = _wide(Job(metadata=source.metadata, spec=template.spec), wanted)
+            job = _with_parallelism(Job(metadata=source.metadata, spec=template.spec), replica_count)
             spec = replace(source.spec, suspend=False, job_template=replace(template, spec=job.spec))
             return expand_cron_job(replace(source, spec=spec))
         case DaemonSet():
-            raise UsageError(f"cannot count replicas of {key_of(source)}: it runs one pod per node")
+            raise UsageError(f"cannot count replicas of {workload_key(source)}: it runs one pod per node")
 
 
-def _wide(job: Job, wanted: int) -> Job:
-    spec = replace(job.spec, parallelism=wanted, completions=wanted, suspend=False)
+def _with_parallelism(job: Job, replica_count: int) -> Job:
+    spec = replace(job.spec, parallelism=replica_count, completions=replica_count, suspend=False)
     return replace(job, spec=spec, status=type(job.status)())

@@ -5,27 +5,27 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.kind_names import kind_named
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_selection import (
-    EVERY_NODE,
-    SELECTOR_SIGNS,
+    ALL_NODES,
+    SELECTOR_CHARS,
     did_you_mean,
     parse_selector,
     select_nodes,
 )
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.world import World
 
 __all__ = [
+    "ALL_NODES",
     "DEFAULT_NAMESPACE",
-    "EVERY_NODE",
     "find_nodes",
     "find_nodes_to_drain",
     "find_object",
-    "is_there",
+    "object_exists",
     "parse_selector",
 ]
 
@@ -38,13 +38,13 @@ def find_nodes(world: Store, target: str) -> list[Node]:
     Raises:
         UsageError: No node matches.
     """
-    if (named := world.find(Node, target)) is not None:
-        return [named]
+    if (named_node := world.find(Node, target)) is not None:
+        return [named_node]
     nodes = world.nodes
     return select_nodes(nodes, target)
 
 
-def find_nodes_to_drain(world: World, *targets: str) -> list[Node]:
+def find_nodes_to_drain(world: ApiState, *targets: str) -> list[Node]:
     """Like `find_nodes`, but a selector skips the nodes that the simulation added, which are meant to take the pods.
 
     Raises:
@@ -53,7 +53,7 @@ def find_nodes_to_drain(world: World, *targets: str) -> list[Node]:
     selected: dict[str, Node] = {}
     for target in targets:
         nodes = matches = find_nodes(world, target)
-        if target == EVERY_NODE or SELECTOR_SIGNS.search(target):
+        if target == ALL_NODES or SELECTOR_CHARS.search(target):
             nodes = [node for node in matches if world.loaded.find(Node, node.name) is not None]
         if not nodes:
             hint = f"A selector never drains added nodes. Select them by name, such as {matches[0].name}."
@@ -73,19 +73,21 @@ def find_object(world: Store, reference: str, namespace: str = DEFAULT_NAMESPACE
         namespace = parts.pop(0)
     if len(parts) != 2 or not all(parts):
         raise UsageError(f"invalid reference {reference!r}", hint="Write KIND/NAME or NAMESPACE/KIND/NAME.")
-    kind = kind_named(parts[0])
+    kind = find_kind(parts[0])
     if kind is None:
-        known = sorted({k.kind for k in KINDS})
-        raise UsageError(f"{parts[0]!r} is not a supported resource type", hint=did_you_mean(parts[0], known))
-    found = world.find(kind.type, parts[1], namespace if kind.namespaced else "")
-    if found is None:
-        where = f" in namespace {namespace}" if kind.namespaced else ""
-        hint = _elsewhere(parts[1], kind.kind.lower(), world.all(kind.type))
-        raise UsageError(f"{kind.kind} {parts[1]} not found{where}", hint=hint)
-    return found
+        known_kinds = sorted({k.kind for k in KINDS})
+        raise UsageError(
+            f"{parts[0]!r} is not a supported resource type", hint=did_you_mean(parts[0], known_kinds)
+        )
+    obj = world.find(kind.type, parts[1], namespace if kind.namespaced else "")
+    if obj is None:
+        namespace_suffix = f" in namespace {namespace}" if kind.namespaced else ""
+        hint = _not_found_hint(parts[1], kind.kind.lower(), world.all(kind.type))
+        raise UsageError(f"{kind.kind} {parts[1]} not found{namespace_suffix}", hint=hint)
+    return obj
 
 
-def is_there(world: Store, reference: str) -> bool:
+def object_exists(world: Store, reference: str) -> bool:
     """Return whether a reference is valid and its object exists."""
     try:
         find_object(world, reference)
@@ -94,9 +96,9 @@ def is_there(world: Store, reference: str) -> bool:
     return True
 
 
-def _elsewhere(name: str, kind: str, objects: Sequence[TopLevel]) -> str | None:
+def _not_found_hint(name: str, kind: str, objects: Sequence[TopLevel]) -> str | None:
     """Suggest another namespace that has this name, or else similar names."""
-    spaces = sorted({obj.namespace for obj in objects if obj.name == name})
-    if spaces:
-        return f"It exists in {', '.join(spaces[:3])}: use {spaces[0]}/{kind}/{name}."
+    namespaces = sorted({obj.namespace for obj in objects if obj.name == name})
+    if namespaces:
+        return f"It exists in {', '.join(namespaces[:3])}: use {namespaces[0]}/{kind}/{name}."
     return did_you_mean(name, sorted({obj.name for obj in objects}))

@@ -12,40 +12,45 @@ from msgspec.structs import replace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.simulation.controllers.node_drainer import Drained, DrainOptions, NodeDrainer, Treatment
-from kschedctl.simulation.disruption_budgets import Budget
+from kschedctl.simulation.controllers.node_drainer import (
+    DrainAction,
+    DrainOptions,
+    NodeDrainer,
+    PodOnDrainedNode,
+)
+from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.simulation.modes import EffectsModel
-from kschedctl.simulation.scheduler.loop import Inspect, Reporting
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
-from kschedctl.whatif.simulate import Plan, SimulationResult, start
-from kschedctl.workloads.controllers import is_daemon
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _KUBECTL_DEFAULTS: Final = DrainOptions()
 
 
-class Deadlock(Struct, frozen=True):
+class BlockingPdb(Struct, frozen=True):
     """A PDB that blocks a drain indefinitely.
 
     Attributes:
-        budget: Its `namespace/name`.
+        pdb_name: Its `namespace/name`.
         pods: The pods that it protects on the drained nodes.
-        several: Whether other PDBs also select them, which the Eviction API rejects.
-        state: Why it allows no disruption.
-        waiting: Its pending pods.
+        overlaps_other_pdbs: Whether other PDBs also select them, which the Eviction API rejects.
+        status_text: Why it allows no disruption.
+        pending_pods: Its pending pods.
     """
 
-    budget: str
+    pdb_name: str
     pods: tuple[str, ...]
-    several: bool
-    state: str
-    waiting: tuple[str, ...]
+    overlaps_other_pdbs: bool
+    status_text: str
+    pending_pods: tuple[str, ...]
 
 
-class DrainPlan(SimulationResult):
+class DrainSimulation(SimulationResult):
     """Drains nodes of a simulation, and holds the result.
 
     The cluster settles first. Then all the nodes are cordoned and drained, together or `one_by_one`.
@@ -55,102 +60,116 @@ class DrainPlan(SimulationResult):
         pods: The pods on them, by node, namespace and name.
         waves: The number of eviction waves.
         duration: The seconds that the drain takes if every pod uses its whole grace period.
-        left: The pods left unscheduled by the drain, after each node or after all.
+        unscheduled_per_batch: The pods left unscheduled by the drain, after each node or after all.
     """
 
     def __init__(
         self,
         simulator: Simulator,
-        plan: Plan,
-        loaded: Session,
+        spec: SimulationSpec,
+        base_session: Session,
         nodes: Sequence[str],
         options: DrainOptions = _KUBECTL_DEFAULTS,
         *,
         one_by_one: bool = False,
     ) -> None:
         self._begin(simulator, options)
-        self.nodes, started = tuple(nodes), simulator.loop.seconds
+        self.nodes, start_seconds = tuple(nodes), simulator.loop.seconds
         for name in nodes:
-            Cordon(name).apply(self.world)
+            Cordon(name).apply(self.api_state)
         for batch in [[name] for name in nodes] if one_by_one else [nodes]:
             self._evict(batch)
-            self.left.append(self.unscheduled)
-        self._finish(plan, loaded)
-        self.duration = self.seconds - started
+            self.unscheduled_per_batch.append(self.unscheduled)
+        self._finish(spec, base_session)
+        self.duration = self.seconds - start_seconds
 
     def _begin(self, simulator: Simulator, options: DrainOptions) -> None:
         simulator.settle()
-        self.simulator, self.world, self._options = simulator, simulator.world, options
-        self.tasks, self.evictions = simulator.tasks, simulator.world.evictions
-        self.pods, self.waves, self.left = list[Drained](), 0, list[list[Task]]()
-        self._unrelated = {task for task in self.tasks if task.was_pending and not task.placed}
+        self.simulator, self.api_state, self._options = simulator, simulator.api_state, options
+        self.tasks, self.evictions = simulator.tasks, simulator.api_state.evictions
+        self.pods, self.waves, self.unscheduled_per_batch = (
+            list[PodOnDrainedNode](),
+            0,
+            list[list[TrackedPod]](),
+        )
+        self._already_pending_pods = {
+            tracked_pod for tracked_pod in self.tasks if tracked_pod.was_pending and not tracked_pod.placed
+        }
 
-    def _evict(self, nodes: Sequence[str]) -> list[Drained]:
-        drainer = NodeDrainer(self.world, nodes, self._options, self.waves)
+    def _evict(self, nodes: Sequence[str]) -> list[PodOnDrainedNode]:
+        drainer = NodeDrainer(self.api_state, nodes, self._options, self.waves)
         self.simulator.settle(drainer)
         self.pods += drainer.pods
         self.waves, self.tasks = drainer.waves, self.simulator.tasks
         return drainer.pods
 
-    def _finish(self, plan: Plan, loaded: Session) -> None:
+    def _finish(self, spec: SimulationSpec, base_session: Session) -> None:
         self.simulator.explain(self.unscheduled)
-        super().__init__(self.simulator, plan, loaded)
+        super().__init__(self.simulator, spec, base_session)
 
     @property
-    def unscheduled(self) -> list[Task]:
+    def unscheduled(self) -> list[TrackedPod]:
         """The pods without a node, other than those that were pending anyway."""
-        return [task for task in self.tasks if not task.placed and task not in self._unrelated]
+        return [
+            tracked_pod
+            for tracked_pod in self.tasks
+            if not tracked_pod.placed and tracked_pod not in self._already_pending_pods
+        ]
 
     @property
-    def unmanaged(self) -> list[Drained]:
+    def unmanaged_pods(self) -> list[PodOnDrainedNode]:
         """The pods without a controller that stop the drain."""
-        return [pod for pod in self.pods if pod.treatment is Treatment.REFUSE]
+        return [pod for pod in self.pods if pod.action is DrainAction.REFUSE]
 
     @property
-    def held(self) -> list[Drained]:
+    def pdb_blocked_pods(self) -> list[PodOnDrainedNode]:
         """The pods that PDBs never allow to be evicted."""
-        return [pod for pod in self.pods if pod.goes and not pod.wave]
+        return [pod for pod in self.pods if pod.is_evictable and not pod.wave]
 
     @property
-    def returning(self) -> list[Task]:
+    def returning_pods(self) -> list[TrackedPod]:
         """The replacement pods that are scheduled on a drained node because they tolerate the cordon."""
         nodes = set(self.nodes)
         evicted = [*(pod.task for pod in self.pods), *(eviction.successor for eviction in self.evictions)]
         return [
-            task for task in dict.fromkeys(evicted) if task and task.node in nodes and not is_daemon(task.pod)
+            tracked_pod
+            for tracked_pod in dict.fromkeys(evicted)
+            if tracked_pod and tracked_pod.node in nodes and not is_daemon_set_pod(tracked_pod.pod)
         ]
 
     @property
-    def possible(self) -> bool:
+    def succeeds(self) -> bool:
         """Whether the nodes become empty and every replacement pod is scheduled."""
-        return not (self.unmanaged or self.held or self.unscheduled or self.returning)
+        return not (self.unmanaged_pods or self.pdb_blocked_pods or self.unscheduled or self.returning_pods)
 
     @property
-    def deadlocks(self) -> list[Deadlock]:
+    def blocking_pdbs(self) -> list[BlockingPdb]:
         """The PDBs that block the drain."""
-        blocked: dict[str, tuple[Budget, list[Drained]]] = {}
-        for drained in self.held:
-            for budget in drained.waited_for:
-                blocked.setdefault(budget.name, (budget, []))[1].append(drained)
-        pending: dict[str, list[Task]] = defaultdict(list)
-        for task in self.tasks if blocked else ():
-            pending[task.pod.namespace] += [task] if task.pending else []
+        blocked_by_pdb: dict[str, tuple[PdbState, list[PodOnDrainedNode]]] = {}
+        for drained in self.pdb_blocked_pods:
+            for pdb in drained.blocking_pdbs:
+                blocked_by_pdb.setdefault(pdb.name, (pdb, []))[1].append(drained)
+        pending: dict[str, list[TrackedPod]] = defaultdict(list)
+        for tracked_pod in self.tasks if blocked_by_pdb else ():
+            pending[tracked_pod.pod.namespace] += [tracked_pod] if tracked_pod.pending else []
         return [
-            Deadlock(
-                budget=budget.name,
+            BlockingPdb(
+                pdb_name=pdb.name,
                 pods=tuple(drained.pod.full_name for drained in pods),
-                several=all(len(drained.waited_for) > 1 for drained in pods),
-                state=budget.state(),
-                waiting=tuple(
-                    task.name for task in pending[budget.source.namespace] if budget.covers(task.pod)
+                overlaps_other_pdbs=all(len(drained.blocking_pdbs) > 1 for drained in pods),
+                status_text=pdb.blocking_reason(),
+                pending_pods=tuple(
+                    tracked_pod.name
+                    for tracked_pod in pending[pdb.source.namespace]
+                    if pdb.selects(tracked_pod.pod)
                 ),
             )
-            for budget, pods in blocked.values()
+            for pdb, pods in blocked_by_pdb.values()
         ]
 
 
 def drain(
-    loaded: Session,
+    base_session: Session,
     options: SchedulingOptions,
     targets: Sequence[str],
     *,
@@ -158,26 +177,33 @@ def drain(
     manifests: Sequence[TopLevel] = (),
     changes: Sequence[Change] = (),
     one_by_one: bool = False,
-    tells: bool = False,
+    record_events: bool = False,
     effects: EffectsModel = EffectsModel.IN_FLIGHT,
-    inspector: Callable[[Session], Inspect] | None = None,
+    make_inspector: Callable[[Session], DecisionInspector] | None = None,
     observer: Observer = SILENT,
-    flags: DrainOptions = _KUBECTL_DEFAULTS,
-    plan: Plan | None = None,
-) -> DrainPlan:
-    """Drain nodes, given by name or selector, in a copy of a cluster. See `simulate` and `Plan` for the arguments.
+    drain_options: DrainOptions = _KUBECTL_DEFAULTS,
+    spec: SimulationSpec | None = None,
+) -> DrainSimulation:
+    """Drain nodes, given by name or selector, in a copy of a cluster.
 
-    A `plan` replaces `manifests`, `changes`, `tells` and `effects`.
+    See `simulate` and `SimulationSpec` for the arguments.
+
+    A `spec` replaces `manifests`, `changes`, `record_events` and `effects`.
 
     Raises:
         UsageError: A node is not found.
     """
-    plan = plan or Plan(manifests, changes=changes, effects=effects, tells=tells)
-    simulator = start(loaded, options, plan)
-    nodes = [node.name for node in find_nodes_to_drain(simulator.world, *targets)]
-    simulator.reporting = Reporting(
-        inspector(simulator.session) if inspector else None, False, plan.tells, observer
+    spec = spec or SimulationSpec(manifests, changes=changes, effects=effects, record_events=record_events)
+    simulator = start_simulator(base_session, options, spec)
+    nodes = [node.name for node in find_nodes_to_drain(simulator.api_state, *targets)]
+    simulator.reporting = ReportingOptions(
+        make_inspector(simulator.session) if make_inspector else None, False, spec.record_events, observer
     )
-    return DrainPlan(
-        simulator, plan, loaded, nodes, replace(flags, force=force or flags.force), one_by_one=one_by_one
+    return DrainSimulation(
+        simulator,
+        spec,
+        base_session,
+        nodes,
+        replace(drain_options, force=force or drain_options.force),
+        one_by_one=one_by_one,
     )

@@ -12,18 +12,18 @@ from msgspec.structs import replace
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.controllers.node_drainer import Drained, DrainOptions
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.node_drainer import DrainOptions, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.task import PodOrigin, Task
-from kschedctl.simulation.world import World
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import Cordon
-from kschedctl.whatif.disruption.drain import DrainPlan
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
-from kschedctl.whatif.simulate import Plan
-from kschedctl.workloads.controllers import is_daemon, is_static
+from kschedctl.whatif.simulate import SimulationSpec
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class UpgradeStep(Struct, frozen=True):
@@ -31,24 +31,24 @@ class UpgradeStep(Struct, frozen=True):
 
     Attributes:
         pool: The pool that is being upgraded.
-        added: The surge nodes that are added before the drain.
+        surge_nodes: The surge nodes that are added before the drain.
         nodes: The drained nodes.
         removes_surge: Whether those are temporary surge nodes, which are not replaced.
         pods: Their pods, with the replacements as they were at the end of this step.
         seconds: How long the drain takes if every pod uses its whole grace period.
-        stuck: The pods that are still terminating after the drain.
+        terminating_pods: The pods that are still terminating after the drain.
     """
 
     pool: UpgradePool
-    added: Sequence[Node]
+    surge_nodes: Sequence[Node]
     nodes: Sequence[Node]
     removes_surge: bool
-    pods: Sequence[Drained]
+    pods: Sequence[PodOnDrainedNode]
     seconds: float
-    stuck: Sequence[str]
+    terminating_pods: Sequence[str]
 
 
-class UpgradePlan(DrainPlan):
+class UpgradeSimulation(DrainSimulation):
     """Upgrades pools one after another, and stops at the first step that is blocked or leaves pods without a node.
 
     `pods` and `waves` cover all steps. `nodes` and the blockers are those of the step at which it stopped.
@@ -56,16 +56,17 @@ class UpgradePlan(DrainPlan):
     Attributes:
         pools: The pools.
         steps: The steps that were simulated.
-        recovers: Whether the pods without a node are scheduled once the last step's nodes have been replaced.
+        recovers_after_step: Whether the pods without a node are scheduled once the last step's nodes have been
+            replaced.
         exhausted_pdbs: The PDBs that block an eviction from the pools before the upgrade starts.
-        obstacles: What holds up Karpenter, and whether it blocks the upgrade.
+        karpenter_obstacles: What holds up Karpenter, and whether it blocks the upgrade.
     """
 
     def __init__(
         self,
         simulator: Simulator,
-        plan: Plan,
-        loaded: Session,
+        spec: SimulationSpec,
+        base_session: Session,
         pools: Sequence[UpgradePool],
         options: DrainOptions,
         *,
@@ -74,102 +75,125 @@ class UpgradePlan(DrainPlan):
     ) -> None:
         self._begin(simulator, options)
         self.nodes, self.pools, self._observer = (), pools, observer
-        self.obstacles: dict[str, bool] = {}
+        self.karpenter_obstacles: dict[str, bool] = {}
         self.steps: list[UpgradeStep] = []
-        self.step_count, self.recovers = sum(pool.step_count for pool in pools), False
-        self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.world, pools)
-        self._already_pending = {task.workload for task in self._unrelated}
+        self.step_count, self.recovers_after_step = sum(pool.step_count for pool in pools), False
+        self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.api_state, pools)
+        self._already_pending_workloads = {tracked_pod.workload for tracked_pod in self._already_pending_pods}
         for pool in pools:
             if not self._upgrade(pool, first_zone):
                 break
-        self._finish(plan, loaded)
+        self._finish(spec, base_session)
         self.duration = max(step.seconds for step in self.steps)
 
     @property
     def karpenter_blockers(self) -> list[str]:
         """What keeps Karpenter from starting the last step."""
-        return [text for text, blocks in self.obstacles.items() if blocks]
+        return [text for text, is_blocking in self.karpenter_obstacles.items() if is_blocking]
 
     @property
-    def possible(self) -> bool:
+    def succeeds(self) -> bool:
         """Whether every step succeeded."""
-        return super().possible and not self.karpenter_blockers
+        return super().succeeds and not self.karpenter_blockers
 
     @property
-    def unscheduled(self) -> list[Task]:
+    def unscheduled(self) -> list[TrackedPod]:
         """The pods without a node. A DaemonSet that already had pending pods may have them on new nodes too."""
         return [
-            task
-            for task in super().unscheduled
-            if task.origin is not PodOrigin.DAEMON or task.workload not in self._already_pending
+            tracked_pod
+            for tracked_pod in super().unscheduled
+            if tracked_pod.origin is not PodOrigin.DAEMON
+            or tracked_pod.workload not in self._already_pending_workloads
         ]
 
     @property
-    def returning(self) -> list[Task]:
+    def returning_pods(self) -> list[TrackedPod]:
         """The replacement pods on the nodes that are being drained. Earlier steps may have used those nodes."""
         nodes = set(self.nodes)
         pods = self.steps[-1].pods
         evicted = [*(pod.task for pod in pods), *(eviction.successor for eviction in self.evictions)]
-        held = {pod.pod.full_name for pod in pods if not pod.wave}
-        returned = {task.key: task for task in evicted if task and task.node in nodes}
-        return [t for t in returned.values() if not is_daemon(t.pod) and "/".join(t.key) not in held]
+        blocked_pod_names = {pod.pod.full_name for pod in pods if not pod.wave}
+        returned = {
+            tracked_pod.key: tracked_pod
+            for tracked_pod in evicted
+            if tracked_pod and tracked_pod.node in nodes
+        }
+        return [
+            t
+            for t in returned.values()
+            if not is_daemon_set_pod(t.pod) and "/".join(t.key) not in blocked_pod_names
+        ]
 
     def _upgrade(self, pool: UpgradePool, first_zone: int) -> bool:
         """Upgrade one pool, and return whether every step succeeded."""
         strategy = pool.strategy
-        surge = _add_copies(self.world, pool.surge_templates(first_zone))
+        surge_nodes = _add_node_copies(self.api_state, pool.surge_templates(first_zone))
         for index, batch in enumerate(pool.batches(pool.nodes)):
             if NODE_POOL in batch[0].metadata.labels:
-                from kschedctl.whatif.disruption.upgrade_node_pools import drift_obstacles
+                from kschedctl.whatif.disruption.upgrade_karpenter import drift_obstacles
 
-                for text, lasts in drift_obstacles(self.world, batch):
-                    self.obstacles[text] = lasts and not self._options.disable_eviction
+                for text, is_permanent in drift_obstacles(self.api_state, batch):
+                    self.karpenter_obstacles[text] = is_permanent and not self._options.disable_eviction
                 if self.karpenter_blockers:
                     self.steps.append(UpgradeStep(pool, (), batch, False, (), 0, ()))
                     return False
-            early = 0 if strategy.temporary_surge else pool.max_surge
-            added = [*(() if index else surge), *_add_copies(self.world, batch[:early])]
-            if strategy.cordons_all and index == (0 if surge else 1):
-                _cordon(self.world, pool.nodes)
-            self._drain(pool, added, batch, removes_surge=False)
+            early_replacements = 0 if strategy.temporary_surge else pool.max_surge
+            added_nodes = [
+                *(() if index else surge_nodes),
+                *_add_node_copies(self.api_state, batch[:early_replacements]),
+            ]
+            if strategy.cordons_all and index == (0 if surge_nodes else 1):
+                _cordon(self.api_state, pool.nodes)
+            self._drain(pool, added_nodes, batch, removes_surge=False)
             if strategy.in_place:
                 take_down, finish = partial(_shut_down, batch), partial(_reimage, batch)
             else:
-                take_down, finish = partial(_replace, batch, ()), partial(_replace, batch, batch[early:])
+                take_down, finish = (
+                    partial(_replace_nodes, batch, ()),
+                    partial(_replace_nodes, batch, batch[early_replacements:]),
+                )
             if not self._complete_step(take_down, finish):
                 return False
-        _cordon(self.world, surge)
-        for batch in pool.batches(surge):
+        _cordon(self.api_state, surge_nodes)
+        for batch in pool.batches(surge_nodes):
             self._drain(pool, (), batch, removes_surge=True)
-            delete = partial(_replace, batch, ())
+            delete = partial(_replace_nodes, batch, ())
             if not self._complete_step(delete, delete):
                 return False
         return True
 
     def _drain(
-        self, pool: UpgradePool, added: Sequence[Node], nodes: Sequence[Node], *, removes_surge: bool
+        self, pool: UpgradePool, surge_nodes: Sequence[Node], nodes: Sequence[Node], *, removes_surge: bool
     ) -> None:
         self._observer.progress("drains", len(self.steps), self.step_count)
-        simulator, world = self.simulator, self.world
+        simulator, api_state = self.simulator, self.api_state
         simulator.settle()
-        _cordon(world, nodes)
-        self.nodes, started = tuple(node.name for node in nodes), simulator.loop.seconds
+        _cordon(api_state, nodes)
+        self.nodes, start_seconds = tuple(node.name for node in nodes), simulator.loop.seconds
         pods = self._evict(self.nodes)
-        stuck = [pod.full_name for pod in world.pods_on(self.nodes) if pod.is_terminating]
-        seconds = simulator.loop.seconds - started
-        self.steps.append(UpgradeStep(pool, added, nodes, removes_surge, pods, seconds, stuck))
+        terminating_pods = [pod.full_name for pod in api_state.pods_on(self.nodes) if pod.is_terminating]
+        seconds = simulator.loop.seconds - start_seconds
+        self.steps.append(
+            UpgradeStep(pool, surge_nodes, nodes, removes_surge, pods, seconds, terminating_pods)
+        )
 
-    def _complete_step(self, take_down: Callable[[World], None], finish: Callable[[World], None]) -> bool:
+    def _complete_step(
+        self, take_down: Callable[[ApiState], None], finish: Callable[[ApiState], None]
+    ) -> bool:
         """Call `finish` and return True if the drain completed and every pod has a node after `take_down`."""
-        step, returning = self.steps[-1], self.returning
+        step, returning = self.steps[-1], self.returning_pods
         strategy = step.pool.strategy  # in place, a returning pod would be down for as long as its node
-        if self.held or self.unmanaged or (returning and (strategy.needs_empty_node or strategy.in_place)):
+        if (
+            self.pdb_blocked_pods
+            or self.unmanaged_pods
+            or (returning and (strategy.needs_empty_node or strategy.in_place))
+        ):
             return False
         # A drained node counts for topology spread, and attracts pods that tolerate the cordon, until it is deleted.
         if (returning or self.unscheduled) and not self._schedules_all(take_down):
-            self.recovers = self._schedules_all(finish)
+            self.recovers_after_step = self._schedules_all(finish)
             return False
-        finish(self.world)
+        finish(self.api_state)
         self.simulator.settle()
         self.nodes, self.tasks = (), self.simulator.tasks
         for drained in step.pods:  # a task follows its pod through later evictions
@@ -177,49 +201,53 @@ class UpgradePlan(DrainPlan):
                 drained.deletion = replace(drained.deletion, replacement=copy(drained.task))
         return not self.unscheduled
 
-    def _schedules_all(self, change: Callable[[World], None]) -> bool:
+    def _schedules_all(self, change: Callable[[ApiState], None]) -> bool:
         """Return whether a change would leave no pod without a node."""
-        keys = [task.key for task in self.unscheduled]
-        is_at_limit = any(reason.limits for task in self.unscheduled for reason in task.no_node)
+        keys = [tracked_pod.key for tracked_pod in self.unscheduled]
+        is_at_limit = any(
+            reason.limits for tracked_pod in self.unscheduled for reason in tracked_pod.no_scale_up_reasons
+        )
         with self.simulator.fork() as fork:
             if is_at_limit:  # a node that can launch only after the old one is gone comes too late
-                fork.world.autoscaling = replace(fork.world.autoscaling, enabled=False)
-            change(fork.world)
+                fork.api_state.autoscaling = replace(fork.api_state.autoscaling, enabled=False)
+            change(fork.api_state)
             fork.settle()
-            tasks = map(fork.world.task_of.get, keys)
-            return not fork.stranded and all(task is not None and task.placed for task in tasks)
+            tracked_pods = map(fork.api_state.tracked_by_key.get, keys)
+            return not fork.newly_unscheduled and all(
+                tracked_pod is not None and tracked_pod.placed for tracked_pod in tracked_pods
+            )
 
 
-def _exhausted_pdbs(world: World, pools: Sequence[UpgradePool]) -> list[str]:
-    budgets = DisruptionBudgets(world)
-    pods = world.pods_on(node.name for pool in pools for node in pool.nodes)
-    evicted = (pod for pod in pods if not is_daemon(pod) and not is_static(pod))
+def _exhausted_pdbs(api_state: ApiState, pools: Sequence[UpgradePool]) -> list[str]:
+    budgets = DisruptionBudgets(api_state)
+    pods = api_state.pods_on(node.name for pool in pools for node in pool.nodes)
+    evicted = (pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod))
     return sorted({budget.name for pod in evicted for budget in budgets.refusing(pod)})
 
 
-def _add_copies(world: World, nodes: Sequence[Node]) -> list[Node]:
-    return [new for node in nodes for new in add_nodes(world, node, 1, node)]
+def _add_node_copies(api_state: ApiState, nodes: Sequence[Node]) -> list[Node]:
+    return [new for node in nodes for new in add_nodes(api_state, node, 1, node)]
 
 
-def _cordon(world: World, nodes: Sequence[Node]) -> None:
+def _cordon(api_state: ApiState, nodes: Sequence[Node]) -> None:
     for node in nodes:
-        if world.find(Node, node.name) is not None:
-            Cordon(node.name).apply(world)
+        if api_state.find(Node, node.name) is not None:
+            Cordon(node.name).apply(api_state)
 
 
-def _replace(nodes: Sequence[Node], recreated: Sequence[Node], world: World) -> None:
-    _add_copies(world, recreated)  # first, because a copy takes its static pods from the original
-    remove_nodes(world, nodes)
+def _replace_nodes(nodes: Sequence[Node], recreated: Sequence[Node], api_state: ApiState) -> None:
+    _add_node_copies(api_state, recreated)  # first, because a copy takes its static pods from the original
+    remove_nodes(api_state, nodes)
 
 
-def _shut_down(nodes: Sequence[Node], world: World) -> None:
+def _shut_down(nodes: Sequence[Node], api_state: ApiState) -> None:
     """Remove the pods that never finished terminating. The Node objects stay, cordoned."""
-    for pod in world.pods_on(node.name for node in nodes):
+    for pod in api_state.pods_on(node.name for node in nodes):
         if pod.is_terminating:
-            world.evict_pod(pod)
+            api_state.evict_pod(pod)
 
 
-def _reimage(nodes: Sequence[Node], world: World) -> None:
-    _shut_down(nodes, world)
+def _reimage(nodes: Sequence[Node], api_state: ApiState) -> None:
+    _shut_down(nodes, api_state)
     for node in nodes:
-        world.put(node)
+        api_state.put(node)

@@ -14,13 +14,13 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
-from kschedctl.simulation.scheduler.loop import Inspect, Reporting
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
-from kschedctl.whatif.disruption.upgrade import UpgradePlan
+from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools
-from kschedctl.whatif.simulate import Plan, start
+from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 
 _MAX_CONSECUTIVE: Final = 8
 """Every surge up to this one is tried, because a larger surge drains more nodes at once and can do worse."""
@@ -30,67 +30,71 @@ class UpgradeTrials(Struct, frozen=True):
     """Simulates upgrades of the same nodes with different settings.
 
     Attributes:
-        start: Provides the cluster as it is before the upgrade, once for each trial.
-        plan: The manifests and changes that `start` has applied.
-        loaded: The cluster without them.
+        start_simulator: Provides the cluster as it is before the upgrade, once for each trial.
+        spec: The manifests and changes that `start_simulator` has applied.
+        base_session: The cluster without them.
         targets: The nodes to upgrade, by name or selector.
         options: How the nodes are drained.
         observer: Receives progress updates.
     """
 
-    start: Callable[[], AbstractContextManager[Simulator]]
-    plan: Plan
-    loaded: Session
+    start_simulator: Callable[[], AbstractContextManager[Simulator]]
+    spec: SimulationSpec
+    base_session: Session
     targets: Sequence[str]
     options: DrainOptions = DrainOptions()
     observer: Observer = SILENT
 
-    def run(self, settings: UpgradeSettings) -> UpgradePlan:
+    def run(self, settings: UpgradeSettings) -> UpgradeSimulation:
         """Simulate the upgrade. If the platform chooses the surge nodes' zones, return a choice that fails, if any.
 
         Raises:
             UsageError: No node matches.
         """
-        first = self._run(settings, 0)
-        layouts = max(pool.surge_layouts for pool in first.pools) if first.possible else 1
-        others = (self._run(settings, zone) for zone in range(1, layouts))
-        return next((other for other in others if not other.possible), first)
+        first_result = self._run(settings, 0)
+        layout_count = max(pool.surge_layouts for pool in first_result.pools) if first_result.succeeds else 1
+        other_results = (self._run(settings, zone) for zone in range(1, layout_count))
+        return next((other for other in other_results if not other.succeeds), first_result)
 
-    def smallest_surge(self, settings: UpgradeSettings, result: UpgradePlan) -> int | None:
+    def smallest_surge(self, settings: UpgradeSettings, result: UpgradeSimulation) -> int | None:
         """Return the smallest surge that was seen to work, or None. `result` is what `run(settings)` returned."""
         if _fails_with_any_surge(result):
             return None
         pools = result.pools
-        current = max(pool.max_surge for pool in pools)
-        is_uniform = all(pool.max_surge == min(current, len(pool.nodes)) for pool in pools)
+        current_surge = max(pool.max_surge for pool in pools)
+        is_uniform = all(pool.max_surge == min(current_surge, len(pool.nodes)) for pool in pools)
 
-        def run(surge: int) -> UpgradePlan:
-            return result if is_uniform and surge == current else self.run(replace(settings, max_surge=surge))
+        def run(surge: int) -> UpgradeSimulation:
+            return (
+                result
+                if is_uniform and surge == current_surge
+                else self.run(replace(settings, max_surge=surge))
+            )
 
-        limit = current if result.possible and is_uniform else max(len(pool.nodes) for pool in pools)
+        limit = current_surge if result.succeeds and is_uniform else max(len(pool.nodes) for pool in pools)
         surge = 0 if all(pool.max_unavailable for pool in pools) else 1
-        failed = surge - 1
-        while not (trial := run(surge)).possible:
-            if surge >= limit or (not result.possible and _fails_with_any_surge(trial)):
+        failed_surge = surge - 1
+        while not (trial := run(surge)).succeeds:
+            if surge >= limit or (not result.succeeds and _fails_with_any_surge(trial)):
                 return None
-            failed, surge = surge, min(surge + 1 if surge < _MAX_CONSECUTIVE else surge * 2, limit)
-        while surge - failed > 1:
-            middle = (failed + surge) // 2
-            failed, surge = (failed, middle) if run(middle).possible else (middle, surge)
+            failed_surge, surge = surge, min(surge + 1 if surge < _MAX_CONSECUTIVE else surge * 2, limit)
+        while surge - failed_surge > 1:
+            middle = (failed_surge + surge) // 2
+            failed_surge, surge = (failed_surge, middle) if run(middle).succeeds else (middle, surge)
         return surge
 
-    def _run(self, settings: UpgradeSettings, first_zone: int) -> UpgradePlan:
-        platform = self.loaded.mutator.platform.name if self.loaded.mutator else ""
-        with self.start() as simulator:
-            pools = upgrade_pools(find_nodes_to_drain(simulator.world, *self.targets), platform, settings)
-            if simulator.world.all(NodePool):
-                from kschedctl.whatif.disruption.upgrade_node_pools import within_node_pool
+    def _run(self, settings: UpgradeSettings, first_zone: int) -> UpgradeSimulation:
+        platform = self.base_session.mutator.platform.name if self.base_session.mutator else ""
+        with self.start_simulator() as simulator:
+            pools = upgrade_pools(find_nodes_to_drain(simulator.api_state, *self.targets), platform, settings)
+            if simulator.api_state.all(NodePool):
+                from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
 
-                pools = [within_node_pool(simulator.world, pool) for pool in pools]
-            return UpgradePlan(
+                pools = [limit_surge_to_node_pool(simulator.api_state, pool) for pool in pools]
+            return UpgradeSimulation(
                 simulator,
-                self.plan,
-                self.loaded,
+                self.spec,
+                self.base_session,
                 pools,
                 self.options,
                 first_zone=first_zone,
@@ -99,40 +103,45 @@ class UpgradeTrials(Struct, frozen=True):
 
 
 def simulate_upgrade(
-    loaded: Session,
+    base_session: Session,
     options: SchedulingOptions,
-    plan: Plan,
+    spec: SimulationSpec,
     targets: Sequence[str],
     settings: UpgradeSettings,
     *,
     find_surge: bool,
-    flags: DrainOptions,
-    inspector: Callable[[Session], Inspect],
+    drain_options: DrainOptions,
+    make_inspector: Callable[[Session], DecisionInspector],
     observer: Observer,
-) -> tuple[UpgradePlan, int | None]:
+) -> tuple[UpgradeSimulation, int | None]:
     """Upgrade nodes in a copy of a cluster. Return the result and, with `find_surge`, the smallest surge that works.
 
     Raises:
-        UsageError: No node matches, or `flags` has a pod selector.
+        UsageError: No node matches, or `drain_options` has a pod selector.
     """
     if not targets:
         raise UsageError("a node name or selector is required")
-    if flags.pod_selector.requirements:
+    if drain_options.pod_selector.requirements:
         raise UsageError("--pod-selector cannot be used with --replace", hint="An upgrade evicts every pod.")
 
     def start_trial() -> AbstractContextManager[Simulator]:
-        simulator = start(loaded, options, plan)  # not a fork, because the report reads the final state
-        simulator.reporting = Reporting(inspector(simulator.session), record_events=plan.tells)
+        simulator = start_simulator(
+            base_session, options, spec
+        )  # not a fork, because the report reads the final state
+        simulator.reporting = ReportingOptions(
+            make_inspector(simulator.session), record_events=spec.record_events
+        )
         return nullcontext(simulator)
 
-    trials = UpgradeTrials(start_trial, plan, loaded, targets, flags, observer)
+    trials = UpgradeTrials(start_trial, spec, base_session, targets, drain_options, observer)
     result = trials.run(settings)
     return result, trials.smallest_surge(settings, result) if find_surge else None
 
 
-def _fails_with_any_surge(result: UpgradePlan) -> bool:
+def _fails_with_any_surge(result: UpgradeSimulation) -> bool:
     """Return whether an eviction is blocked for a reason other than a lack of nodes."""
-    return bool(result.unmanaged or result.karpenter_blockers) or any(
-        deadlock.several or (not deadlock.waiting and deadlock.budget in result.exhausted_pdbs)
-        for deadlock in result.deadlocks
+    return bool(result.unmanaged_pods or result.karpenter_blockers) or any(
+        blocking_pdb.overlaps_other_pdbs
+        or (not blocking_pdb.pending_pods and blocking_pdb.pdb_name in result.exhausted_pdbs)
+        for blocking_pdb in result.blocking_pdbs
     )

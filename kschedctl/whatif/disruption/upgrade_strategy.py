@@ -10,13 +10,13 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.int_or_percent import scaled
+from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node
-from kschedctl.objects.quantity import parse
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
 
 _POOL_KEYS: Final = tuple(key for key in POOL_KEYS if not key.endswith("/instance-type"))
-_COUNT: Final = re.compile(r"[0-9]{1,9}|(?:100|[0-9]{1,2})%")
+_COUNT_OR_PERCENT: Final = re.compile(r"[0-9]{1,9}|(?:100|[0-9]{1,2})%")
 
 
 class UpgradeSettings(Struct, frozen=True):
@@ -36,11 +36,11 @@ class UpgradeSettings(Struct, frozen=True):
     def __post_init__(self) -> None:
         """Validate the values."""
         for name, value in (("max surge", self.max_surge), ("max unavailable", self.max_unavailable)):
-            if value is not None and not _COUNT.fullmatch(str(value)):
+            if value is not None and not _COUNT_OR_PERCENT.fullmatch(str(value)):
                 raise UsageError(
                     f"invalid {name} {value!r}", hint="Use a node count or a percentage, such as 2 or 33%."
                 )
-        if _count(self.max_surge, 1) == _count(self.max_unavailable, 1) == 0:
+        if _resolve_count(self.max_surge, 1) == _resolve_count(self.max_unavailable, 1) == 0:
             raise UsageError(
                 "max surge and max unavailable cannot both be 0", hint="Set one of them to at least 1."
             )
@@ -74,7 +74,7 @@ class UpgradeStrategy(Struct, frozen=True):
     drain_timeout: int | None = None
 
 
-_GENERIC: Final = UpgradeStrategy("generic")
+_GENERIC_STRATEGY: Final = UpgradeStrategy("generic")
 _STRATEGIES: Final = (
     # EKS may add up to two nodes per zone, but guarantees only one.
     UpgradeStrategy(
@@ -123,13 +123,13 @@ class UpgradePool(Struct, frozen=True):
     @property
     def surge_layouts(self) -> int:
         """How many values of `first_zone` give different temporary surge nodes."""
-        zones = range(len(_grouped(self.nodes, ZONE_KEYS)))
+        zones = range(len(_group_by_label(self.nodes, ZONE_KEYS)))
         layouts = {frozenset(node.name for node in self.surge_templates(zone)) for zone in zones}
         return len(zones) if len(layouts) > 1 else 1
 
     def batches(self, nodes: Sequence[Node]) -> Iterator[Sequence[Node]]:
         """Split nodes into the groups that are drained together."""
-        for group in _grouped(nodes, ZONE_KEYS if self.strategy.by_zone else ()).values():
+        for group in _group_by_label(nodes, ZONE_KEYS if self.strategy.by_zone else ()).values():
             for start in range(0, len(group), self.batch_size):
                 yield group[start : start + self.batch_size]
 
@@ -137,7 +137,7 @@ class UpgradePool(Struct, frozen=True):
         """Return the nodes to copy as temporary surge nodes: one from each zone in turn, smallest first."""
         if not self.strategy.temporary_surge:
             return []
-        zones = list(_grouped(sorted(self.nodes, key=_size), ZONE_KEYS).values())
+        zones = list(_group_by_label(sorted(self.nodes, key=_node_size), ZONE_KEYS).values())
         first = first_zone % len(zones)
         rounds = zip_longest(*zones[first:], *zones[:first])
         return [node for node in chain.from_iterable(rounds) if node is not None][: self.max_surge]
@@ -145,39 +145,47 @@ class UpgradePool(Struct, frozen=True):
 
 def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSettings) -> list[UpgradePool]:
     """Group nodes by pool, and fill in the platform's defaults."""
-    managed = next((strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC)
+    platform_strategy = next(
+        (strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC_STRATEGY
+    )
     pools = []
-    for name, members in _grouped(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
+    for name, pool_nodes in _group_by_label(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
         # The platform does not upgrade Karpenter's nodes.
-        strategy = _GENERIC if "karpenter.sh/nodepool" in members[0].metadata.labels else managed
-        surge = _count(settings.max_surge, len(members))
-        unavailable = _count(settings.max_unavailable, len(members))
+        strategy = (
+            _GENERIC_STRATEGY
+            if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels
+            else platform_strategy
+        )
+        surge = _resolve_count(settings.max_surge, len(pool_nodes))
+        unavailable = _resolve_count(settings.max_unavailable, len(pool_nodes))
         if unavailable is None:
             unavailable = 1 if surge == 0 else strategy.max_unavailable
         if surge is None:
-            surge = _default_surge(strategy, members, unavailable)
-        pools.append(UpgradePool(name, members, strategy, surge, unavailable))
+            surge = _default_surge(strategy, pool_nodes, unavailable)
+        pools.append(UpgradePool(name, pool_nodes, strategy, surge, unavailable))
     return pools
 
 
 def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], unavailable: int) -> int:
     if strategy.surge_per_zone:
-        return max(len(_grouped(nodes, ZONE_KEYS)), unavailable)
+        return max(len(_group_by_label(nodes, ZONE_KEYS)), unavailable)
     return 0 if strategy.in_place and unavailable else 1  # in place, the two settings are alternatives
 
 
-def _count(value: int | str | None, pool_size: int) -> int | None:
+def _resolve_count(value: int | str | None, pool_size: int) -> int | None:
     if value is None:
         return None
-    return min(scaled(value if str(value).endswith("%") else int(value), pool_size, up=True), pool_size)
+    return min(
+        scaled_value(value if str(value).endswith("%") else int(value), pool_size, round_up=True), pool_size
+    )
 
 
-def _size(node: Node) -> list[int]:
+def _node_size(node: Node) -> list[int]:
     resources = node.status.allocatable or node.status.capacity
-    return [parse(resources.get(name, "0")).nano for name in ("cpu", "memory")]
+    return [parse_quantity(resources.get(name, "0")).nano for name in ("cpu", "memory")]
 
 
-def _grouped(nodes: Iterable[Node], keys: Sequence[str]) -> dict[str, list[Node]]:
+def _group_by_label(nodes: Iterable[Node], keys: Sequence[str]) -> dict[str, list[Node]]:
     groups: dict[str, list[Node]] = {}
     for node in nodes:
         groups.setdefault(node.metadata.first_label(keys) or "", []).append(node)

@@ -9,29 +9,29 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.invalid import Invalid
-from kschedctl.cluster.store import ObjectStore
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.kinds import BY_TYPE, is_upstream_group
+from kschedctl.objects.dra import ResourceClaimTemplate
+from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.resource import ResourceClaimTemplate
 from kschedctl.scheduling.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.sources.document import raise_all
-from kschedctl.sources.older_versions import OLDER
-from kschedctl.whatif.evaluation.explain import judging
-from kschedctl.whatif.evaluation.template_pods import siblings_of, template_pod
-from kschedctl.whatif.manifests import Release
-from kschedctl.workloads import WORKLOADS, Expansion, Workload, with_generated_claims
+from kschedctl.sources.older_api_versions import OLDER_VERSIONS
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.evaluation.template_pods import other_gang_members, template_pod
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WORKLOAD_TYPES, Expansion, Workload, with_generated_claims
 from kschedctl.workloads.helm_hooks import ignored_hooks
 
 if TYPE_CHECKING:
     from kschedctl.sources.unknown_fields import UnknownField
 
 
-_POD_KINDS = {BY_TYPE[type_].kind: BY_TYPE[type_] for type_ in (Pod, *WORKLOADS)}
+_POD_KINDS = {KIND_BY_TYPE[type_].kind: KIND_BY_TYPE[type_] for type_ in (Pod, *WORKLOAD_TYPES)}
 
 
 class PodCandidate(Struct, frozen=True):
@@ -39,17 +39,17 @@ class PodCandidate(Struct, frozen=True):
 
     Attributes:
         pod: The pod before admission, with its namespace set.
-        place: Its source location.
+        source_location: Its source location.
         workload: The workload that it represents, or None for a Pod manifest.
-        unknown: Unknown fields in its manifest and in the objects that are not pods or workloads.
-        siblings: The workload's other pods, if they are scheduled as a group.
+        unknown_fields: Unknown fields in its manifest and in the objects that are not pods or workloads.
+        gang_members: The workload's other pods, if they are scheduled as a group.
     """
 
     pod: Pod
-    place: Place | None = None
+    source_location: Place | None = None
     workload: Workload | None = None
-    unknown: tuple[UnknownField, ...] = ()
-    siblings: tuple[Pod, ...] = ()
+    unknown_fields: tuple[UnknownField, ...] = ()
+    gang_members: tuple[Pod, ...] = ()
 
 
 class PodCandidates(Struct, frozen=True):
@@ -57,50 +57,52 @@ class PodCandidates(Struct, frozen=True):
 
     Attributes:
         candidates: Each pod, and one replica of each workload, in input order.
-        companions: The manifests' other objects. They are applied before the pods are evaluated.
-        files: The source file of each companion.
-        generated: Objects that controllers would create for the pods, such as PVCs and ReplicaSets.
+        other_objects: The manifests' other objects. They are applied before the pods are evaluated.
+        other_object_files: The source file of each companion.
+        generated_objects: Objects that controllers would create for the pods, such as PVCs and ReplicaSets.
     """
 
     candidates: tuple[PodCandidate, ...] = ()
-    companions: tuple[TopLevel, ...] = ()
-    generated: tuple[TopLevel, ...] = ()
-    files: tuple[str, ...] = ()
+    other_objects: tuple[TopLevel, ...] = ()
+    generated_objects: tuple[TopLevel, ...] = ()
+    other_object_files: tuple[str, ...] = ()
 
-    def applied_to(
-        self, objects: Sequence[TopLevel], loaded: Callable[[], Session] | None = None
+    def apply_to_cluster(
+        self, objects: Sequence[TopLevel], get_session: Callable[[], Session] | None = None
     ) -> Sequence[TopLevel]:
         """Apply the companions to a cluster's objects, and add the generated objects that do not exist yet.
 
-        `loaded` returns the cluster's session. With it, DaemonSet and replacement pods follow the applied nodes.
+        `get_session` returns the cluster's session. With it, DaemonSet and replacement pods follow the applied nodes.
         """
-        if not self.companions and not self.generated:
+        if not self.other_objects and not self.generated_objects:
             return objects
         # A single pod needs none of these imports.
+        from kschedctl.simulation.api_state import ApiState
         from kschedctl.simulation.apply import apply_without_pods
         from kschedctl.simulation.controllers.persistent_volume import PersistentVolumeController
         from kschedctl.simulation.simulator import Simulator
-        from kschedctl.simulation.world import World
 
-        world = World(objects)
-        for obj in self.companions:
-            apply_without_pods(world, obj)
-        for obj in self.generated:
-            if world.find(type(obj), obj.name, obj.namespace) is None:
-                world.create(obj)
-        if loaded is None or not (world.tasks or world.changed_nodes):
-            PersistentVolumeController().reconcile(world)
-            return world.objects_except(world.requested)
-        simulator = Simulator.start(world, loaded(), loaded().scheduler.options, pending=False)
+        api_state = ApiState(objects)
+        for obj in self.other_objects:
+            apply_without_pods(api_state, obj)
+        for obj in self.generated_objects:
+            if api_state.find(type(obj), obj.name, obj.namespace) is None:
+                api_state.create(obj)
+        if get_session is None or not (api_state.tracked_pods or api_state.changed_nodes):
+            PersistentVolumeController().reconcile(api_state)
+            return api_state.objects_except(api_state.uncreated_pods)
+        simulator = Simulator.start(api_state, get_session(), get_session().scheduler.options, pending=False)
         simulator.settle()
         return simulator.objects()
 
 
-def candidates_of(release: Release, objects: Sequence[TopLevel], paths: Sequence[str]) -> PodCandidates:
+def candidates_from_manifests(
+    manifest_set: ManifestSet, objects: Sequence[TopLevel], paths: Sequence[str]
+) -> PodCandidates:
     """Return the candidates in manifests.
 
     Args:
-        release: The loaded manifests.
+        manifest_set: The loaded manifests.
         objects: The cluster's objects.
         paths: The manifest paths, for error messages.
 
@@ -108,38 +110,58 @@ def candidates_of(release: Release, objects: Sequence[TopLevel], paths: Sequence
         InputError: The manifests contain no pod, or a pod or workload has the wrong apiVersion.
         InputErrors: There are several such problems.
     """
-    raise_all(no_matches(release))
-    ignored = ignored_hooks(release.objects, objects)
-    placed = [
-        (o, place) for o, place in zip(release.objects, release.at, strict=True) if id(o) not in ignored
+    raise_all(api_version_errors(manifest_set))
+    ignored_hook_ids = ignored_hooks(manifest_set.objects, objects)
+    located_objects = [
+        (o, place)
+        for o, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
+        if id(o) not in ignored_hook_ids
     ]
-    others = [(obj, place.file or "") for obj, place in placed if not isinstance(obj, Pod)]
-    companions = tuple(obj for obj, _ in others)
-    found = made_of([(o, p) for o, p in placed if isinstance(o, (Pod, *WORKLOADS))], [*objects, *companions])
-    if not found.candidates:
-        kinds = sorted({obj.kind for obj in release.objects} | {kind for _, kind in release.skipped})
-        only = f", only {', '.join(kinds)}" if kinds else ""
-        raise InputError(f"contains no pods{only}", place=Place(file=", ".join(paths)))
-    candidates = _with_unknown(found.candidates, release) if release.unknown else found.candidates
-    files = tuple(file for _, file in others)
-    return replace(found, candidates=candidates, companions=companions, files=files)
+    other_entries = [(obj, place.file or "") for obj, place in located_objects if not isinstance(obj, Pod)]
+    other_objects = tuple(obj for obj, _ in other_entries)
+    built = build_candidates(
+        [(o, p) for o, p in located_objects if isinstance(o, (Pod, *WORKLOAD_TYPES))],
+        [*objects, *other_objects],
+    )
+    if not built.candidates:
+        kinds = sorted(
+            {obj.kind for obj in manifest_set.objects} | {kind for _, kind in manifest_set.skipped_counts}
+        )
+        kinds_suffix = f", only {', '.join(kinds)}" if kinds else ""
+        raise InputError(f"contains no pods{kinds_suffix}", place=Place(file=", ".join(paths)))
+    candidates = (
+        _with_unknown_fields(built.candidates, manifest_set)
+        if manifest_set.unknown_fields
+        else built.candidates
+    )
+    files = tuple(file for _, file in other_entries)
+    return replace(built, candidates=candidates, other_objects=other_objects, other_object_files=files)
 
 
-def _with_unknown(candidates: Sequence[PodCandidate], release: Release) -> tuple[PodCandidate, ...]:
+def _with_unknown_fields(
+    candidates: Sequence[PodCandidate], manifest_set: ManifestSet
+) -> tuple[PodCandidate, ...]:
     """Attach to each candidate the unknown fields that could affect its result."""
-    own: dict[Place, list[UnknownField]] = {}
-    shared: list[UnknownField] = []
-    for field in release.unknown:
-        if isinstance(release.objects[field.index], (Pod, *WORKLOADS)):
-            own.setdefault(release.at[field.index], []).append(field)
+    fields_by_location: dict[Place, list[UnknownField]] = {}
+    shared_fields: list[UnknownField] = []
+    for field in manifest_set.unknown_fields:
+        if isinstance(manifest_set.objects[field.index], (Pod, *WORKLOAD_TYPES)):
+            fields_by_location.setdefault(manifest_set.source_locations[field.index], []).append(field)
         else:
-            shared.append(field)
+            shared_fields.append(field)
     return tuple(
-        replace(c, unknown=(*(own.get(c.place, ()) if c.place else ()), *shared)) for c in candidates
+        replace(
+            c,
+            unknown_fields=(
+                *(fields_by_location.get(c.source_location, ()) if c.source_location else ()),
+                *shared_fields,
+            ),
+        )
+        for c in candidates
     )
 
 
-def made_of(
+def build_candidates(
     sources: Sequence[tuple[Pod | Workload, Place | None]], objects: Sequence[TopLevel]
 ) -> PodCandidates:
     """Return the candidates for pods and workloads, with the objects that controllers would create for them."""
@@ -151,47 +173,55 @@ def made_of(
         generated += expansion.others
         for pod in expansion.pods:
             workload = None if isinstance(obj, Pod) else obj
-            siblings = () if workload is None else siblings_of(pod, workload, objects)
-            complete = []
-            for one in (pod, *siblings):
-                with_claims, claims = with_generated_claims(one, templates.find)
-                complete.append(with_claims)
+            gang_members = () if workload is None else other_gang_members(pod, workload, objects)
+            pods_with_claims = []
+            for member in (pod, *gang_members):
+                pod_with_claims, claims = with_generated_claims(member, templates.find)
+                pods_with_claims.append(pod_with_claims)
                 generated += claims
-            candidates.append(PodCandidate(complete[0], place, workload, siblings=tuple(complete[1:])))
-    return PodCandidates(tuple(candidates), generated=tuple(generated))
+            candidates.append(
+                PodCandidate(pods_with_claims[0], place, workload, gang_members=tuple(pods_with_claims[1:]))
+            )
+    return PodCandidates(tuple(candidates), generated_objects=tuple(generated))
 
 
-def one_per_daemon_set(found: PodCandidates, session: Session) -> PodCandidates:
+def one_per_daemon_set(pod_candidates: PodCandidates, session: Session) -> PodCandidates:
     """Keep one pod of each DaemonSet: the first that does not fit its node, or else the first."""
     kept: list[PodCandidate] = []
-    for _, group in groupby(found.candidates, key=lambda candidate: id(candidate.workload)):
+    for _, group in groupby(pod_candidates.candidates, key=lambda candidate: id(candidate.workload)):
         pods = list(group)
         is_daemon_set = isinstance(pods[0].workload, DaemonSet)
         kept += [next((c for c in pods if not _fits(session, c.pod)), pods[0])] if is_daemon_set else pods
-    return replace(found, candidates=tuple(kept))
+    return replace(pod_candidates, candidates=tuple(kept))
 
 
 def _fits(session: Session, pod: Pod) -> bool:
-    with judging(session, pod) as decision:
-        return not isinstance(decision, Invalid) and decision.outcome is Outcome.SCHEDULED
+    with evaluate_pod(session, pod) as decision:
+        return not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.SCHEDULED
 
 
-def no_matches(release: Release) -> list[KschedError]:
+def api_version_errors(manifest_set: ManifestSet) -> list[KschedError]:
     """Return kubectl's error for wrong or removed apiVersions, so that those objects are not silently skipped."""
     problems: list[KschedError] = []
-    for unread in release.unread:
-        kind, older = _POD_KINDS.get(unread.kind), OLDER.get((unread.api_version, unread.kind))
-        if older is not None:
-            right, since = older.today, f" Kubernetes {older.until} removed {unread.api_version}."
-        elif kind is not None and is_upstream_group(unread.api_version):
-            right, since = kind.api_versions[0], ""
+    for skipped_object in manifest_set.skipped_objects:
+        kind, removed_api = (
+            _POD_KINDS.get(skipped_object.kind),
+            OLDER_VERSIONS.get((skipped_object.api_version, skipped_object.kind)),
+        )
+        if removed_api is not None:
+            current_version, removal_note = (
+                removed_api.current_version,
+                f" Kubernetes {removed_api.removed_in} removed {skipped_object.api_version}.",
+            )
+        elif kind is not None and is_upstream_group(skipped_object.api_version):
+            current_version, removal_note = kind.api_versions[0], ""
         else:
             continue
         problems.append(
             InputError(
-                f'no matches for kind "{unread.kind}" in version "{unread.api_version}"',
-                place=unread.place,
-                hint=f"Write apiVersion: {right}.{since}",
+                f'no matches for kind "{skipped_object.kind}" in version "{skipped_object.api_version}"',
+                place=skipped_object.place,
+                hint=f"Write apiVersion: {current_version}.{removal_note}",
             )
         )
     return problems

@@ -9,21 +9,21 @@ from enum import StrEnum
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.rows import Rows
+from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.status import Code, Detail, Status
-from kschedctl.framework.versions import Facts
+from kschedctl.framework.versions import VersionBehavior
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.preemption.budgets import budget_charges
-from kschedctl.preemption.importance import Victims, by_importance, ranked
-from kschedctl.preemption.victims import lower_pods
+from kschedctl.preemption.pdb_violations import count_pdb_disruptions
+from kschedctl.preemption.select_victims import lower_priority_pods
+from kschedctl.preemption.victim_order import PotentialVictims, ranked_victims, sort_by_importance
 from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.group_answer import GroupAnswer
+from kschedctl.scheduling.group_summary import GroupSummary
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.evaluation.cascade import Cascade, cascade
+from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade, simulate_cascade
 
 
-class Hindrance(StrEnum):
+class NonCandidateReason(StrEnum):
     """Why a node is not a preemption candidate."""
 
     NOT_HELPFUL = "NotHelpful"
@@ -36,149 +36,162 @@ class Hindrance(StrEnum):
     """Removing the lower-priority pods causes a new failure, because the pod depends on one of them."""
 
 
-class Obstacle(Struct, frozen=True):
+class NonCandidateNode(Struct, frozen=True):
     """A node that is not a preemption candidate.
 
     Attributes:
         row: The node.
-        hindrance: The reason.
+        reason: The reason.
         status: kube-scheduler's status from the preemption dry run, or from filtering if there was none.
         details: The objects and numbers behind the status.
-        lower: The number of lower-priority pods on the node.
+        lower_priority_count: The number of lower-priority pods on the node.
     """
 
     row: int
-    hindrance: Hindrance
+    reason: NonCandidateReason
     status: Status
     details: tuple[Detail, ...]
-    lower: int
+    lower_priority_count: int
 
 
-class Charge(Struct, frozen=True):
+class PdbCharge(Struct, frozen=True):
     """The effect of one eviction on one PDB.
 
     Attributes:
-        budget: The PDB.
-        number: The eviction's position among those charged to the PDB on this node, starting at 1. It is 0 if
+        pdb: The PDB.
+        eviction_number: The eviction's position among those charged to the PDB on this node, starting at 1. It is 0 if
             the pod is already in `status.disruptedPods`.
-        broken: Whether that exceeds the allowed disruptions.
+        violates_pdb: Whether that exceeds the allowed disruptions.
     """
 
-    budget: PodDisruptionBudget
-    number: int
-    broken: bool
+    pdb: PodDisruptionBudget
+    eviction_number: int
+    violates_pdb: bool
 
 
-class PreemptionStudy(Struct, frozen=True):
+class PreemptionAnalysis(Struct, frozen=True):
     """The analysis of a preemption decision.
 
     Attributes:
         decision: The decision, with its candidate nodes.
-        charges: The PDB charges by victim ID on the nominated node. For a group, they cover the victims on
+        pdb_charges: The PDB charges by victim ID on the nominated node. For a group, they cover the victims on
             all nodes, most important first.
-        obstacles: The nodes that are not candidates, in row order. Empty if preemption was not attempted.
+        non_candidates: The nodes that are not candidates, in row order. Empty if preemption was not attempted.
         cascade: What happens to the victims, or None if no node is nominated.
     """
 
     decision: Decision
-    charges: Mapping[int, tuple[Charge, ...]]
-    obstacles: tuple[Obstacle, ...]
-    cascade: Cascade | None
+    pdb_charges: Mapping[int, tuple[PdbCharge, ...]]
+    non_candidates: tuple[NonCandidateNode, ...]
+    cascade: PreemptionCascade | None
 
     @property
-    def of_group(self) -> bool:
+    def is_for_pod_group(self) -> bool:
         """Whether the victims are preempted for a whole pod group."""
         return self.decision.group is not None and self.decision.group.evicts
 
 
-def study(session: Session, decision: Decision) -> PreemptionStudy:
+def analyze_preemption(session: Session, decision: Decision) -> PreemptionAnalysis:
     """Analyze a decision. The cluster must not have changed since, and is left unchanged."""
-    found = decision.preemption
-    if decision.group is not None and (found is None or decision.group.evicts):
-        return PreemptionStudy(decision, _costs_of_group(decision, decision.group), (), None)
-    if found is None or decision.outcome is not Outcome.UNSCHEDULABLE or not found.eligible:
-        return PreemptionStudy(decision, {}, (), None)
-    return PreemptionStudy(
+    preemption = decision.preemption
+    if decision.group is not None and (preemption is None or decision.group.evicts):
+        return PreemptionAnalysis(decision, _pdb_charges_for_group(decision, decision.group), (), None)
+    if preemption is None or decision.outcome is not Outcome.UNSCHEDULABLE or not preemption.eligible:
+        return PreemptionAnalysis(decision, {}, (), None)
+    return PreemptionAnalysis(
         decision,
-        {} if found.nominated is None else budget_costs(decision, found.nominated),
-        obstacles(decision),
-        None if found.nominated is None else cascade(session, decision),
+        {} if preemption.nominated is None else pdb_charges_on_node(decision, preemption.nominated),
+        non_candidate_nodes(decision),
+        None if preemption.nominated is None else simulate_cascade(session, decision),
     )
 
 
-def budget_costs(decision: Decision, row: int) -> dict[int, tuple[Charge, ...]]:
+def pdb_charges_on_node(decision: Decision, row: int) -> dict[int, tuple[PdbCharge, ...]]:
     """Return the PDB charges for each potential victim on a node. Upstream also charges reprieved pods."""
     cluster, framework = decision.cluster, decision.framework
     assert framework is not None
-    facts = framework.version.facts
-    victims = by_importance(cluster, lower_pods(cluster, decision.pod, np.array([row])), facts)
-    return _costs(cluster, victims, facts)
+    version_facts = framework.version.facts
+    victims = sort_by_importance(
+        cluster, lower_priority_pods(cluster, decision.pod, np.array([row])), version_facts
+    )
+    return _pdb_charges(cluster, victims, version_facts)
 
 
-def _costs_of_group(decision: Decision, group: GroupAnswer) -> dict[int, tuple[Charge, ...]]:
+def _pdb_charges_for_group(decision: Decision, group: GroupSummary) -> dict[int, tuple[PdbCharge, ...]]:
     """Return the PDB charges for a group's victims on all nodes."""
     if decision.framework is None or not group.victims:
         return {}
-    names, cluster, facts = set(group.victims), decision.cluster, decision.framework.version.facts
+    names, cluster, version_facts = set(group.victims), decision.cluster, decision.framework.version.facts
     pods = [
         pod.id for pod in cluster.pods.records if pod.full_name in names and cluster.pods.node[pod.id] >= 0
     ]
-    victims = by_importance(cluster, ranked(np.array(pods), np.zeros(len(pods), np.int64)), facts)
-    costs = _costs(cluster, victims, facts)
-    return {pod: costs.get(pod, ()) for pod in victims.pods.tolist()}
+    victims = sort_by_importance(
+        cluster, ranked_victims(np.array(pods), np.zeros(len(pods), np.int64)), version_facts
+    )
+    charges = _pdb_charges(cluster, victims, version_facts)
+    return {pod: charges.get(pod, ()) for pod in victims.pods.tolist()}
 
 
-def _costs(cluster: ClusterState, victims: Victims, facts: Facts) -> dict[int, tuple[Charge, ...]]:
-    found: dict[int, list[Charge]] = defaultdict(list)
-    charges = budget_charges(cluster, victims, facts)
-    pods = victims.pods[charges.victim].tolist()
-    columns = charges.number.tolist(), charges.used.tolist(), charges.broken.tolist()
-    for pod, number, used, broken in zip(pods, *columns, strict=True):
-        found[pod].append(Charge(charges.budgets[number], used, broken))
-    return {pod: tuple(listed) for pod, listed in found.items()}
+def _pdb_charges(
+    cluster: ClusterState, victims: PotentialVictims, version_facts: VersionBehavior
+) -> dict[int, tuple[PdbCharge, ...]]:
+    charges_by_pod: dict[int, list[PdbCharge]] = defaultdict(list)
+    charges = count_pdb_disruptions(cluster, victims, version_facts)
+    pods = victims.pods[charges.victim_index].tolist()
+    columns = charges.pdb_index.tolist(), charges.disruptions_used.tolist(), charges.is_violation.tolist()
+    for pod, pdb_index, eviction_number, violates_pdb in zip(pods, *columns, strict=True):
+        charges_by_pod[pod].append(PdbCharge(charges.pdbs[pdb_index], eviction_number, violates_pdb))
+    return {pod: tuple(pod_charges) for pod, pod_charges in charges_by_pod.items()}
 
 
-def obstacles(decision: Decision) -> tuple[Obstacle, ...]:
+def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
     """Explain each node that is not a preemption candidate."""
     preemption, nodes = decision.preemption, decision.cluster.nodes
     assert preemption is not None
-    unfit = {obstacle.row: obstacle for obstacle in _unfit_without_victims(decision, preemption.failed)}
+    unfit_by_row = {
+        non_candidate.row: non_candidate
+        for non_candidate in _unfit_without_victims(decision, preemption.failed)
+    }
     result = []
     for row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
         status = preemption.failed.get(row)
         if status is not None and (status.plugin or status.code is not Code.ERROR):
-            result.append(unfit.get(row) or Obstacle(row, Hindrance.NO_VICTIMS, status, (), 0))
+            result.append(
+                unfit_by_row.get(row) or NonCandidateNode(row, NonCandidateReason.NO_VICTIMS, status, (), 0)
+            )
         elif row not in preemption.candidates:
-            status = decision.status_of(row)
+            status = decision.row_status(row)
             if status is not None and status.code is Code.UNRESOLVABLE:
                 details = tuple(
-                    detail for detail in decision.details_of(row) if detail.plugin == status.plugin
+                    detail for detail in decision.row_details(row) if detail.plugin == status.plugin
                 )
-                result.append(Obstacle(row, Hindrance.NOT_HELPFUL, status, details, 0))
+                result.append(NonCandidateNode(row, NonCandidateReason.NOT_HELPFUL, status, details, 0))
     return tuple(result)
 
 
-def _unfit_without_victims(decision: Decision, failed: Mapping[int, Status]) -> Iterator[Obstacle]:
+def _unfit_without_victims(
+    decision: Decision, status_by_row: Mapping[int, Status]
+) -> Iterator[NonCandidateNode]:
     """Explain the nodes that a plugin rejected in the dry run, by filtering them without lower-priority pods."""
-    framework, phase, cluster = decision.framework, decision.phase, decision.cluster
-    index = np.array(sorted(row for row, status in failed.items() if status.plugin), np.int64)
-    if not len(index) or framework is None or phase is None:
+    framework, phase, cluster = decision.framework, decision.pre_filter_phase, decision.cluster
+    row_indexes = np.array(sorted(row for row, status in status_by_row.items() if status.plugin), np.int64)
+    if not len(row_indexes) or framework is None or phase is None:
         return
-    before = framework.run_filters(decision.pod, phase, Rows(cluster, index), every=True)
+    before = framework.run_filter_plugins(decision.pod, phase, Rows(cluster, row_indexes), run_all=True)
     rejected = {plugin.name: v.codes for plugin, v in before.verdicts if v.codes is not None}
-    victims = lower_pods(cluster, decision.pod, index)
-    emptied = framework.hypothetical(phase, cluster, index)
-    for pods in victims.by_rank(len(index)):
-        framework.change(phase, emptied, pods, -1)
-    after = framework.run_filters(decision.pod, phase, emptied)
-    lower = np.bincount(victims.rows, minlength=len(index)).tolist()
-    for at, row in enumerate(index.tolist()):
-        status, hindrance, details = failed[row], Hindrance.STILL_UNFIT, list[Detail]()
+    victims = lower_priority_pods(cluster, decision.pod, row_indexes)
+    rows_without_victims = framework.hypothetical_rows(phase, cluster, row_indexes)
+    for pods in victims.by_rank(len(row_indexes)):
+        framework.add_or_remove_pods(phase, rows_without_victims, pods, -1)
+    after = framework.run_filter_plugins(decision.pod, phase, rows_without_victims)
+    lower_priority_counts = np.bincount(victims.rows, minlength=len(row_indexes)).tolist()
+    for position, row in enumerate(row_indexes.tolist()):
+        status, reason, details = status_by_row[row], NonCandidateReason.STILL_UNFIT, list[Detail]()
         for plugin, verdicts in after.verdicts:
-            if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[at]:
-                if plugin.name not in rejected or not rejected[plugin.name][at]:
-                    hindrance = Hindrance.UNFIT_BY_EVICTION
+            if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[position]:
+                if plugin.name not in rejected or not rejected[plugin.name][position]:
+                    reason = NonCandidateReason.UNFIT_BY_EVICTION
                 # Only node-local plugins give details for hypothetical nodes. One without state has failed.
                 if not plugin.spec.has_row_state and plugin.name in phase.states:
-                    details += plugin.details(phase.states[plugin.name], emptied, at)
-        yield Obstacle(row, hindrance, status, tuple(details), lower[at])
+                    details += plugin.details(phase.states[plugin.name], rows_without_victims, position)
+        yield NonCandidateNode(row, reason, status, tuple(details), lower_priority_counts[position])

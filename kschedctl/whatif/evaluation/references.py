@@ -7,16 +7,16 @@ from difflib import get_close_matches
 
 from msgspec import Struct
 
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Service
-from kschedctl.objects.kind_names import kind_named
-from kschedctl.objects.kinds import BY_TYPE
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import either
+from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.session import Session
-from kschedctl.workloads import WORKLOADS, Workload, key_of
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, workload_key
 from kschedctl.workloads.workload import pod_template
 
 _MAX_NAMES = 3
@@ -47,18 +47,20 @@ def resolve_reference(objects: Sequence[TopLevel], text: str, namespace: str | N
         return ResolvedReference(prefix[0], prefix[1], name)
     if prefix and "." in prefix[0]:  # deployment.apps cannot be a namespace
         return ResolvedReference(namespace, prefix[0], name)
-    namesakes = [obj for obj in objects if obj.name == name and isinstance(obj, (Pod, *WORKLOADS))]
-    existing = {(obj.namespace, BY_TYPE[type(obj)].kind) for obj in namesakes}
+    same_name_objects = [
+        obj for obj in objects if obj.name == name and isinstance(obj, (Pod, *WORKLOAD_TYPES))
+    ]
+    existing = {(obj.namespace, KIND_BY_TYPE[type(obj)].kind) for obj in same_name_objects}
     pod = ResolvedReference(prefix[0] if prefix else namespace, "pod", name)
     pod_exists = (pod.namespace, "Pod") in existing
-    kind = kind_named(prefix[0]) if prefix else None
+    kind = find_kind(prefix[0]) if prefix else None
     if kind is not None and (not pod_exists or (namespace, kind.kind) in existing):
         return ResolvedReference(namespace, prefix[0], name)
     if pod_exists:
         return pod
-    if namesakes:
-        choices = sorted(f"{obj.namespace}/{_reference(obj)}" for obj in namesakes)
-        hint: str | None = f"Did you mean {either(choices[:_MAX_NAMES])}?"
+    if same_name_objects:
+        choices = sorted(f"{obj.namespace}/{_format_reference(obj)}" for obj in same_name_objects)
+        hint: str | None = f"Did you mean {join_with_or(choices[:_MAX_NAMES])}?"
     else:
         hint = _similar_names_hint(
             name, [o.name for o in objects if isinstance(o, Pod) and o.namespace == pod.namespace]
@@ -69,16 +71,16 @@ def resolve_reference(objects: Sequence[TopLevel], text: str, namespace: str | N
     )
 
 
-def find_candidate(session: Session, word: str, name: str, namespace: str) -> PodRecord | Workload:
-    """Find a running or pending pod, or a workload. `word` is any kubectl name for its type.
+def find_candidate(session: Session, kind_name: str, name: str, namespace: str) -> PodRecord | Workload:
+    """Find a running or pending pod, or a workload. `kind_name` is any kubectl name for its type.
 
     Raises:
         UsageError: The object does not exist, or its type creates no pods.
     """
-    kind = kind_named(word)
+    kind = find_kind(kind_name)
     if kind is None:
         raise UsageError(
-            f"{word}/{name}: no such file, and {word!r} is not a supported resource type",
+            f"{kind_name}/{name}: no such file, and {kind_name!r} is not a supported resource type",
             hint="Name a pod or workload, such as pod/NAME or deployment/NAME.",
         )
     if kind.type is Pod:
@@ -86,42 +88,48 @@ def find_candidate(session: Session, word: str, name: str, namespace: str) -> Po
             return record
         hint = _not_found_hint(namespace, name, [(r.namespace, r.name) for r in session.cluster.pods.records])
         raise UsageError(f"pod {namespace}/{name} not found, or already terminated", hint=hint)
-    found = session.cluster.objects.all(kind.type).get((namespace if kind.namespaced else "", name))
-    if isinstance(found, WORKLOADS):
-        return found
-    if found is None and kind.namespaced:
+    obj = session.cluster.objects.all(kind.type).get((namespace if kind.namespaced else "", name))
+    if isinstance(obj, WORKLOAD_TYPES):
+        return obj
+    if obj is None and kind.namespaced:
         hint = _not_found_hint(namespace, name, session.cluster.objects.all(kind.type))
         raise UsageError(f"{kind.kind} {namespace}/{name} not found", hint=hint)
-    what = f"{word}/{name}: a {kind.kind} has no pods of its own"
-    if isinstance(found, Service) and (owners := list(_selected(session, found))[:_MAX_NAMES]):
-        titles = " and ".join(f"{key_of(owner).kind} {owner.name}" for owner in owners)
-        hint = f"Use {' or '.join(map(_reference, owners))}."
-        raise UsageError(f"{what}; it selects those of {titles}", hint=hint)
-    raise UsageError(what, hint="Name a pod or workload, such as pod/NAME or deployment/NAME.")
+    message = f"{kind_name}/{name}: a {kind.kind} has no pods of its own"
+    if isinstance(obj, Service) and (owners := list(_workloads_selected_by(session, obj))[:_MAX_NAMES]):
+        titles = " and ".join(f"{workload_key(owner).kind} {owner.name}" for owner in owners)
+        hint = f"Use {' or '.join(map(_format_reference, owners))}."
+        raise UsageError(f"{message}; it selects those of {titles}", hint=hint)
+    raise UsageError(message, hint="Name a pod or workload, such as pod/NAME or deployment/NAME.")
 
 
 def _not_found_hint(namespace: str, name: str, known: Collection[tuple[str, str]]) -> str | None:
     """Suggest another namespace that has this name, or else similar names."""
-    if namespaces := sorted({space for space, other in known if other == name}):
+    if namespaces := sorted({known_namespace for known_namespace, known_name in known if known_name == name}):
         return f"It exists in {', '.join(namespaces[:_MAX_NAMES])}: use -n {namespaces[0]}."
-    return _similar_names_hint(name, [other for space, other in known if space == namespace])
+    return _similar_names_hint(
+        name, [known_name for known_namespace, known_name in known if known_namespace == namespace]
+    )
 
 
 def _similar_names_hint(name: str, known: Sequence[str]) -> str | None:
     """Suggest similar names."""
-    close = get_close_matches(name, known, n=_MAX_NAMES)
-    return f"Did you mean {either(close)}?" if close else None
+    close_matches = get_close_matches(name, known, n=_MAX_NAMES)
+    return f"Did you mean {join_with_or(close_matches)}?" if close_matches else None
 
 
-def _selected(session: Session, service: Service) -> Iterator[Workload]:
+def _workloads_selected_by(session: Session, service: Service) -> Iterator[Workload]:
     """Yield the top-level workloads whose pods a Service selects."""
-    wanted = (service.spec.selector or {}).items()
-    for kind in WORKLOADS if wanted else ():
+    selector_items = (service.spec.selector or {}).items()
+    for kind in WORKLOAD_TYPES if selector_items else ():
         for obj in session.cluster.objects.all(kind).values():
-            own = obj.namespace == service.namespace and obj.metadata.controller is None
-            if isinstance(obj, WORKLOADS) and own and wanted <= pod_template(obj).metadata.labels.items():
+            is_top_level = obj.namespace == service.namespace and obj.metadata.controller is None
+            if (
+                isinstance(obj, WORKLOAD_TYPES)
+                and is_top_level
+                and selector_items <= pod_template(obj).metadata.labels.items()
+            ):
                 yield obj
 
 
-def _reference(obj: TopLevel) -> str:
-    return f"{BY_TYPE[type(obj)].kind.lower()}/{obj.name}"
+def _format_reference(obj: TopLevel) -> str:
+    return f"{KIND_BY_TYPE[type(obj)].kind.lower()}/{obj.name}"

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.results import NoNodeCode, ScaleUp
-from kschedctl.autoscaling.settings import Autoscaling
-from kschedctl.simulation.task import Task
+from kschedctl.autoscaling.results import NoScaleUpCode, ScaleUp
+from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 
 
@@ -23,23 +23,26 @@ class ScaleUpOutcome(Struct, frozen=True):
     """
 
     scale_up: ScaleUp
-    scheduled: Sequence[Task] = ()
-    unscheduled: Sequence[Task] = ()
+    scheduled: Sequence[TrackedPod] = ()
+    unscheduled: Sequence[TrackedPod] = ()
     succeeds: bool = True
 
     @property
     def is_unknown(self) -> bool:
         """Whether it fails only for pods that an autoscaler may add a node for."""
-        declined = [task.no_node for task in self.unscheduled if task.no_node]
-        undecided = (any(reason.code is NoNodeCode.UNKNOWN for reason in reasons) for reasons in declined)
+        declined = [task.no_scale_up_reasons for task in self.unscheduled if task.no_scale_up_reasons]
+        undecided = (any(reason.code is NoScaleUpCode.UNKNOWN for reason in reasons) for reasons in declined)
         return not self.succeeds and bool(declined) and all(undecided)
 
     @classmethod
-    def of(cls, result: SimulationResult) -> ScaleUpOutcome:
+    def from_simulation(cls, result: SimulationResult) -> ScaleUpOutcome:
         """Read a settled simulation."""
-        scheduled, unscheduled = [task for task in result.tasks if task.placed], result.unscheduled
-        return cls(result.world.scale_up, scheduled, unscheduled, result.possible)
+        scheduled, unscheduled = (
+            [tracked_pod for tracked_pod in result.tasks if tracked_pod.placed],
+            result.unscheduled,
+        )
+        return cls(result.api_state.scale_up, scheduled, unscheduled, result.succeeds)
 
 
-Rerun = Callable[[Autoscaling], ScaleUpOutcome]
+Rerun = Callable[[AutoscalingSettings], ScaleUpOutcome]
 """Repeats a simulation from its start with other settings, so that rollouts and drains can get further."""

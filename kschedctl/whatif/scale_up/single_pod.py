@@ -4,50 +4,52 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.autoscaling.settings import Autoscaling
-from kschedctl.cluster.group_members import GroupMembers
-from kschedctl.cluster.pods import PodRecord
+from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.run.entries import as_written
-from kschedctl.simulation.group_cycle import waiting_members
+from kschedctl.run.timed_changes import to_api_pod
+from kschedctl.simulation.group_cycle import pending_members
 from kschedctl.simulation.new_pods import NewPods
-from kschedctl.simulation.pod_groups import waits_for_others
-from kschedctl.simulation.session import Session, placed_anew
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.whatif.evaluation.explain import take_out
+from kschedctl.whatif.evaluation.evaluate_pod import remove_existing_pod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
 
 def scale_up_for_pod(
-    session: Session, pod: Pod | PodRecord, others: Sequence[Pod], settings: Autoscaling
+    session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod], settings: AutoscalingSettings
 ) -> ScaleUpOutcome:
-    """Schedule a pod in a fork, without the cluster's other pending pods. See `judging` for `others`."""
-    view = session.with_scheduler(session.scheduler_asking(every_failure=False)).with_autoscaling(settings)
-    with Simulator.attach(view).fork() as fork:
-        for record in _pending_records(view, pod, others):
-            fork.world.enqueue(as_written(record.pod), record)
+    """Schedule a pod in a fork, without the cluster's other pending pods. See `judging` for `new_pods`."""
+    autoscaling_session = session.with_scheduler(session.scheduler_for(every_failure=False)).with_autoscaling(
+        settings
+    )
+    with Simulator.attach(autoscaling_session).fork() as fork:
+        for record in _pending_records(autoscaling_session, pod, new_pods):
+            fork.api_state.enqueue(to_api_pod(record.pod), record)
         fork.settle()
-        scheduled = [task for task in fork.tasks if task.placed]
-        unscheduled = [task for task in fork.tasks if not task.placed]
-        succeeds = any(task.name == pod.full_name for task in scheduled)
-        return ScaleUpOutcome(fork.world.scale_up, scheduled, unscheduled, succeeds)
+        scheduled = [tracked_pod for tracked_pod in fork.tasks if tracked_pod.placed]
+        unscheduled = [tracked_pod for tracked_pod in fork.tasks if not tracked_pod.placed]
+        succeeds = any(tracked_pod.name == pod.full_name for tracked_pod in scheduled)
+        return ScaleUpOutcome(fork.api_state.scale_up, scheduled, unscheduled, succeeds)
 
 
-def _pending_records(session: Session, pod: Pod | PodRecord, others: Sequence[Pod]) -> list[PodRecord]:
+def _pending_records(session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod]) -> list[PodRecord]:
     """Make the pod pending, and return it with the pending members of its group."""
-    together = waits_for_others(session, pod)
+    is_gang = waits_for_group(session, pod)
     entered: Sequence[object]
     if isinstance(pod, PodRecord):
         if not pod.pod.node_name:
-            return waiting_members(session, pod) if together else [pod]
-        take_out(session, pod)
-        entered = NewPods(session).admit([session.cluster.add_pod(placed_anew(pod).pod)])
+            return pending_members(session, pod) if is_gang else [pod]
+        remove_existing_pod(session, pod)
+        entered = NewPods(session).admit([session.cluster.add_pod(as_unbound(pod).pod)])
     else:
-        pods = (pod, *(other for other in others if together and other != pod))
-        for new in pods:
-            take_out(session, session.find(new.namespace, new.name))
+        pods = (pod, *(other for other in new_pods if is_gang and other != pod))
+        for new_pod in pods:
+            remove_existing_pod(session, session.find(new_pod.namespace, new_pod.name))
         entered = NewPods(session).enter(pods)
     records = [record for record in entered if isinstance(record, PodRecord)]
     for record in records:
-        GroupMembers.of(session.cluster).arrive(record)
-    return waiting_members(session, records[0]) if together and records else records
+        GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
+    return pending_members(session, records[0]) if is_gang and records else records

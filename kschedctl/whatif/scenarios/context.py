@@ -14,28 +14,28 @@ from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
 from kschedctl.scheduling.options import SchedulingOptions
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.task import Task
-from kschedctl.sources.lines import FieldPath
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.changes.targets import find_object
-from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import Violation
-from kschedctl.whatif.scenarios.values import ALL, MANIFESTS, Expectations
-from kschedctl.whatif.simulate import Plan, SimulationResult
-from kschedctl.workloads import WORKLOADS, WorkloadKey, key_of, replicas_of
-from kschedctl.workloads.ownership import adopts
-from kschedctl.workloads.template import template_path
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scenarios.check_results import Violation
+from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS, Expectations
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.ownership import would_adopt
+from kschedctl.workloads.pod_template import template_path
 
 
-class Basis(Struct, frozen=True):
+class ScenarioInputs(Struct, frozen=True):
     """A scenario's inputs, kept to simulate it again with more nodes.
 
-    `scope` selects the pods that must be scheduled. None selects all.
+    `must_schedule` selects the pods that must be scheduled. None selects all.
     """
 
-    loaded: Session
+    base_session: Session
     options: SchedulingOptions
-    plan: Plan
-    scope: Callable[[Task], bool] | None = None
+    spec: SimulationSpec
+    must_schedule: Callable[[TrackedPod], bool] | None = None
 
 
 class CheckContext:
@@ -45,8 +45,8 @@ class CheckContext:
         self,
         expectations: Expectations,
         result: SimulationResult,
-        release: Release,
-        basis: Basis | None,
+        release: ManifestSet,
+        basis: ScenarioInputs | None,
         observer: Observer,
         workers: Workers,
     ) -> None:
@@ -55,21 +55,23 @@ class CheckContext:
         self.release = release
         self.observer = observer
         self.workers = workers
-        self.manifests = list(release.places)
+        self.manifests = list(release.workload_locations)
         self._basis = basis
 
     @cached_property
-    def basis(self) -> Basis:
+    def basis(self) -> ScenarioInputs:
         """The inputs for another simulation, scoped to the pods that `schedulable` covers."""
         assert self._basis is not None
-        return replace(self._basis, scope=self._scope(self.expectations.schedulable))
+        return replace(self._basis, must_schedule=self._scope(self.expectations.schedulable))
 
-    def _scope(self, wanted: str | tuple[str, ...]) -> Callable[[Task], bool] | None:
+    def _scope(self, wanted: str | tuple[str, ...]) -> Callable[[TrackedPod], bool] | None:
         """Return a test for the pods that `schedulable` covers, or None if it covers all."""
         if not wanted or wanted == ALL:
             return None
         keys = (
-            self.manifests if wanted == MANIFESTS else [self.workload_key(reference) for reference in wanted]
+            self.manifests
+            if wanted == MANIFEST_PODS
+            else [self.workload_key(reference) for reference in wanted]
         )
         return lambda task: self.belongs_to_any(task, keys)
 
@@ -78,10 +80,10 @@ class CheckContext:
         known = next((t.workload for t in self.result.tasks if str(t.workload) == reference), None)
         if known is not None:
             return known
-        obj = find_object(self.result.world, reference)
-        if isinstance(obj, WORKLOADS):
-            return key_of(obj)
-        return self.result.world.workload_of(obj) if isinstance(obj, Pod) else key_of(obj)
+        obj = find_object(self.result.api_state, reference)
+        if isinstance(obj, WORKLOAD_TYPES):
+            return workload_key(obj)
+        return self.result.api_state.workload_of(obj) if isinstance(obj, Pod) else workload_key(obj)
 
     def workload_of_pod(self, pod: str) -> WorkloadKey | None:
         """Return the workload of a simulated pod, given as `namespace/name`."""
@@ -89,20 +91,20 @@ class CheckContext:
 
     def _owns(self, pod: Pod, key: WorkloadKey) -> bool:
         """Check whether a workload owns a pod, directly or indirectly, or would adopt it."""
-        ownership = self.result.world.ownership
-        if key in ownership.chain(pod):
+        ownership = self.result.api_state.ownership
+        if key in ownership.owner_chain(pod):
             return True
         workload = ownership.workload(key)
-        return workload is not None and adopts(workload, pod)
+        return workload is not None and would_adopt(workload, pod)
 
-    def belongs_to_any(self, task: Task, keys: Iterable[WorkloadKey]) -> bool:
+    def belongs_to_any(self, task: TrackedPod, keys: Iterable[WorkloadKey]) -> bool:
         """Check whether a pod belongs to one of the workloads."""
         return any(task.workload == key or self._owns(task.pod, key) for key in keys)
 
     def require_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without pods, which would otherwise pass every check vacuously."""
-        workload = self.result.world.ownership.workload(key)
-        if workload is not None and replicas_of(workload) == 0:
+        workload = self.result.api_state.ownership.workload(key)
+        if workload is not None and replica_count(workload) == 0:
             return []
         if self.nodes_by_pod(key) or any(self.belongs_to_any(task, (key,)) for task in self.result.tasks):
             return []
@@ -118,7 +120,7 @@ class CheckContext:
 
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
-        world = self.result.world
+        world = self.result.api_state
         nodes = (
             n.name for n in world.nodes if all(taint.key != UNREACHABLE_TAINT for taint in n.spec.taints)
         )

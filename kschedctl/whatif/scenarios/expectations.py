@@ -3,37 +3,37 @@
 from __future__ import annotations
 
 from kschedctl.observer import SILENT, Observer
-from kschedctl.parallel import ALONE, Workers
-from kschedctl.whatif.manifests import Release
-from kschedctl.whatif.scenarios.checks import ExpectationResult
-from kschedctl.whatif.scenarios.context import Basis, CheckContext
+from kschedctl.parallel import IN_PROCESS, Workers
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 
-NOTHING = Release()
+NO_MANIFESTS = ManifestSet()
 
 
-def check_all(
+def check_expectations(
     expectations: Expectations,
-    found: SimulationResult,
-    release: Release = NOTHING,
-    basis: Basis | None = None,
+    result: SimulationResult,
+    manifest_set: ManifestSet = NO_MANIFESTS,
+    inputs: ScenarioInputs | None = None,
     observer: Observer = SILENT,
-    workers: Workers = ALONE,
+    workers: Workers = IN_PROCESS,
 ) -> list[ExpectationResult]:
     """Check every expectation, in the order of `expectation_types`.
 
     Args:
         expectations: The expectations.
-        found: The simulation result.
-        release: The manifests.
-        basis: The simulation's inputs. Required for `maxNewNodes`, `nodesNeeded` and `cost`.
+        result: The simulation result.
+        manifest_set: The manifests.
+        inputs: The simulation's inputs. Required for `maxNewNodes`, `nodesNeeded` and `cost`.
         observer: Receives progress updates.
         workers: Runs the failure simulations.
 
     Raises:
         UsageError: An expectation refers to an object that does not exist.
     """
-    context = CheckContext(expectations, found, release, basis, observer, workers)
+    context = CheckContext(expectations, result, manifest_set, inputs, observer, workers)
     return [check for expectation in expectation_types().values() for check in expectation.run(context)]

@@ -8,8 +8,8 @@ from itertools import filterfalse
 from typing import Final
 
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.changes.utilization import is_reserved
-from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
+from kschedctl.whatif.changes.utilization import is_tainted_control_plane
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import PoolHeadroom
@@ -18,24 +18,33 @@ from kschedctl.whatif.simulate import SimulationResult
 _Headroom = tuple[Mapping[str, float], tuple[PoolHeadroom, ...]]
 
 
-def check_headroom(wanted: PoolHeadroom, result: SimulationResult) -> ExpectationResult:
+def check_headroom(expectation: PoolHeadroom, result: SimulationResult) -> ExpectationResult:
     """Check that a share of a resource is free."""
-    resource, world = wanted.resource, result.world
-    nodes = find_nodes(world, wanted.nodes) if wanted.nodes else filterfalse(is_reserved, world.nodes)
-    usage = result.after.total({node.name for node in nodes}).get(resource)
-    where = f" on {wanted.nodes}" if wanted.nodes else ""
+    resource, api_state = expectation.resource, result.api_state
+    nodes = (
+        find_nodes(api_state, expectation.nodes)
+        if expectation.nodes
+        else filterfalse(is_tainted_control_plane, api_state.nodes)
+    )
+    usage = result.utilization_after.total({node.name for node in nodes}).get(resource)
+    selector_text = f" on {expectation.nodes}" if expectation.nodes else ""
     findings = []
     if usage is None or not usage.allocatable:
-        findings.append(Violation(f"no schedulable node{where} has any {resource}"))
-    elif (usage.allocatable - usage.requested) * 100 < Fraction(str(wanted.percent)) * usage.allocatable:
-        free = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
+        findings.append(Violation(f"no schedulable node{selector_text} has any {resource}"))
+    elif (usage.allocatable - usage.requested) * 100 < Fraction(str(expectation.percent)) * usage.allocatable:
+        free_percent = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
         text = (
-            f"{free:g}% of {resource} is free{where or ' on schedulable nodes'}, expected {wanted.percent:g}%"
+            f"{free_percent:g}% of {resource} is free{selector_text or ' on schedulable nodes'}, "
+            f"expected {expectation.percent:g}%"
         )
-        more = ", plus what the pending pods need" if result.pending else ""
-        findings.append(Violation(f"{text} ({usage.shortfall_text(resource, wanted.percent)}{more})"))
-    title = f"{wanted.percent:g}% of {resource} stays free{where}"
-    return ExpectationResult(Rule.HEADROOM, title, ("headroom", *wanted.path), tuple(findings))
+        pending_note = ", plus what the pending pods need" if result.pending else ""
+        findings.append(
+            Violation(f"{text} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})")
+        )
+    title = f"{expectation.percent:g}% of {resource} stays free{selector_text}"
+    return ExpectationResult(
+        ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(findings)
+    )
 
 
 def _parse(data: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:

@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from kschedctl.objects.phrases import names_text, plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import MAX_INT32, ExpectationType, count_schema
-from kschedctl.whatif.scenarios.values import OnNodes, Spread
+from kschedctl.whatif.scenarios.values import OnNodesExpectation, SpreadExpectation
 
 
-def _check_on_nodes(index: int, wanted: OnNodes, context: CheckContext) -> ExpectationResult:
+def _check_on_nodes(index: int, wanted: OnNodesExpectation, context: CheckContext) -> ExpectationResult:
     key = context.workload_key(wanted.workload)
-    allowed = {node.name for node in find_nodes(context.result.world, wanted.nodes)}
+    allowed = {node.name for node in find_nodes(context.result.api_state, wanted.nodes)}
     misplaced = {name: node for name, node in context.nodes_by_pod(key).items() if node not in allowed}
     findings = context.require_scheduled_pods(key)
     if misplaced:
-        details = names_text([f"{name} on {node}" for name, node in misplaced.items()])
+        details = format_names([f"{name} on {node}" for name, node in misplaced.items()])
         verb = "is" if len(misplaced) == 1 else "are"
         text = f"{plural(len(misplaced), 'pod')} of {key} {verb} not on {wanted.nodes}: {details}"
         findings.append(Violation(text, key, field=pod_field(key, "nodeSelector")))
     title = f"{key} runs only on {wanted.nodes}"
-    return ExpectationResult(Rule.ON_NODES, title, ("onNodes", index), tuple(findings))
+    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", index), tuple(findings))
 
 
-def _check_spread(index: int, wanted: Spread, context: CheckContext) -> ExpectationResult:
+def _check_spread(index: int, wanted: SpreadExpectation, context: CheckContext) -> ExpectationResult:
     key = context.workload_key(wanted.workload)
-    domain = context.domains(wanted.over)
+    domain = context.domains(wanted.topology_key)
     on = context.nodes_by_pod(key).values()
     counts = Counter(dict.fromkeys(sorted(domain.values()), 0))
     counts.update(domain[node] for node in on if node in domain)
@@ -38,26 +38,27 @@ def _check_spread(index: int, wanted: Spread, context: CheckContext) -> Expectat
     findings = empty.copy()
     if outside := [node for node in on if node not in domain]:
         verb = "is on a node" if len(outside) == 1 else "are on nodes"
-        which = f": {names_text(sorted(set(outside)))}" if domain else ", which no node has"
-        text = f"{plural(len(outside), 'pod')} of {key} {verb} without the label {wanted.over}{which}"
+        which = f": {format_names(sorted(set(outside)))}" if domain else ", which no node has"
+        text = f"{plural(len(outside), 'pod')} of {key} {verb} without the label {wanted.topology_key}{which}"
         findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
     skew = max(counts.values(), default=0) - min(counts.values(), default=0)
     if wanted.max_skew is not None and skew > wanted.max_skew:
-        text = (
-            f"{key} has a skew of {skew} over {wanted.over}, expected at most {wanted.max_skew} ({details})"
-        )
+        text = f"{key} has a skew of {skew} over {wanted.topology_key}, expected at most {wanted.max_skew} ({details})"
         findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
     used = sum(count > 0 for count in counts.values())
     if domain and not empty and wanted.min_domains is not None and used < wanted.min_domains:
-        text = f"{key} spans {plural(used, 'domain')} of {wanted.over}, expected {wanted.min_domains} ({details})"
+        text = (
+            f"{key} spans {plural(used, 'domain')} of {wanted.topology_key}, "
+            f"expected {wanted.min_domains} ({details})"
+        )
         findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
     limits = [f"skew at most {wanted.max_skew}"] if wanted.max_skew is not None else []
     limits += [f"at least {wanted.min_domains} domains"] if wanted.min_domains is not None else []
-    title = f"{key} is spread over {wanted.over}, {', '.join(limits)}"
-    return ExpectationResult(Rule.SPREAD, title, ("spread", index), tuple(findings))
+    title = f"{key} is spread over {wanted.topology_key}, {', '.join(limits)}"
+    return ExpectationResult(ExpectationRule.SPREAD, title, ("spread", index), tuple(findings))
 
 
-ON_NODES: Final = ExpectationType[tuple[OnNodes, ...]](
+ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](
     rule="on-nodes",
     key="onNodes",
     description="Pods run on the expected nodes.",
@@ -72,7 +73,7 @@ ON_NODES: Final = ExpectationType[tuple[OnNodes, ...]](
             "properties": {"workload": {"$ref": "#/$defs/workload"}, "nodes": {"$ref": "#/$defs/nodes"}},
         },
     },
-    parse=lambda items, _: tuple(OnNodes(item["workload"], item["nodes"]) for item in items),
+    parse=lambda items, _: tuple(OnNodesExpectation(item["workload"], item["nodes"]) for item in items),
     check=lambda items, context: [_check_on_nodes(i, item, context) for i, item in enumerate(items)],
     next_step="Restrict the workload to the expected nodes with a nodeSelector or node affinity",
     attributes=("on_nodes",),
@@ -80,7 +81,7 @@ ON_NODES: Final = ExpectationType[tuple[OnNodes, ...]](
 )
 
 
-SPREAD: Final = ExpectationType[tuple[Spread, ...]](
+SPREAD: Final = ExpectationType[tuple[SpreadExpectation, ...]](
     rule="spread",
     key="spread",
     description="Pods are spread as expected.",
@@ -114,7 +115,8 @@ SPREAD: Final = ExpectationType[tuple[Spread, ...]](
         },
     },
     parse=lambda items, _: tuple(
-        Spread(item["workload"], item["over"], item.get("maxSkew"), item.get("minDomains")) for item in items
+        SpreadExpectation(item["workload"], item["over"], item.get("maxSkew"), item.get("minDomains"))
+        for item in items
     ),
     check=lambda items, context: [_check_spread(i, item, context) for i, item in enumerate(items)],
     next_step="Check the workload's topologySpreadConstraints, and that each domain has free capacity",

@@ -17,7 +17,7 @@ from kschedctl.whatif import scenarios
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.change_context import ChangeContext
-    from kschedctl.whatif.scenarios.checks import ExpectationResult
+    from kschedctl.whatif.scenarios.check_results import ExpectationResult
     from kschedctl.whatif.scenarios.context import CheckContext
     from kschedctl.whatif.scenarios.rule_ids import RuleName
     from kschedctl.whatif.scenarios.values import Expectations

@@ -24,7 +24,7 @@ RuleName = Literal[
 ]
 
 
-class Rule(StrEnum):
+class ExpectationRule(StrEnum):
     """The kinds of expectations."""
 
     SCHEDULABLE = "schedulable"

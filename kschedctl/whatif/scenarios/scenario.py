@@ -11,43 +11,43 @@ from msgspec import Struct
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
 from kschedctl.sources.document import Document, load_documents, raise_all
-from kschedctl.sources.own_files import packaged_schema, problems_of
+from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.change_text import parse_change, told_change
+from kschedctl.whatif.changes.change_text import describe_change_argument, parse_change
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import (
     ALL,
-    MANIFESTS,
-    Cost,
-    Drainable,
+    MANIFEST_PODS,
+    CostExpectation,
+    DrainableExpectation,
     Expectations,
-    NodesNeeded,
-    OnNodes,
+    NodesNeededExpectation,
+    OnNodesExpectation,
     PoolHeadroom,
-    Spread,
-    Upgradable,
+    SpreadExpectation,
+    UpgradableExpectation,
 )
 
 __all__ = [
     "ALL",
-    "MANIFESTS",
-    "Cost",
-    "Drainable",
+    "MANIFEST_PODS",
+    "CostExpectation",
+    "DrainableExpectation",
     "Expectations",
-    "NodesNeeded",
-    "OnNodes",
+    "NodesNeededExpectation",
+    "OnNodesExpectation",
     "PoolHeadroom",
     "Scenario",
     "ScenarioAutoscaling",
-    "Spread",
-    "Upgradable",
+    "SpreadExpectation",
+    "UpgradableExpectation",
     "load_scenarios",
-    "scenario_of",
+    "scenario_from_document",
     "scenario_schema",
 ]
 
-_HEAD = "A scenario begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Scenario."
+_HEADER_HINT = "A scenario begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Scenario."
 
 
 class ScenarioAutoscaling(Struct, frozen=True):
@@ -100,7 +100,7 @@ class Scenario(Struct, frozen=True):
         """What happens to the running pods of workloads that the manifests update."""
         return self.context.rollout
 
-    def place(self, *path: str | int) -> Place:
+    def locate_field(self, *path: str | int) -> Place:
         """Return the source location of a field."""
         return self.document.place(*path)
 
@@ -112,16 +112,19 @@ class Scenario(Struct, frozen=True):
             InputError: A file that it names is invalid.
         """
         changes: list[Change] = []
-        for kind, what in self.changes:
-            if isinstance(what, str):
-                changes += parse_change(kind, what, self.context)
+        for kind, argument in self.changes:
+            if isinstance(argument, str):
+                changes += parse_change(kind, argument, self.context)
             else:
-                changes.append(self.context.patch(what))
+                changes.append(self.context.patch(argument))
         return changes
 
     def change_texts(self) -> list[str]:
         """Describe the changes for a report."""
-        return [told_change(kind, _reference(what), self.context) for kind, what in self.changes]
+        return [
+            describe_change_argument(kind, _change_argument_text(argument), self.context)
+            for kind, argument in self.changes
+        ]
 
 
 def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[Scenario]:
@@ -142,10 +145,10 @@ def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[
         if not documents:
             problems.append(InputError("contains no scenarios", place=Place(file=path)))
         for document in documents:
-            found = list(_problems(document))
-            problems += found
-            if not found:
-                scenarios.append(scenario_of(document, Path(path).parent))
+            document_errors = list(_schema_errors(document))
+            problems += document_errors
+            if not document_errors:
+                scenarios.append(scenario_from_document(document, Path(path).parent))
     raise_all(problems)
     return scenarios
 
@@ -155,12 +158,12 @@ def scenario_schema() -> dict[str, Any]:
     return packaged_schema("kschedctl.whatif.scenarios", "scenario.schema.json")
 
 
-def _problems(document: Document) -> list[KschedError]:
-    problems = problems_of(document, "Scenario", scenario_schema(), _HEAD)
+def _schema_errors(document: Document) -> list[KschedError]:
+    problems = schema_errors(document, "Scenario", scenario_schema(), _HEADER_HINT)
     return sorted(problems, key=lambda problem: (problem.place.line or 0) if problem.place else 0)
 
 
-def scenario_of(document: Document, directory: Path) -> Scenario:
+def scenario_from_document(document: Document, directory: Path) -> Scenario:
     """Build a scenario from a validated document, resolving paths against `directory`."""
     data = document.data
     context = ChangeContext(
@@ -178,26 +181,29 @@ def scenario_of(document: Document, directory: Path) -> Scenario:
     return Scenario(
         name=data["metadata"]["name"],
         description=data.get("description", ""),
-        cluster=tuple(context.path(path) for path in paths),
-        manifests=tuple(context.path(path) for path in data.get("manifests") or []),
+        cluster=tuple(context.resolve_path(path) for path in paths),
+        manifests=tuple(context.resolve_path(path) for path in data.get("manifests") or []),
         namespace=data.get("namespace"),
         changes=tuple(next(iter(change.items())) for change in changes),
         context=context,
         preemption=data.get("preemption", True),
         single_pass=data.get("singlePass", False),
         effects=EffectsModel(data.get("effects", EffectsModel.IN_FLIGHT)),
-        expectations=_expectations(data.get("expectations") or {}, context),
+        expectations=_parse_expectations(data.get("expectations") or {}, context),
         document=document,
         ignore_pending=data.get("ignorePending", False),
         allow_caveats=tuple(data.get("allowCaveats") or ()),
         autoscaling=ScenarioAutoscaling(
             data.get("autoscale"),
-            *(context.path(data[key]) if data.get(key) else None for key in ("instanceTypes", "nodeGroups")),
+            *(
+                context.resolve_path(data[key]) if data.get(key) else None
+                for key in ("instanceTypes", "nodeGroups")
+            ),
         ),
     )
 
 
-def _expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectations:
+def _parse_expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectations:
     expectations = Expectations()
     for expectation in expectation_types().values():
         if expectation.key in data:
@@ -205,9 +211,9 @@ def _expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectatio
     return expectations
 
 
-def _reference(what: str | Mapping[str, Any]) -> str:
-    if isinstance(what, str):
-        return what
-    metadata = what.get("metadata")
+def _change_argument_text(argument: str | Mapping[str, Any]) -> str:
+    if isinstance(argument, str):
+        return argument
+    metadata = argument.get("metadata")
     name = metadata.get("name") if isinstance(metadata, Mapping) else None
-    return f"{what.get('kind')}/{name}"
+    return f"{argument.get('kind')}/{name}"

@@ -7,12 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import and_more, plural
-from kschedctl.simulation.task import Eviction, PodOrigin, Task, pod_count
-from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
+from kschedctl.objects.phrases import join_with_remainder, plural
+from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
-from kschedctl.whatif.scenarios.values import ALL, MANIFESTS
+from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS
 from kschedctl.workloads import WorkloadKey
 
 _MAX_NAMES: Final = 5
@@ -22,8 +22,8 @@ def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> 
     findings: list[Violation] = []
     if isinstance(wanted, str):
         title = "all pods are scheduled" if wanted == ALL else "all pods from the manifests are scheduled"
-        chosen = set(context.manifests) if wanted == MANIFESTS else None
-        if wanted == MANIFESTS and not chosen:
+        chosen = set(context.manifests) if wanted == MANIFEST_PODS else None
+        if wanted == MANIFEST_PODS and not chosen:
             findings.append(
                 Violation("the scenario has no manifests with pods; pass a workload or pod with -f")
             )
@@ -31,11 +31,13 @@ def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> 
         chosen = {context.workload_key(reference) for reference in wanted}
         title = f"all pods of {', '.join(wanted)} are scheduled"
         findings += [finding for key in sorted(chosen) for finding in context.require_pods(key)]
-    stuck = {u.workload: u.stuck for u in context.result.stuck if chosen is None or u.workload in chosen}
+    stuck = {
+        u.workload: u.stuck for u in context.result.stuck_rollouts if chosen is None or u.workload in chosen
+    }
     for tasks, describe in (
-        (context.result.pending, _stays_pending),
-        (context.result.not_created, _is_not_created),
-        (context.result.refused, _is_refused),
+        (context.result.pending, _pending_finding),
+        (context.result.not_created, _not_created_finding),
+        (context.result.kubelet_rejected, _kubelet_rejection_finding),
     ):
         covered = [t for t in tasks if chosen is None or context.belongs_to_any(t, chosen)]
         for group in _by_workload_and_reason(covered):
@@ -46,18 +48,18 @@ def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> 
             else:
                 findings.append(finding)
     findings += [Violation(f"the rollout of {key} is stuck: {cause}", key) for key, cause in stuck.items()]
-    return ExpectationResult(Rule.SCHEDULABLE, title, ("schedulable",), tuple(findings))
+    return ExpectationResult(ExpectationRule.SCHEDULABLE, title, ("schedulable",), tuple(findings))
 
 
 def _check_max_pending(maximum: int, context: CheckContext) -> ExpectationResult:
-    refused = context.result.refused
+    refused = context.result.kubelet_rejected
     pending = [*context.result.pending, *refused]
     what = "pending or rejected by the kubelet" if refused else "pending"
     title = f"at most {plural(maximum, 'pending pod')}" if maximum else "no pod stays pending"
     findings = []
     if (count := pod_count(pending)) > maximum:
         verb = "stays" if count == 1 else "stay"
-        text = f"{plural(count, 'pod')} {verb} {what}, expected at most {maximum}: {_names(pending)}"
+        text = f"{plural(count, 'pod')} {verb} {what}, expected at most {maximum}: {_pod_names_text(pending)}"
         new = [task for task in pending if not task.was_pending]
         first = (new or pending)[0]
         subject = f"{first.name}: " if count > 1 else ""
@@ -66,54 +68,63 @@ def _check_max_pending(maximum: int, context: CheckContext) -> ExpectationResult
                 f"{text} ({subject}{first.cause})", task=first, already_pending=pod_count(new) <= maximum
             )
         )
-    return ExpectationResult(Rule.MAX_PENDING, title, ("maxPending",), tuple(findings))
+    return ExpectationResult(ExpectationRule.MAX_PENDING, title, ("maxPending",), tuple(findings))
 
 
 def _check_no_preemption(context: CheckContext) -> ExpectationResult:
     return ExpectationResult(
-        Rule.NO_PREEMPTION,
+        ExpectationRule.NO_PREEMPTION,
         "no pod is preempted",
         ("noPreemption",),
         tuple(_preempts(eviction, context) for eviction in context.result.evictions),
     )
 
 
-def _preempts(eviction: Eviction, context: CheckContext) -> Violation:
-    key = context.workload_of_pod(eviction.by)
-    text = f"{eviction.by} preempts {eviction.victim} (priority {eviction.priority}) on {eviction.node}"
+def _preempts(eviction: PreemptedPod, context: CheckContext) -> Violation:
+    key = context.workload_of_pod(eviction.preemptor)
+    text = (
+        f"{eviction.preemptor} preempts {eviction.victim} (priority {eviction.priority}) on {eviction.node}"
+    )
     return Violation(text, key, field=() if key is None else pod_field(key, "priorityClassName"))
 
 
-def _by_workload_and_reason(tasks: Sequence[Task]) -> list[list[Task]]:
-    groups: dict[tuple[WorkloadKey, str, bool], list[Task]] = {}
-    for task in tasks:
-        groups.setdefault((task.workload, task.cause, task.was_pending), []).append(task)
+def _by_workload_and_reason(tracked_pods: Sequence[TrackedPod]) -> list[list[TrackedPod]]:
+    groups: dict[tuple[WorkloadKey, str, bool], list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        groups.setdefault((tracked_pod.workload, tracked_pod.cause, tracked_pod.was_pending), []).append(
+            tracked_pod
+        )
     return list(groups.values())
 
 
-def _stays_pending(tasks: Sequence[Task]) -> Violation:
-    first = tasks[0]
-    verb = "stays" if pod_count(tasks) == 1 else "stay"
-    text = f"{plural(pod_count(tasks), 'pod')} of {first.workload} {verb} pending: {first.cause}"
+def _pending_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
+    first = tracked_pods[0]
+    verb = "stays" if pod_count(tracked_pods) == 1 else "stay"
+    text = f"{plural(pod_count(tracked_pods), 'pod')} of {first.workload} {verb} pending: {first.cause}"
     return Violation(text, first.workload, task=first, already_pending=first.was_pending)
 
 
-def _is_not_created(tasks: Sequence[Task]) -> Violation:
-    first = tasks[0]
-    text = f"{plural(pod_count(tasks), 'pod')} of {first.workload} cannot be created: waiting for {first.waits_for}"
+def _not_created_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
+    first = tracked_pods[0]
+    text = (
+        f"{plural(pod_count(tracked_pods), 'pod')} of {first.workload} cannot "
+        f"be created: waiting for {first.waits_for}"
+    )
     return Violation(text, first.workload)
 
 
-def _is_refused(tasks: Sequence[Task]) -> Violation:
-    first = tasks[0]
-    verb = "is" if pod_count(tasks) == 1 else "are"
-    pods = f"{plural(pod_count(tasks), 'pod')} of {first.workload}"
+def _kubelet_rejection_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
+    first = tracked_pods[0]
+    verb = "is" if pod_count(tracked_pods) == 1 else "are"
+    pods = f"{plural(pod_count(tracked_pods), 'pod')} of {first.workload}"
     text = f"{pods} {verb} rejected by the kubelet on {first.pod.spec.node_name}: {first.cause}"
     return Violation(text, first.workload, task=first)
 
 
-def _names(tasks: Sequence[Task]) -> str:
-    return and_more([task.name for task in tasks[:_MAX_NAMES]], pod_count(tasks))
+def _pod_names_text(tracked_pods: Sequence[TrackedPod]) -> str:
+    return join_with_remainder(
+        [tracked_pod.name for tracked_pod in tracked_pods[:_MAX_NAMES]], pod_count(tracked_pods)
+    )
 
 
 SCHEDULABLE: Final = ExpectationType[str | tuple[str, ...]](

@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import names_text, plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.task import group_by_reason, pod_count
-from kschedctl.whatif.disruption.survival import FailureUnit, FatalFailure, Survival
-from kschedctl.whatif.scenarios.checks import ExpectationResult, Rule, Violation
+from kschedctl.simulation.tracked_pod import group_by_reason, pod_count
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit, FatalFailure
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 
@@ -22,43 +22,48 @@ _MAX_LOSSES: Final = 20
 def _check(wanted: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
     nodes, zones, mode = wanted
     if nodes:
-        yield _check_survival(Survival(nodes=nodes, mode=mode), context)
+        yield _check_survival(FailureTolerance(nodes=nodes, mode=mode), context)
     if zones:
-        yield _check_survival(Survival(zones=zones, mode=mode), context)
+        yield _check_survival(FailureTolerance(zones=zones, mode=mode), context)
 
 
-def _check_survival(survival: Survival, context: CheckContext) -> ExpectationResult:
+def _check_survival(survival: FailureTolerance, context: CheckContext) -> ExpectationResult:
     unit, at_once = (
         FailureUnit.ZONES if survival.zones else FailureUnit.NODES,
         survival.zones or survival.nodes,
     )
-    lost = f"any single {unit.one}" if at_once == 1 else f"any {at_once} {unit}"
+    lost = f"any single {unit.singular}" if at_once == 1 else f"any {at_once} {unit}"
     title = f"survives the loss of {lost} ({survival.mode.assumption})"
-    fatal = survival.failures(context.result.simulator, context.observer, context.workers)
+    fatal = survival.fatal_failures(context.result.simulator, context.observer, context.workers)
     losses = list(islice(fatal, _MAX_LOSSES + 1))
-    explained = (survival.explained(context.result.simulator, loss) for loss in losses[:_MAX_LOSSES])
+    explained = (survival.explain_failure(context.result.simulator, loss) for loss in losses[:_MAX_LOSSES])
     findings = [
-        _loss(replace(loss, pending=tuple(tasks)), unit.one)
+        _failure_finding(replace(loss, pending=tuple(tasks)), unit.singular)
         for loss in explained
         for tasks in group_by_reason(loss.pending) or [[]]
     ]
     if len(losses) > _MAX_LOSSES:
         findings.append(Violation(f"more than {_MAX_LOSSES} failures leave pods unscheduled"))
-    return ExpectationResult(Rule.SURVIVES, title, ("survives", unit.value), tuple(findings))
+    return ExpectationResult(ExpectationRule.SURVIVES, title, ("survives", unit.value), tuple(findings))
 
 
-def _loss(loss: FatalFailure, unit: str) -> Violation:
-    if loss.untested:
-        return Violation(loss.untested)
-    first = loss.pending[0]
-    failed = (
-        f"{unit} {loss.failed[0]} fails" if len(loss.failed) == 1 else f"{' and '.join(loss.failed)} fail"
+def _failure_finding(failure: FatalFailure, unit: str) -> Violation:
+    if failure.skip_reason:
+        return Violation(failure.skip_reason)
+    first = failure.pending[0]
+    failure_text = (
+        f"{unit} {failure.failed[0]} fails"
+        if len(failure.failed) == 1
+        else f"{' and '.join(failure.failed)} fail"
     )
-    others = {task.workload for task in loss.pending}
-    names = names_text([str(workload) for workload in sorted(others)])
-    workload = first.workload if len(others) == 1 else None
-    text = f"if {failed}, {plural(pod_count(loss.pending), 'pod')} of {names} cannot be rescheduled: {first.cause}"
-    return Violation(text, workload, task=first, failed=loss.failed)
+    workloads = {tracked_pod.workload for tracked_pod in failure.pending}
+    names = format_names([str(workload) for workload in sorted(workloads)])
+    workload = first.workload if len(workloads) == 1 else None
+    text = (
+        f"if {failure_text}, {plural(pod_count(failure.pending), 'pod')} of "
+        f"{names} cannot be rescheduled: {first.cause}"
+    )
+    return Violation(text, workload, task=first, failed=failure.failed)
 
 
 SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](

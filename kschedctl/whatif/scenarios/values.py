@@ -10,36 +10,36 @@ from msgspec import Struct, field
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import AddNode
-from kschedctl.whatif.fleet.catalogue import Catalogue
+from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 
 ALL = "all"
-MANIFESTS = "manifests"
+MANIFEST_PODS = "manifests"
 
 
-class OnNodes(Struct, frozen=True):
+class OnNodesExpectation(Struct, frozen=True):
     """Expect all pods of a workload to run on the selected nodes."""
 
     workload: str
     nodes: str
 
 
-class Spread(Struct, frozen=True):
+class SpreadExpectation(Struct, frozen=True):
     """Expect the pods of a workload to be spread over a node label."""
 
     workload: str
-    over: str
+    topology_key: str
     max_skew: int | None = None
     min_domains: int | None = None
 
 
-class Drainable(Struct, frozen=True):
+class DrainableExpectation(Struct, frozen=True):
     """Expect that nodes can be drained, separately or together."""
 
     nodes: str
     together: bool = False
 
 
-class Upgradable(Struct, frozen=True):
+class UpgradableExpectation(Struct, frozen=True):
     """Expect that the selected nodes can be upgraded. None stands for the platform's default."""
 
     nodes: str
@@ -47,27 +47,27 @@ class Upgradable(Struct, frozen=True):
     max_unavailable: int | str | None = None
 
 
-class NodesNeeded(Struct, frozen=True):
+class NodesNeededExpectation(Struct, frozen=True):
     """Expect that all pods fit with at most this many added nodes.
 
-    `shape` uses the `--add-node` syntax. `loaded` is the parsed shape, if it was read in advance.
+    `node_type` uses the `--add-node` syntax. `parsed_node_type` is the parsed shape, if it was read in advance.
     """
 
-    shape: str
-    at_most: int
+    node_type: str
+    max_nodes: int
     context: ChangeContext
-    loaded: AddNode | None = None
+    parsed_node_type: AddNode | None = None
 
 
-class Cost(Struct, frozen=True):
+class CostExpectation(Struct, frozen=True):
     """Expect that all pods fit with added catalogue nodes that cost at most this much per hour.
 
-    `loaded` is the catalogue, if it was read in advance.
+    `parsed_catalog` is the catalogue, if it was read in advance.
     """
 
-    catalogue: str
-    at_most: float
-    loaded: Catalogue | None = None
+    catalog_path: str
+    max_cost: float
+    parsed_catalog: NodeTypeCatalog | None = None
 
 
 class PoolHeadroom(Struct, frozen=True):
@@ -105,22 +105,22 @@ class Expectations(Struct, frozen=True):
     schedulable: str | tuple[str, ...] = ()
     max_pending: int | None = None
     no_preemption: bool = False
-    on_nodes: tuple[OnNodes, ...] = ()
-    spread: tuple[Spread, ...] = ()
+    on_nodes: tuple[OnNodesExpectation, ...] = ()
+    spread: tuple[SpreadExpectation, ...] = ()
     headroom: Mapping[str, float] = field(default_factory=dict)
     survives_nodes: int = 0
     survives_zones: int = 0
-    drainable: Drainable | None = None
-    nodes_needed: NodesNeeded | None = None
-    cost: Cost | None = None
+    drainable: DrainableExpectation | None = None
+    nodes_needed: NodesNeededExpectation | None = None
+    cost: CostExpectation | None = None
     no_unread: bool = False
     fail_mode: FailMode = FailMode.GONE
     pool_headroom: tuple[PoolHeadroom, ...] = ()
-    upgradable: Upgradable | None = None
+    upgradable: UpgradableExpectation | None = None
     max_new_nodes: int | None = None
     by_key: Mapping[str, Any] = field(default_factory=dict)
 
     @property
-    def drains(self) -> bool:
+    def evicts_pods(self) -> bool:
         """Whether checking them evicts pods, so that PDBs matter."""
         return self.drainable is not None or self.upgradable is not None

@@ -49,37 +49,37 @@ class Diagnosis(Struct, frozen=True, dict=True):
         return self.by_node.get(node, ())
 
 
-def diagnosis_of(decision: Decision, scope: Ints | None = None) -> Diagnosis:
-    """Extract a decision's filter results for the rows in `scope`, int64 (n,), or for all nodes.
+def diagnosis_from_decision(decision: Decision, allowed_rows: Ints | None = None) -> Diagnosis:
+    """Extract a decision's filter results for the rows in `allowed_rows`, int64 (n,), or for all nodes.
 
     Raises:
         StaleDecisionError: The cluster has changed since the decision.
     """
     names = decision.cluster.nodes.names
     feasible = [] if decision.feasible is None else decision.feasible.tolist()
-    order = decision.cluster.present.order if scope is None else scope
+    order = decision.cluster.present.order if allowed_rows is None else allowed_rows
     groups: dict[object, list[int]] = {}
     if decision.evaluation is not None:
-        keys = _keys(decision)
-        fits = set(feasible)
+        keys = _rejection_keys(decision)
+        feasible_rows = set(feasible)
         for row in order.tolist():
-            if row not in fits:
+            if row not in feasible_rows:
                 groups.setdefault(keys[row], []).append(row)
     rejected = [
-        NodesAlike(tuple(names[row] for row in rows), decision.failures_of(rows[0]))
+        NodesAlike(tuple(names[row] for row in rows), decision.row_failures(rows[0]))
         for rows in groups.values()
     ]
     rejected.sort(key=lambda group: -len(group.nodes))
-    fitting = tuple(names[row] for row in feasible if row < len(names))
-    return Diagnosis(fitting, tuple(rejected))
+    feasible_names = tuple(names[row] for row in feasible if row < len(names))
+    return Diagnosis(feasible_names, tuple(rejected))
 
 
-def _keys(decision: Decision) -> list[object]:
+def _rejection_keys(decision: Decision) -> list[object]:
     """Return a key for each row, equal for rows that were rejected for the same reasons."""
     count = decision.cluster.nodes.count
-    if decision.by_extenders is not None:
+    if decision.extender_result is not None:
         return list(range(count))
     if decision.filters is None or decision.examined is None:
         return [None] * count
-    alike = zip(decision.filters.alike(), decision.examined.tolist(), strict=True)
-    return [key if examined else None for key, examined in alike]
+    keys_and_examined = zip(decision.filters.equivalence_keys(), decision.examined.tolist(), strict=True)
+    return [key if examined else None for key, examined in keys_and_examined]

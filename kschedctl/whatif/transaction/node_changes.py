@@ -13,12 +13,12 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node, Taint
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes
-from kschedctl.simulation.placement import run_cycle
 from kschedctl.simulation.scheduler.immediate import record_cycle
+from kschedctl.simulation.scheduling_cycle import run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.transaction.arguments import check_quantities
 from kschedctl.whatif.transaction.diagnosis import Ints
-from kschedctl.whatif.transaction.manifests import check_quantities
 
 
 class NodeChanges(ABC):
@@ -39,7 +39,7 @@ class NodeChanges(ABC):
 
     def node(self, name: str) -> Node:
         """Return the current version of a node."""
-        return self._session.cluster.nodes.objects[self._row(name)]
+        return self._session.cluster.nodes.objects[self._node_row(name)]
 
     def change_node(self, name: str, change: Callable[[Node], Node]) -> None:
         """Replace a node with `change(node)`.
@@ -56,7 +56,7 @@ class NodeChanges(ABC):
                 f"cannot rename node {name} to {changed.name}", hint="Remove it and add another."
             )
         check_quantities(changed)
-        self._simulator.world.put(changed)
+        self._simulator.api_state.put(changed)
         self._simulator.informer.sync()
 
     def cordon(self, name: str, cordoned: bool = True) -> None:
@@ -95,25 +95,27 @@ class NodeChanges(ABC):
         if cluster.row_of(node.name) is not None:
             raise UsageError(f"node {node.name!r} already exists")
         check_quantities(node)
-        world = self._simulator.world
-        add_nodes(world, default_node(node), 1)
-        daemons = list(world.watch.created)
+        api_state = self._simulator.api_state
+        add_nodes(api_state, default_node(node), 1)
+        daemon_set_pods = list(api_state.watch.created)
         self._simulator.informer.sync()
-        for task in daemons:
-            if task.record is not None and task.pending:
+        for tracked_pod in daemon_set_pods:
+            if tracked_pod.record is not None and tracked_pod.pending:
                 record_cycle(
-                    world, task, run_cycle(self._session.scheduler, cluster, task.record, preempt=False)
+                    api_state,
+                    tracked_pod,
+                    run_cycle(self._session.scheduler, cluster, tracked_pod.record, preempt=False),
                 )
 
-    def _row(self, node: str) -> int:
+    def _node_row(self, node: str) -> int:
         row = self._session.cluster.row_of(node)
         if row is None:
             raise UsageError(f"node {node!r} not found")
         return row
 
-    def _rows(self, nodes: Iterable[str] | None) -> Ints | None:
+    def _node_rows(self, nodes: Iterable[str] | None) -> Ints | None:
         """Return the rows of some nodes in snapshot order, int64 (n,). None means all nodes."""
         if nodes is None:
             return None
         order = self._session.cluster.present.order
-        return order[np.isin(order, [self._row(name) for name in nodes])]
+        return order[np.isin(order, [self._node_row(name) for name in nodes])]

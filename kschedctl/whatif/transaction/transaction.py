@@ -17,18 +17,18 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.simulation.nodes import remove_nodes
-from kschedctl.simulation.placement import CycleResult, decide, run_cycle
-from kschedctl.simulation.replacement import successor
+from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.scheduler.immediate import record_cycle
+from kschedctl.simulation.scheduling_cycle import CycleResult, decide, run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.task import Task
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.transaction.answers import Filled, PlacementAnswer, Removed
-from kschedctl.whatif.transaction.diagnosis import Diagnosis, Ints, diagnosis_of
-from kschedctl.whatif.transaction.manifests import pod_of
+from kschedctl.whatif.transaction.arguments import pod_from_manifest
+from kschedctl.whatif.transaction.diagnosis import Diagnosis, Ints, diagnosis_from_decision
 from kschedctl.whatif.transaction.node_changes import NodeChanges
+from kschedctl.whatif.transaction.results import Filled, PlacementAnswer, Removed
 
 PodLike = Pod | Removed | str | Mapping[str, Any]
 """A `Pod`, a manifest, a removed pod, or the `NAMESPACE/NAME` of a pending pod."""
@@ -54,16 +54,16 @@ class Transaction(NodeChanges):
             raise UsageError("the cluster already has an open transaction", hint="Fork it, or end it first.")
         self._session = session
         self._diagnose = diagnose
-        self._open: list[Transaction] = [] if inside is None else inside._open
-        self._removed: dict[Key, Pod] = {} if inside is None else inside._removed
-        self._exit = ExitStack()
-        self._simulator = self._exit.enter_context(
+        self._open_transactions: list[Transaction] = [] if inside is None else inside._open_transactions
+        self._removed_pods: dict[Key, Pod] = {} if inside is None else inside._removed_pods
+        self._exit_stack = ExitStack()
+        self._simulator = self._exit_stack.enter_context(
             (inside._simulator if inside else Simulator.attach(session)).fork()
         )
         if inside is None:
             self._simulator.enqueue_pending()
         self._simulator.informer.sync()
-        self._open.append(self)
+        self._open_transactions.append(self)
         session.in_transaction = True
 
     # Begin, keep, undo
@@ -74,22 +74,22 @@ class Transaction(NodeChanges):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if self in self._open:
+        if self in self._open_transactions:
             self.undo()
 
     def fork(self, *, diagnose: bool | None = None) -> Transaction:
         """Open a nested transaction. Its cost is proportional to what it changes."""
         self._check_open()
-        wanted = self._diagnose if diagnose is None else diagnose
-        return Transaction(self._session, diagnose=wanted, inside=self)
+        should_diagnose = self._diagnose if diagnose is None else diagnose
+        return Transaction(self._session, diagnose=should_diagnose, inside=self)
 
     def undo(self) -> None:
         """End the transaction and undo its changes."""
-        if self not in self._open:
+        if self not in self._open_transactions:
             raise UsageError("the transaction has already ended")
-        while self in self._open:  # inner transactions that are still open end with it
-            self._open.pop()._exit.close()
-        self._session.in_transaction = bool(self._open)
+        while self in self._open_transactions:  # inner transactions that are still open end with it
+            self._open_transactions.pop()._exit_stack.close()
+        self._session.in_transaction = bool(self._open_transactions)
 
     def keep(self) -> None:
         """End the transaction and pass its changes to the enclosing one.
@@ -98,13 +98,13 @@ class Transaction(NodeChanges):
             UsageError: This is the outermost transaction. A loaded cluster is never modified.
         """
         self._check_open()
-        if self._open == [self]:
+        if self._open_transactions == [self]:
             raise UsageError(
                 "cannot keep the outermost transaction: a loaded cluster is read-only",
                 hint="To save the result, pass `objects()` to `cluster.with_objects`.",
             )
         self._simulator.keep()
-        self._open.pop()._exit.close()
+        self._open_transactions.pop()._exit_stack.close()
 
     # Controllers
 
@@ -112,21 +112,27 @@ class Transaction(NodeChanges):
         """Apply changes such as `Scale` or `DrainNodes`. The pods that they create stay pending until `settle`."""
         self._check_open()
         for change in changes:
-            change.apply(self._simulator.world)
+            change.apply(self._simulator.api_state)
         self._simulator.informer.sync()
 
     def settle(self) -> list[PlacementAnswer]:
         """Run the controllers and the scheduler as `simulate` does, and return the result for each pending pod."""
         self._check_open()
         simulator = self._simulator
-        done = {task: task.node for task in simulator.tasks if task.placed}
+        nodes_before = {
+            tracked_pod: tracked_pod.node for tracked_pod in simulator.tasks if tracked_pod.placed
+        }
         simulator.settle()
         simulator.explain()
-        answers = [_answer(task) for task in simulator.tasks if done.get(task, "") != task.node]
+        results = [
+            _placement_result(tracked_pod)
+            for tracked_pod in simulator.tasks
+            if nodes_before.get(tracked_pod, "") != tracked_pod.node
+        ]
         with simulator.fork() as without_queue:  # `place` must not compete with a scheduling queue
             without_queue.informer.sync()
             without_queue.keep()
-        return answers
+        return results
 
     # Pods
 
@@ -147,7 +153,7 @@ class Transaction(NodeChanges):
             UsageError: The pod is already bound, or the pod or a node was not found.
         """
         self._check_open()
-        return self._place(self._rows(nodes), self._pending(pod), preempt=preempt)
+        return self._place(self._node_rows(nodes), self._get_or_create_pending(pod), preempt=preempt)
 
     def place_all(
         self, pods: Iterable[PodLike], *, nodes: Iterable[str] | None = None, preempt: bool = False
@@ -164,16 +170,16 @@ class Transaction(NodeChanges):
             UsageError: A node was not found.
         """
         self._check_open()
-        scope, model = self._rows(nodes), pod_of(pod)
-        names = (f"{model.name}-{number}" for number in count(1))
-        unused = (name for name in names if self._find(f"{model.namespace}/{name}") is None)
+        allowed_rows, template = self._node_rows(nodes), pod_from_manifest(pod)
+        names = (f"{template.name}-{number}" for number in count(1))
+        unused = (name for name in names if self._find_pod(f"{template.namespace}/{name}") is None)
         placed, stopped_by = dict[str, str](), None
         while len(placed) < most and stopped_by is None:
-            copy = replace(model, metadata=replace(model.metadata, name=next(unused), uid=""))
-            if (answer := self._place(scope, self._pending(copy))).node is None:
-                stopped_by = answer
+            copy = replace(template, metadata=replace(template.metadata, name=next(unused), uid=""))
+            if (placement := self._place(allowed_rows, self._get_or_create_pending(copy))).node is None:
+                stopped_by = placement
             else:
-                placed[answer.pod] = answer.node
+                placed[placement.pod] = placement.node
         return Filled(tuple(placed), dict(Counter(placed.values())), stopped_by)
 
     def diagnose(self, pod: PodLike, *, nodes: Iterable[str] | None = None) -> Diagnosis:
@@ -185,7 +191,7 @@ class Transaction(NodeChanges):
         """
         with self.fork(diagnose=True) as trial:
             allowed = None if nodes is None else tuple(nodes)
-            return diagnosis_of(trial.decide(pod, nodes=allowed), trial._rows(allowed))
+            return diagnosis_from_decision(trial.decide(pod, nodes=allowed), trial._node_rows(allowed))
 
     def decide(self, pod: PodLike, *, nodes: Iterable[str] | None = None, preempt: bool = False) -> Decision:
         """Return the scheduler's raw decision without binding the pod. It is valid until the next change.
@@ -195,15 +201,19 @@ class Transaction(NodeChanges):
             UsageError: As for `place`, or the API server would reject the pod.
         """
         self._check_open()
-        scope, task = self._rows(nodes), self._pending(pod)
-        if task.record is None and task.blocked is not None and task.outcome is not Outcome.INVALID:
-            raise UsageError(f"{task.name} does not reach the scheduler: {task.why}")
-        if task.record is None:
-            raise UsageError(f"the API server would reject {task.name}: {task.message}")
-        if task.placed:  # by its spec.nodeName
-            self.remove(task.name)
-        scheduler = self._session.scheduler_asking(every_failure=self._diagnose)
-        return decide(scheduler, self._session.cluster, task.record, scope, preempt=preempt)
+        allowed_rows, tracked_pod = self._node_rows(nodes), self._get_or_create_pending(pod)
+        if (
+            tracked_pod.record is None
+            and tracked_pod.blocked is not None
+            and tracked_pod.outcome is not Outcome.INVALID
+        ):
+            raise UsageError(f"{tracked_pod.name} does not reach the scheduler: {tracked_pod.unbound_reason}")
+        if tracked_pod.record is None:
+            raise UsageError(f"the API server would reject {tracked_pod.name}: {tracked_pod.message}")
+        if tracked_pod.placed:  # by its spec.nodeName
+            self.remove(tracked_pod.name)
+        scheduler = self._session.scheduler_for(every_failure=self._diagnose)
+        return decide(scheduler, self._session.cluster, tracked_pod.record, allowed_rows, preempt=preempt)
 
     def remove(self, pod: str | PlacementAnswer) -> Removed:
         """Delete a pod without a replacement, and release the devices that only it used.
@@ -213,12 +223,12 @@ class Transaction(NodeChanges):
         """
         self._check_open()
         name = pod if isinstance(pod, str) else pod.pod
-        stored, node = self._find(name), self.node_of(name)
-        if stored is None:
+        stored_pod, node = self._find_pod(name), self.node_of(name)
+        if stored_pod is None:
             raise UsageError(f"pod {name} not found")
-        self._delete(stored)
+        self._delete(stored_pod)
         self._simulator.informer.sync()
-        return Removed(stored.full_name, node)
+        return Removed(stored_pod.full_name, node)
 
     def put_back(self, removed: Removed) -> PlacementAnswer:
         """Place a removed pod on its former node, if it still fits.
@@ -232,14 +242,14 @@ class Transaction(NodeChanges):
 
     def node_of(self, pod: str) -> str | None:
         """Return a pod's node, or None if the pod is pending or does not exist."""
-        stored = self._find(pod)
-        bound = stored is not None and pod_key(stored) not in self._simulator.world.requested
-        return stored.spec.node_name or None if stored and bound else None
+        stored_pod = self._find_pod(pod)
+        bound = stored_pod is not None and pod_key(stored_pod) not in self._simulator.api_state.uncreated_pods
+        return stored_pod.spec.node_name or None if stored_pod and bound else None
 
     def pods_on(self, node: str) -> tuple[str, ...]:
         """Return the pods on a node, in the scheduler's order."""
         cluster = self._session.cluster
-        return tuple(cluster.pods.records[pod].full_name for pod in cluster.usage.pods[self._row(node)])
+        return tuple(cluster.pods.records[pod].full_name for pod in cluster.usage.pods[self._node_row(node)])
 
     # Nodes
 
@@ -250,10 +260,10 @@ class Transaction(NodeChanges):
             UsageError: The node was not found.
         """
         self._check_open()
-        gone = tuple(self.remove(pod) for pod in self.pods_on(name))
-        remove_nodes(self._simulator.world, [self.node(name)])
+        removed_pods = tuple(self.remove(pod) for pod in self.pods_on(name))
+        remove_nodes(self._simulator.api_state, [self.node(name)])
         self._simulator.informer.sync()
-        return gone
+        return removed_pods
 
     # Other objects
 
@@ -263,11 +273,11 @@ class Transaction(NodeChanges):
         Raises:
             UsageError: It is a pod or a node.
         """
-        self._write(obj, self._simulator.world.put)
+        self._write_object(obj, self._simulator.api_state.put)
 
     def delete(self, obj: TopLevel) -> None:
         """Delete an object. The same restrictions apply as for `put`."""
-        self._write(obj, self._simulator.world.drop)
+        self._write_object(obj, self._simulator.api_state.drop)
 
     def objects(self) -> list[TopLevel]:
         """Return all current objects, with pods and claims bound, for use with `Cluster.with_objects`."""
@@ -277,68 +287,75 @@ class Transaction(NodeChanges):
     # Internals
 
     def _check_open(self) -> None:
-        if not self._open or self._open[-1] is not self:
-            ended = self not in self._open
-            what = "the transaction has ended" if ended else "a nested transaction is still open"
-            raise UsageError(what, hint=None if ended else "Keep or undo it first.")
+        if not self._open_transactions or self._open_transactions[-1] is not self:
+            ended = self not in self._open_transactions
+            message = "the transaction has ended" if ended else "a nested transaction is still open"
+            raise UsageError(message, hint=None if ended else "Keep or undo it first.")
 
-    def _find(self, name: str) -> Pod | None:
-        namespace, name = _key(name)
-        return self._simulator.world.find(Pod, name, namespace)
+    def _find_pod(self, name: str) -> Pod | None:
+        namespace, name = _parse_pod_key(name)
+        return self._simulator.api_state.find(Pod, name, namespace)
 
     def _delete(self, pod: Pod) -> None:
-        self._removed[pod_key(pod)] = pod
-        self._simulator.world.delete_pod(pod)
+        self._removed_pods[pod_key(pod)] = pod
+        self._simulator.api_state.delete_pod(pod)
 
-    def _pending(self, pod: PodLike) -> Task:
+    def _get_or_create_pending(self, pod: PodLike) -> TrackedPod:
         """Return the task of an unbound pod, creating the pod if it is new or was removed."""
-        world, new = self._simulator.world, None if isinstance(pod, str | Removed) else pod_of(pod)
+        api_state, new = (
+            self._simulator.api_state,
+            None if isinstance(pod, str | Removed) else pod_from_manifest(pod),
+        )
         name = new.full_name if new else pod.pod if isinstance(pod, Removed) else str(pod)
-        stored = self._find(name)
-        if stored is not None and (node := self.node_of(name)) is not None:
+        stored_pod = self._find_pod(name)
+        if stored_pod is not None and (node := self.node_of(name)) is not None:
             raise UsageError(f"pod {name} is already on node {node}", hint="Remove it first.")
         if new is not None:
-            if stored is not None:
-                self._delete(stored)
-            task = world.create_pod(new)
-        elif stored is not None:
-            task = world.task_of[pod_key(stored)]
-        elif (old := self._removed.get(_key(name))) is not None:
+            if stored_pod is not None:
+                self._delete(stored_pod)
+            tracked_pod = api_state.create_pod(new)
+        elif stored_pod is not None:
+            tracked_pod = api_state.tracked_by_key[pod_key(stored_pod)]
+        elif (old := self._removed_pods.get(_parse_pod_key(name))) is not None:
             status = PodStatus(start_time=old.status.start_time)
-            task = world.create_pod(
-                replace(successor(old), metadata=old.metadata, status=status), admitted=True
+            tracked_pod = api_state.create_pod(
+                replace(replacement_pod(old), metadata=old.metadata, status=status), admitted=True
             )
         else:
             raise UsageError(f"pod {name} not found")
         self._simulator.informer.sync()
-        self._simulator.informer.creation.release_held()
-        return task
+        self._simulator.informer.pod_creation.release_held()
+        return tracked_pod
 
-    def _place(self, scope: Ints | None, task: Task, *, preempt: bool = False) -> PlacementAnswer:
-        if task.record is None or not task.pending:
-            return _answer(task)
-        cluster, world = self._session.cluster, self._simulator.world
+    def _place(
+        self, allowed_rows: Ints | None, tracked_pod: TrackedPod, *, preempt: bool = False
+    ) -> PlacementAnswer:
+        if tracked_pod.record is None or not tracked_pod.pending:
+            return _placement_result(tracked_pod)
+        cluster, api_state = self._session.cluster, self._simulator.api_state
         diagnoses: list[Diagnosis] = []
 
         def diagnose(decision: Decision) -> None:
             if self._diagnose and decision.evaluation is not None:
-                diagnoses.append(diagnosis_of(decision, scope))
+                diagnoses.append(diagnosis_from_decision(decision, allowed_rows))
 
-        mark, scheduler = cluster.mark(), self._session.scheduler_asking(every_failure=self._diagnose)
-        result = run_cycle(scheduler, cluster, task.record, scope, preempt=preempt, on_decision=diagnose)
+        mark, scheduler = cluster.mark(), self._session.scheduler_for(every_failure=self._diagnose)
+        result = run_cycle(
+            scheduler, cluster, tracked_pod.record, allowed_rows, preempt=preempt, on_decision=diagnose
+        )
         if result.node is None:
-            task.fail(result.decision)
+            tracked_pod.record_failure(result.decision)
             cluster.undo_to(mark)  # the victims stay if the pod still does not fit
         else:
-            victims = () if result.preempted is None else result.preempted.evicted
-            task.evicted = [cluster.pods.records[victim].full_name for victim in victims]
-            for victim in filter(None, map(self._find, task.evicted)):
+            victims = () if result.preempted is None else result.preempted.unique_victims
+            tracked_pod.victims = [cluster.pods.records[victim].full_name for victim in victims]
+            for victim in filter(None, map(self._find_pod, tracked_pod.victims)):
                 self._delete(victim)
-            record_cycle(world, task, CycleResult(result.decision))
+            record_cycle(api_state, tracked_pod, CycleResult(result.decision))
             self._simulator.informer.sync()
-        return _answer(task, *diagnoses)
+        return _placement_result(tracked_pod, *diagnoses)
 
-    def _write(self, obj: TopLevel, write: Callable[[TopLevel], None]) -> None:
+    def _write_object(self, obj: TopLevel, write: Callable[[TopLevel], None]) -> None:
         self._check_open()
         kind = type(obj).__name__
         if isinstance(obj, (Pod, Node)):
@@ -350,11 +367,18 @@ class Transaction(NodeChanges):
         self._simulator.informer.sync()
 
 
-def _key(name: str) -> Key:
+def _parse_pod_key(name: str) -> Key:
     namespace, _, name = name.rpartition("/")
     return namespace or "default", name
 
 
-def _answer(task: Task, diagnosis: Diagnosis | None = None) -> PlacementAnswer:
-    outcome = task.outcome or Outcome.UNSCHEDULABLE
-    return PlacementAnswer("/".join(task.key), outcome, task.node, task.why, tuple(task.evicted), diagnosis)
+def _placement_result(tracked_pod: TrackedPod, diagnosis: Diagnosis | None = None) -> PlacementAnswer:
+    outcome = tracked_pod.outcome or Outcome.UNSCHEDULABLE
+    return PlacementAnswer(
+        "/".join(tracked_pod.key),
+        outcome,
+        tracked_pod.node,
+        tracked_pod.unbound_reason,
+        tuple(tracked_pod.victims),
+        diagnosis,
+    )

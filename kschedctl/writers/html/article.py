@@ -4,63 +4,75 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.reports.document import FactList, KeyFigure, Reasons, ReportDocument, Shown, wanted
-from kschedctl.reports.figures import Figure
-from kschedctl.reports.medium import Medium
-from kschedctl.writers.html.blocks import block, facts, mark, scrollable
+from kschedctl.reports.charts import Chart
+from kschedctl.reports.document import (
+    FactList,
+    KeyFigure,
+    ReasonsTable,
+    RenderableBlock,
+    ReportDocument,
+    blocks_for_medium,
+)
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.writers.html.blocks import render_block, render_facts, render_mark, scrollable
 from kschedctl.writers.html.elements import Markup, element
-from kschedctl.writers.html.figures.figure import figure
+from kschedctl.writers.html.figures.render_chart import render_chart
 
 
 def quiet_article(document: ReportDocument) -> Markup:
     """Render only the verdict."""
     verdict = document.verdict
-    return element("article", element("h1", mark(verdict.mark), verdict.short or verdict.text))
+    return element(
+        "article", element("h1", render_mark(verdict.display_tone), verdict.short_text or verdict.text)
+    )
 
 
-def article(document: ReportDocument, charts: Sequence[Figure], *, linked: bool) -> Markup:
-    """Render a report. If `linked` is set, its nodes get element IDs."""
-    blocks = list(wanted(document.blocks, Medium.HTML))
+def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids: bool) -> Markup:
+    """Render a report. If `with_node_ids` is set, its nodes get element IDs."""
+    blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
     end = _summary_end(blocks)
     parts = [*_header(document), element("div", *_summary(blocks[:end]), class_="summary")]
     if charts:
-        drawn = [figure(chart, linked=linked, node_suffix=document.node_suffix) for chart in charts]
-        parts += [element("h2", "Charts", class_="rule"), element("div", *drawn, class_="charts")]
+        figures = [
+            render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix)
+            for chart in charts
+        ]
+        parts += [element("h2", "Charts", class_="rule"), element("div", *figures, class_="charts")]
     if charts and blocks[end:]:
         parts.append(element("h2", "Details", class_="rule"))
-    parts += map(block, blocks[end:])
+    parts += map(render_block, blocks[end:])
     return element("article", *parts, data_node_suffix=document.node_suffix or None)
 
 
-def _summary_end(blocks: Sequence[Shown]) -> int:
+def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
     """Count the leading blocks that belong above the charts.
 
     Reports are ordered cause, fix, detail, and fixes are facts. So the summary ends with the first fact list,
     counting from the reasons table if there is one.
     """
-    cause = next((index for index, part in enumerate(blocks) if isinstance(part, Reasons)), 0)
+    cause = next((index for index, part in enumerate(blocks) if isinstance(part, ReasonsTable)), 0)
     return 1 + next((i for i in range(cause, len(blocks)) if isinstance(blocks[i], FactList)), cause)
 
 
-def _summary(blocks: Sequence[Shown]) -> Iterator[Markup]:
+def _summary(blocks: Sequence[RenderableBlock]) -> Iterator[Markup]:
     """Let long lists of causes scroll, as tables do, so that they cannot push the fix off the screen."""
     for part in blocks:
         is_cause = isinstance(part, FactList) and part is not blocks[-1]
-        yield scrollable(block(part), "Summary") if is_cause else block(part)
+        yield scrollable(render_block(part), "Summary") if is_cause else render_block(part)
 
 
 def _header(document: ReportDocument) -> Iterator[Markup]:
-    yield element("h1", mark(document.verdict.mark), document.verdict.text)
-    yield from (element("p", line) for line in document.lead)
-    yield from map(facts, document.about)
+    yield element("h1", render_mark(document.verdict.display_tone), document.verdict.text)
+    yield from (element("p", line) for line in document.lead_lines)
+    yield from map(render_facts, document.subject_facts)
     omitted = f"node names omit {document.node_suffix}" if document.node_suffix else ""
-    if head := "; ".join(filter(None, (document.head, omitted))):
+    if head := "; ".join(filter(None, (document.header_line, omitted))):
         yield element("p", head, class_="head")
     if document.changes:
         yield element("p", f"After {'; '.join(document.changes)}", class_="changes")
     if document.key_figures:
-        yield element("ul", *map(_tile, document.key_figures), class_="key-figures")
+        yield element("ul", *map(_key_figure_tile, document.key_figures), class_="key-figures")
 
 
-def _tile(key: KeyFigure) -> Markup:
+def _key_figure_tile(key: KeyFigure) -> Markup:
     return element("li", element("b", key.value, class_=key.tone.value), " ", key.label)

@@ -26,15 +26,15 @@ def element(name: str, /, *content: str, **attributes: str | int | None) -> Mark
         content: The children. Anything that is not `Markup` is escaped.
         attributes: Write `class_` for class and `_` for a hyphen. None omits the attribute.
     """
-    told = "".join(
+    attribute_text = "".join(
         f' {key.rstrip("_").replace("_", "-")}="{text(str(value))}"'
         for key, value in attributes.items()
         if value is not None
     )
     inner = "".join(part if isinstance(part, Markup) else text(part) for part in content)
-    return Markup(f"<{name}{told}>{inner}</{name}>")
+    return Markup(f"<{name}{attribute_text}>{inner}</{name}>")
 
 
-def void(name: str, /, **attributes: str | int | None) -> Markup:
+def void_element(name: str, /, **attributes: str | int | None) -> Markup:
     """Build an element without an end tag."""
     return Markup(element(name, **attributes).removesuffix(f"</{name}>"))

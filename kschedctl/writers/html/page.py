@@ -10,51 +10,51 @@ from functools import cache
 from importlib.resources import files
 from typing import Final
 
+from kschedctl.reports.charts import NodeGrid
 from kschedctl.reports.document import ReportDocument
-from kschedctl.reports.figures import NodeGrid
-from kschedctl.reports.medium import Medium
 from kschedctl.reports.model import ReportObject
-from kschedctl.writers.formats import Look
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article, quiet_article
-from kschedctl.writers.html.data import report_data
-from kschedctl.writers.html.elements import Markup, element, void
-from kschedctl.writers.short_nodes import with_short_node_names
+from kschedctl.writers.html.elements import Markup, element, void_element
+from kschedctl.writers.html.embedded_json import report_script
+from kschedctl.writers.short_node_names import with_short_node_names
 
 _STYLES: Final = ("page.css", "figures.css")
 _SCRIPTS: Final = ("page.js", "figures.js")
 
 
 def html_pieces(
-    documents: Iterable[ReportDocument], look: Look, reports: deque[ReportObject] | None = None
+    documents: Iterable[ReportDocument], display: DisplayOptions, reports: deque[ReportObject] | None = None
 ) -> Iterator[str]:
     """Yield the pieces of one page that holds all documents.
 
     Args:
         documents: The documents.
-        look: The output options.
+        display: The output options.
         reports: Reports to embed as JSON. The caller appends to it while `documents` is consumed.
     """
     to_embed = deque[ReportObject]() if reports is None else reports
-    first = linked = True
+    first = with_node_ids = True
     for document in documents:
         if first:
-            yield _top(document.verdict.text)
+            yield _page_start(document.verdict.text)
             first = False
-        if look.quiet:
+        if display.quiet:
             yield f"{quiet_article(document)}\n"
         else:
-            shortened = with_short_node_names(document, Medium.HTML)
-            charts = shortened.figures()
-            yield f"{article(shortened, charts, linked=linked)}\n"
-            linked = linked and not any(isinstance(chart, NodeGrid) for chart in charts)
+            shortened = with_short_node_names(document, OutputMedium.HTML)
+            charts = shortened.build_charts()
+            yield f"{article(shortened, charts, with_node_ids=with_node_ids)}\n"
+            with_node_ids = with_node_ids and not any(isinstance(chart, NodeGrid) for chart in charts)
         while to_embed:
             report = to_embed.popleft()
-            yield f"{report_data(report.brief() if look.quiet else report)}\n"
+            yield f"{report_script(report.brief() if display.quiet else report)}\n"
     if not first:
-        yield f"</main>\n<script>{_file(*_SCRIPTS)}</script>\n</body>\n</html>\n"
+        yield f"</main>\n<script>{_read_assets(*_SCRIPTS)}</script>\n</body>\n</html>\n"
 
 
-def _top(title: str) -> str:
+def _page_start(title: str) -> str:
     """Render everything that precedes the first document."""
     policy = "; ".join(
         (
@@ -66,14 +66,14 @@ def _top(title: str) -> str:
         )
     )
     head = [
-        void("meta", charset="utf-8"),
-        void("meta", http_equiv="Content-Security-Policy", content=policy),
-        void("meta", name="viewport", content="width=device-width, initial-scale=1"),
-        void("meta", name="referrer", content="no-referrer"),
+        void_element("meta", charset="utf-8"),
+        void_element("meta", http_equiv="Content-Security-Policy", content=policy),
+        void_element("meta", name="viewport", content="width=device-width, initial-scale=1"),
+        void_element("meta", name="referrer", content="no-referrer"),
         element("title", title),
-        Markup(f"<style>{_file(*_STYLES)}</style>"),
+        Markup(f"<style>{_read_assets(*_STYLES)}</style>"),
     ]
-    filter_ = void(
+    filter_ = void_element(
         "input",
         id="filter",
         type="search",
@@ -88,7 +88,7 @@ def _top(title: str) -> str:
 
 
 @cache
-def _file(*names: str) -> str:
+def _read_assets(*names: str) -> str:
     """Concatenate files from this package."""
     return "".join((files("kschedctl.writers.html") / name).read_text("utf-8") for name in names)
 
@@ -96,4 +96,4 @@ def _file(*names: str) -> str:
 @cache
 def _digest(*names: str) -> str:
     """Return the Content Security Policy hash of the concatenated files."""
-    return "sha256-" + base64.b64encode(hashlib.sha256(_file(*names).encode()).digest()).decode()
+    return "sha256-" + base64.b64encode(hashlib.sha256(_read_assets(*names).encode()).digest()).decode()

@@ -10,89 +10,98 @@ from msgspec import Struct
 from rich.cells import cell_len
 from rich.text import Text
 
-from kschedctl.writers.terminal.wrapping import wrapped
+from kschedctl.writers.terminal.wrapping import wrap_text
 
 GAP: Final = 2
 """Spaces between columns."""
 
 
-class Lane(Struct, frozen=True):
+class TextColumn(Struct, frozen=True):
     """A column ready to print.
 
     Attributes:
         title: The header.
         width: The maximum width. Longer text wraps.
         texts: The cells. A tuple gives a cell several lines.
-        right: Whether to align right.
+        align_right: Whether to align right.
         styles: An optional style per cell.
         indents: An optional indent per cell.
-        least: The minimum width.
-        hanging: How far to indent the continuation lines of a cell, so that they do not look like rows.
+        min_width: The minimum width.
+        hanging_indent: How far to indent the continuation lines of a cell, so that they do not look like rows.
     """
 
     title: str
     width: int
     texts: Sequence[str | tuple[str, ...]]
-    right: bool = False
+    align_right: bool = False
     styles: Sequence[str] = ()
     indents: Sequence[int] = ()
-    least: int = 0
-    hanging: int = 0
+    min_width: int = 0
+    hanging_indent: int = 0
 
 
-def in_columns(lanes: Sequence[Lane], styles: Sequence[str] = ()) -> Text:
+def render_columns(columns: Sequence[TextColumn], styles: Sequence[str] = ()) -> Text:
     """Join columns of equal length under their titles. `styles` optionally styles whole rows."""
-    titles = [wrapped(lane.title, lane.width) for lane in lanes]
-    cells = [_cells(lane) for lane in lanes]
+    titles = [wrap_text(text_column.title, text_column.width) for text_column in columns]
+    cells = [_cells(text_column) for text_column in columns]
     widths = [
-        max(lane.least, *map(cell_len, [*title, *(line for cell in column for line in cell)]))
-        for lane, title, column in zip(lanes, titles, cells, strict=True)
+        max(text_column.min_width, *map(cell_len, [*title, *(line for cell in column for line in cell)]))
+        for text_column, title, column in zip(columns, titles, cells, strict=True)
     ]
-    drawn = Text(no_wrap=True, overflow="ignore")
-    heads = Text(style="dim")
-    _add(heads, lanes, widths, titles, None)
-    drawn.append_text(heads)
-    for at, row in enumerate(zip(*cells, strict=True)):
-        drawn.append("\n")
-        style = styles[at] if styles else ""
+    output = Text(no_wrap=True, overflow="ignore")
+    header = Text(style="dim")
+    _append_row(header, columns, widths, titles, None)
+    output.append_text(header)
+    for row_index, row in enumerate(zip(*cells, strict=True)):
+        output.append("\n")
+        style = styles[row_index] if styles else ""
         if not style:
-            _add(drawn, lanes, widths, row, at)
+            _append_row(output, columns, widths, row, row_index)
             continue
-        whole = Text(style=style)
-        _add(whole, lanes, widths, row, at)
-        drawn.append_text(whole)
-    return drawn
+        styled_row = Text(style=style)
+        _append_row(styled_row, columns, widths, row, row_index)
+        output.append_text(styled_row)
+    return output
 
 
-def _cells(lane: Lane) -> list[list[str]]:
+def _cells(text_column: TextColumn) -> list[list[str]]:
     """Wrap each cell into lines."""
     return [
         [
             " " * indent + line
             for text in ((cell,) if isinstance(cell, str) else cell)
-            for line in wrapped(text, lane.width - indent, lane.hanging)
+            for line in wrap_text(text, text_column.width - indent, text_column.hanging_indent)
         ]
-        for indent, cell in zip(lane.indents or [0] * len(lane.texts), lane.texts, strict=True)
+        for indent, cell in zip(
+            text_column.indents or [0] * len(text_column.texts), text_column.texts, strict=True
+        )
     ]
 
 
-def _add(
-    drawn: Text, lanes: Sequence[Lane], widths: Sequence[int], row: Sequence[Sequence[str]], at: int | None
+def _append_row(
+    output: Text,
+    columns: Sequence[TextColumn],
+    widths: Sequence[int],
+    row: Sequence[Sequence[str]],
+    row_index: int | None,
 ) -> None:
     """Append a row of cells, which may have several lines each."""
-    styles = [lane.styles[at] if lane.styles and at is not None else "" for lane in lanes]
+    styles = [
+        text_column.styles[row_index] if text_column.styles and row_index is not None else ""
+        for text_column in columns
+    ]
     for number, line in enumerate(zip_longest(*row, fillvalue="")):
         if number:
-            drawn.append("\n")
+            output.append("\n")
         padded = [
-            _padded(text, width, right=lane.right)
-            for lane, width, text in zip(lanes, widths, line, strict=True)
+            _padded(text, width, right=text_column.align_right)
+            for text_column, width, text in zip(columns, widths, line, strict=True)
         ]
         if not any(styles):
-            drawn.append((" " * GAP).join(padded))
+            output.append((" " * GAP).join(padded))
             continue
         for column, (text, style) in enumerate(zip(padded, styles, strict=True)):
-            drawn.append(" " * GAP if column else "").append(text, style)
+            output.append(" " * GAP if column else "").append(text, style)
 
 
 def _padded(text: str, width: int, *, right: bool) -> str:

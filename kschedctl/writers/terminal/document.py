@@ -16,30 +16,30 @@ from rich.style import Style
 from rich.text import Text
 
 from kschedctl.reports.document import (
-    CAVEAT,
+    CAVEAT_LABEL,
     Checklist,
     Fact,
     FactList,
     HeatMap,
-    Reasons,
+    ReasonsTable,
+    RenderableBlock,
     ReportDocument,
     Section,
-    Shown,
     TextLines,
-    wanted,
+    blocks_for_medium,
 )
-from kschedctl.reports.medium import Medium
+from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Table
 from kschedctl.reports.tone import Tone
-from kschedctl.safe_text import safe_text, without_commands
-from kschedctl.writers.formats import Look
+from kschedctl.safe_text import escape_workflow_commands, safe_text
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import sentence_case
-from kschedctl.writers.short_nodes import with_short_node_names
+from kschedctl.writers.short_node_names import with_short_node_names
 from kschedctl.writers.terminal.columns import GAP
-from kschedctl.writers.terminal.flowing import Flowing
-from kschedctl.writers.terminal.heat_map import heat_map_part
-from kschedctl.writers.terminal.reasons import reasons_part
-from kschedctl.writers.terminal.table import left_out, table_part
+from kschedctl.writers.terminal.heat_map import render_heat_map
+from kschedctl.writers.terminal.reasons import render_reasons
+from kschedctl.writers.terminal.table import omitted_note, render_table
+from kschedctl.writers.terminal.wrapped_text import WrappedText
 
 _INDENT: Final = 2
 _MARKS: Final = MappingProxyType(
@@ -52,84 +52,104 @@ _MARKS: Final = MappingProxyType(
 _ASCII: Final = MappingProxyType({"✓": "+", "✗": "x", "…": "..."})
 
 
-def table_pieces(documents: Iterable[ReportDocument], look: Look) -> Iterator[str]:
+def table_pieces(documents: Iterable[ReportDocument], display: DisplayOptions) -> Iterator[str]:
     """Render the default view."""
-    return _pieces(documents, look, Medium.TABLE)
+    return _render_documents(documents, display, OutputMedium.TABLE)
 
 
-def wide_pieces(documents: Iterable[ReportDocument], look: Look) -> Iterator[str]:
+def wide_pieces(documents: Iterable[ReportDocument], display: DisplayOptions) -> Iterator[str]:
     """Render the `-o wide` view."""
-    return _pieces(documents, look, Medium.WIDE)
+    return _render_documents(documents, display, OutputMedium.WIDE)
 
 
-def _pieces(documents: Iterable[ReportDocument], look: Look, medium: Medium) -> Iterator[str]:
+def _render_documents(
+    documents: Iterable[ReportDocument], display: DisplayOptions, medium: OutputMedium
+) -> Iterator[str]:
     """Render documents in order, without repeating the header or caveats."""
     head, first = "", True
     caveats: set[str] = set()
     for document in documents:
-        if look.quiet:
-            if not document.about_all:
-                yield f"{without_commands(print_text([_verdict(document, quiet=True)], look))}\n"
+        if display.quiet:
+            if not document.is_summary:
+                yield f"{escape_workflow_commands(render_to_string([_verdict(document, quiet=True)], display))}\n"
             continue
-        width = max(look.width, document.width) if medium is Medium.WIDE else look.width
+        width = max(display.width, document.min_width) if medium is OutputMedium.WIDE else display.width
         shown = with_short_node_names(document, medium)
-        shown, head = replace(shown, head="" if shown.head == head else shown.head), shown.head or head
-        parts = _parts(shown, replace(look, width=width), medium, caveats)
-        text = print_text([*([] if first else [Text("")]), *parts], replace(look, width=width))
-        yield f"{without_commands(text)}\n"
+        shown, head = (
+            replace(shown, header_line="" if shown.header_line == head else shown.header_line),
+            shown.header_line or head,
+        )
+        parts = _document_parts(shown, replace(display, width=width), medium, caveats)
+        text = render_to_string([*([] if first else [Text("")]), *parts], replace(display, width=width))
+        yield f"{escape_workflow_commands(text)}\n"
         first = False
 
 
 def _verdict(document: ReportDocument, *, quiet: bool = False) -> Text:
-    found = document.verdict
-    text = safe_text(found.short if quiet and found.short else found.text)
-    if found.tone is Tone.PLAIN:
-        return Text(text, "" if document.about_all else "bold")
-    return Text.assemble(_MARKS[found.mark], " ", (text, "bold"))
+    verdict = document.verdict
+    text = safe_text(verdict.short_text if quiet and verdict.short_text else verdict.text)
+    if verdict.tone is Tone.PLAIN:
+        return Text(text, "" if document.is_summary else "bold")
+    return Text.assemble(_MARKS[verdict.display_tone], " ", (text, "bold"))
 
 
-def _parts(document: ReportDocument, look: Look, medium: Medium, told: set[str]) -> Iterator[RenderableType]:
+def _document_parts(
+    document: ReportDocument, display: DisplayOptions, medium: OutputMedium, seen_caveats: set[str]
+) -> Iterator[RenderableType]:
     yield _verdict(document)
-    for line in document.lead:
-        yield _indented(Flowing(safe_text(line)))
-    for facts in document.about:
-        if part := _facts(facts.facts, medium, look.width - _INDENT):
+    for line in document.lead_lines:
+        yield _indented(WrappedText(safe_text(line)))
+    for facts in document.subject_facts:
+        if part := _facts(facts.facts, medium, display.width - _INDENT):
             yield _indented(part)
-    if document.head:
-        yield _indented(Flowing(safe_text(document.head), "dim"))
-    if document.node_suffix and document.head:
-        yield _indented(Flowing(safe_text(f"Node names omit {document.node_suffix}"), "dim"))
+    if document.header_line:
+        yield _indented(WrappedText(safe_text(document.header_line), "dim"))
+    if document.node_suffix and document.header_line:
+        yield _indented(WrappedText(safe_text(f"Node names omit {document.node_suffix}"), "dim"))
     if document.changes:
-        yield _indented(Flowing(safe_text(f"After {'; '.join(document.changes)}"), "dim"))
-    for block in wanted(document.blocks, medium):
-        if part := _part(block, replace(look, width=look.width - _INDENT), medium, told):
+        yield _indented(WrappedText(safe_text(f"After {'; '.join(document.changes)}"), "dim"))
+    for block in blocks_for_medium(document.blocks, medium):
+        if part := _render_block(
+            block, replace(display, width=display.width - _INDENT), medium, seen_caveats
+        ):
             yield Text("")
             yield _indented(part)
 
 
-def _part(block: Shown, look: Look, medium: Medium, told: set[str]) -> RenderableType | None:
+def _render_block(
+    block: RenderableBlock, display: DisplayOptions, medium: OutputMedium, seen_caveats: set[str]
+) -> RenderableType | None:
     """Render a block, or return None if it was all printed already."""
     match block:
         case Table():
-            return table_part(block, look, medium)
-        case Reasons():
-            return reasons_part(block, look, medium)
+            return render_table(block, display, medium)
+        case ReasonsTable():
+            return render_reasons(block, display, medium)
         case TextLines():
             lines = _lines(block, medium)
-            if not block.whole:
-                return Group(*(Flowing(text, style) for text, style in lines))
+            if not block.no_wrap:
+                return Group(*(WrappedText(text, style) for text, style in lines))
             return Group(*(Text(text, style, overflow="ignore", no_wrap=True) for text, style in lines))
         case Section():
-            inner = replace(look, width=look.width - _INDENT)
-            parts = [_part(one, inner, medium, told) for one in wanted(block.blocks, medium)]
-            return Group(Flowing(safe_text(block.title)), *(_indented(part) for part in parts if part))
+            inner = replace(display, width=display.width - _INDENT)
+            parts = [
+                _render_block(item, inner, medium, seen_caveats)
+                for item in blocks_for_medium(block.blocks, medium)
+            ]
+            return Group(WrappedText(safe_text(block.title)), *(_indented(part) for part in parts if part))
         case Checklist():
             return Group(*_checklist(block))
         case HeatMap():
-            return heat_map_part(block, look, medium)
+            return render_heat_map(block, display, medium)
         case FactList():
             facts = _facts(
-                [fact for fact in (_untold(one, told) for one in block.facts) if fact], medium, look.width
+                [
+                    fact
+                    for fact in (_without_repeated_caveats(item, seen_caveats) for item in block.facts)
+                    if fact
+                ],
+                medium,
+                display.width,
             )
             return (
                 Group(Text(safe_text(sentence_case(block.title)), "dim"), facts)
@@ -138,59 +158,59 @@ def _part(block: Shown, look: Look, medium: Medium, told: set[str]) -> Renderabl
             )
 
 
-def _lines(block: TextLines, medium: Medium) -> Iterator[tuple[str, str]]:
+def _lines(block: TextLines, medium: OutputMedium) -> Iterator[tuple[str, str]]:
     """Yield lines and styles. One extra line is printed, since a note about it would be as long."""
     style = "dim" if block.dim else ""
-    if block.head:
-        yield safe_text(block.head), style
-    most = block.limits.get(medium)
-    shown = block.lines if most is None or len(block.lines) <= most + 1 else block.lines[:most]
+    if block.heading:
+        yield safe_text(block.heading), style
+    max_lines = block.limits.get(medium)
+    shown = block.lines if max_lines is None or len(block.lines) <= max_lines + 1 else block.lines[:max_lines]
     for line in shown:
         yield safe_text(line), style
-    if left := len(block.lines) - len(shown):
-        yield f"{left} more notes, see -o wide", style
+    if omitted_count := len(block.lines) - len(shown):
+        yield f"{omitted_count} more notes, see -o wide", style
 
 
 def _checklist(block: Checklist) -> Iterator[RenderableType]:
     """Render a scenario's expectations with their findings."""
-    mark = _MARKS[block.answer.tone]
+    mark = _MARKS[block.headline.tone]
     yield Text.assemble(
-        mark, " ", (safe_text(block.answer.text), "bold"), ("  " + safe_text(block.about), "dim")
+        mark, " ", (safe_text(block.headline.text), "bold"), ("  " + safe_text(block.description), "dim")
     )
-    yield _indented(Flowing(safe_text(block.outcome)))
+    yield _indented(WrappedText(safe_text(block.outcome)))
     for check in block.checks:
         mark = _MARKS[Tone.YES if check.passed else Tone.NO]
         yield _indented(Text.assemble(mark, " ", safe_text(check.text)))
         for finding, place in check.findings:
-            yield _indented(Flowing(safe_text(finding)), 3 * _INDENT)
+            yield _indented(WrappedText(safe_text(finding)), 3 * _INDENT)
             yield _indented(Text(safe_text(f"at {place}"), "dim"), 3 * _INDENT)
     for caveat in block.caveats:
-        yield _indented(Flowing(safe_text(f"{sentence_case(CAVEAT)}: {caveat}"), "yellow"))
+        yield _indented(WrappedText(safe_text(f"{sentence_case(CAVEAT_LABEL)}: {caveat}"), "yellow"))
 
 
-def _untold(fact: Fact, told: set[str]) -> Fact | None:
-    """Drop the caveats that are in `told`, and add the rest to it."""
-    if fact.label != CAVEAT:
+def _without_repeated_caveats(fact: Fact, seen_caveats: set[str]) -> Fact | None:
+    """Drop the caveats that are in `seen_caveats`, and add the rest to it."""
+    if fact.label != CAVEAT_LABEL:
         return fact
-    texts = [text for text in fact.texts if text not in told]
-    told.update(texts)
+    texts = [text for text in fact.texts if text not in seen_caveats]
+    seen_caveats.update(texts)
     return replace(fact, texts=texts) if texts else None
 
 
-def _facts(facts: Sequence[Fact], medium: Medium, width: int) -> RenderableType | None:
+def _facts(facts: Sequence[Fact], medium: OutputMedium, width: int) -> RenderableType | None:
     """Render labels and wrapped text. Consecutive facts with the same label share it."""
-    rows: list[tuple[str, Flowing]] = []
+    rows: list[tuple[str, WrappedText]] = []
     for label, group in groupby(facts, key=lambda fact: fact.label):
         texts = [safe_text(text) for fact in group for text in _fact_lines(fact, medium)]
         title = f"{safe_text(sentence_case(label))}:" if label else ""
         # A hanging indent shows where each of several entries starts.
         hanging = _INDENT if len(texts) > 1 else 0
-        rows += [("" if i else title, Flowing(text, hanging=hanging)) for i, text in enumerate(texts)]
+        rows += [("" if i else title, WrappedText(text, hanging=hanging)) for i, text in enumerate(texts)]
     if not rows:
         return None
-    beside = width - GAP - max(len(title) for title, _ in rows)
-    if beside < 1 or any(
-        beside < len(word) <= width - _INDENT for _, entry in rows for word in entry.text.split()
+    text_width = width - GAP - max(len(title) for title, _ in rows)
+    if text_width < 1 or any(
+        text_width < len(word) <= width - _INDENT for _, entry in rows for word in entry.text.split()
     ):
         # Labels get their own lines if that keeps a long name whole.
         return Group(
@@ -200,12 +220,12 @@ def _facts(facts: Sequence[Fact], medium: Medium, width: int) -> RenderableType 
     return Group(*(_Indented(entry, columns, title) for title, entry in rows))
 
 
-def _fact_lines(fact: Fact, medium: Medium) -> Iterator[str]:
+def _fact_lines(fact: Fact, medium: OutputMedium) -> Iterator[str]:
     yield from fact.texts
-    below = fact.below[: fact.limits.get(medium)]
+    below = fact.nested_lines[: fact.limits.get(medium)]
     yield from ("  " * depth + text for depth, text in below)
-    if left := len(fact.below) - len(below):
-        yield left_out(left, "line", medium)
+    if omitted_count := len(fact.nested_lines) - len(below):
+        yield omitted_note(omitted_count, "line", medium)
 
 
 class _Indented:
@@ -228,7 +248,7 @@ def _indented(part: RenderableType, columns: int = _INDENT) -> RenderableType:
     return _Indented(part, columns)
 
 
-def print_text(parts: Iterable[RenderableType], look: Look) -> str:
+def render_to_string(parts: Iterable[RenderableType], display: DisplayOptions) -> str:
     """Render parts to a string without trailing spaces.
 
     A line with an overlong word, such as a path, is left for the terminal to wrap so that it can be copied.
@@ -236,19 +256,19 @@ def print_text(parts: Iterable[RenderableType], look: Look) -> str:
     out = StringIO()
     console = Console(
         file=out,
-        width=look.width,
-        force_terminal=look.color,
-        no_color=not look.color,
-        color_system="standard" if look.color else None,
+        width=display.width,
+        force_terminal=display.color,
+        no_color=not display.color,
+        color_system="standard" if display.color else None,
         highlight=False,
         markup=False,
         emoji=False,
         legacy_windows=False,
     )
     for part in parts:
-        console.print(part, soft_wrap=_has_long_word(part, look.width), crop=False)
+        console.print(part, soft_wrap=_has_long_word(part, display.width), crop=False)
     text = "\n".join(line.rstrip() for line in out.getvalue().splitlines())
-    return text if look.unicode else "".join(_ASCII.get(char, char) for char in text)
+    return text if display.unicode else "".join(_ASCII.get(char, char) for char in text)
 
 
 def _has_long_word(part: RenderableType, width: int) -> bool:

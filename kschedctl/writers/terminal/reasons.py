@@ -9,42 +9,42 @@ from msgspec import Struct
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from kschedctl.reports.document import Concerned, Reasons
-from kschedctl.reports.medium import Medium
-from kschedctl.reports.node_names import by_pool_or_zone
+from kschedctl.reports.document import ReasonsForPods, ReasonsTable
+from kschedctl.reports.node_names import count_by_pool_or_zone
+from kschedctl.reports.output_media import OutputMedium
 from kschedctl.safe_text import safe_text
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import upper_case
-from kschedctl.writers.terminal.columns import GAP, Lane, in_columns
+from kschedctl.writers.terminal.columns import GAP, TextColumn, render_columns
 from kschedctl.writers.terminal.long_names import node_cells
-from kschedctl.writers.terminal.table import left_out
+from kschedctl.writers.terminal.table import omitted_note
 
-_MOST: Final = 6
+_MAX_REASONS: Final = 6
 _MAX_NODE_LINES: Final = 3
-_MOST_OF_GROUP: Final = 4
-_MOST_GROUPS: Final = 20
+_MAX_REASONS_PER_GROUP: Final = 4
+_MAX_GROUPS: Final = 20
 _INDENT: Final = 2
-_LEAST_NAMES: Final = 12
+_MIN_NAMES_WIDTH: Final = 12
 _NODES: Final = "NODES"
 _COUNT: Final = "COUNT"
 _ALL: Final = "all"
 
 
-def reasons_part(reasons: Reasons, look: Look, medium: Medium) -> RenderableType:
+def render_reasons(reasons: ReasonsTable, display: DisplayOptions, medium: OutputMedium) -> RenderableType:
     """Render the most common reasons, or all of them with `-o wide`."""
-    wide = medium is Medium.WIDE
-    shown = reasons.groups if wide else reasons.groups[:_MOST_GROUPS]
-    below = [_group_rows(group, wide=wide) for group in shown]
-    widths = _Widths.of([row for rows in below for row in rows], look, reasons)
+    wide = medium is OutputMedium.WIDE
+    shown = reasons.groups if wide else reasons.groups[:_MAX_GROUPS]
+    rows_by_group = [_group_rows(group, wide=wide) for group in shown]
+    widths = _Widths.measure([row for rows in rows_by_group for row in rows], display, reasons)
     rows: list[_Row] = []
-    for group, its_rows in zip(shown, below, strict=True):
-        if group.who:
-            fits = wide or len(group.who) <= widths.reason
-            rows.append(_Row(safe_text(group.who if fits else group.who_short), "bold"))
-        rows += its_rows
-    table = widths.table(reasons, rows, look, wide=wide)
-    left = len(reasons.groups) - len(shown)
-    return Group(table, *([Text(left_out(left, "group"), "dim")] if left else []))
+    for group, group_rows in zip(shown, rows_by_group, strict=True):
+        if group.pods_text:
+            fits = wide or len(group.pods_text) <= widths.reason
+            rows.append(_Row(safe_text(group.pods_text if fits else group.short_pods_text), "bold"))
+        rows += group_rows
+    table = widths.table(reasons, rows, display, wide=wide)
+    omitted_count = len(reasons.groups) - len(shown)
+    return Group(table, *([Text(omitted_note(omitted_count, "group"), "dim")] if omitted_count else []))
 
 
 class _Row(Struct, frozen=True):
@@ -56,12 +56,12 @@ class _Row(Struct, frozen=True):
     nodes: Sequence[str] = ()
 
 
-def _group_rows(group: Concerned, *, wide: bool) -> list[_Row]:
-    indent, most = (_INDENT, _MOST_OF_GROUP) if group.who else (0, _MOST)
-    shown = group.reasons if wide or len(group.reasons) == most + 1 else group.reasons[:most]
-    rows = [_Row(safe_text(why.text), "", indent, list(map(safe_text, why.nodes))) for why in shown]
-    if left := len(group.reasons) - len(shown):
-        rows.append(_Row(left_out(left, "reason"), "dim", indent))
+def _group_rows(group: ReasonsForPods, *, wide: bool) -> list[_Row]:
+    indent, max_reasons = (_INDENT, _MAX_REASONS_PER_GROUP) if group.pods_text else (0, _MAX_REASONS)
+    shown = group.reasons if wide or len(group.reasons) == max_reasons + 1 else group.reasons[:max_reasons]
+    rows = [_Row(safe_text(reason.text), "", indent, list(map(safe_text, reason.nodes))) for reason in shown]
+    if omitted_count := len(group.reasons) - len(shown):
+        rows.append(_Row(omitted_note(omitted_count, "reason"), "dim", indent))
     return rows or [_Row(safe_text(group.message), indent=indent)]
 
 
@@ -72,63 +72,67 @@ class _Widths(Struct, frozen=True):
         reason: The maximum for reasons. It grows to avoid breaking a word as long as one node name still
             fits.
         count: The width of the node count.
-        room: The combined width of reasons and nodes.
+        combined: The combined width of reasons and nodes.
     """
 
     reason: int
     count: int
-    room: int
+    combined: int
 
     @classmethod
-    def of(cls, rows: Sequence[_Row], look: Look, reasons: Reasons) -> _Widths:
+    def measure(cls, rows: Sequence[_Row], display: DisplayOptions, reasons: ReasonsTable) -> _Widths:
         count = len(_COUNT)
-        room = look.width - count - 2 * GAP
-        longest = max(_nodes_width(row.nodes, reasons, room // 3) for row in rows)
-        names = max(min(longest, max(room // 3, _LEAST_NAMES)), len(_NODES))
+        combined = display.width - count - 2 * GAP
+        longest = max(_nodes_width(row.nodes, reasons, combined // 3) for row in rows)
+        names = max(min(longest, max(combined // 3, _MIN_NAMES_WIDTH)), len(_NODES))
         word = max((row.indent + len(word) for row in rows for word in row.text.split()), default=0)
-        return cls(max(room - names, min(word, room - _LEAST_NAMES)), count, room)
+        return cls(max(combined - names, min(word, combined - _MIN_NAMES_WIDTH)), count, combined)
 
-    def table(self, reasons: Reasons, rows: Sequence[_Row], look: Look, *, wide: bool) -> RenderableType:
+    def table(
+        self, reasons: ReasonsTable, rows: Sequence[_Row], display: DisplayOptions, *, wide: bool
+    ) -> RenderableType:
         """Render the rows."""
         title = upper_case(reasons.title)
         width = min(max(len(title), *(row.indent + len(row.text) for row in rows)), self.reason)
-        room = self.room - width
+        nodes_width = self.combined - width
         summaries = [
-            () if len(", ".join(row.nodes)) <= room else _summary(row.nodes, reasons) for row in rows
+            () if len(", ".join(row.nodes)) <= nodes_width else _summary(row.nodes, reasons) for row in rows
         ]
         named = [() if summary else row.nodes for row, summary in zip(rows, summaries, strict=True)]
-        cells = node_cells([[(name, "") for name in nodes] for nodes in named], room, look, wide=wide)
+        cells = node_cells(
+            [[(name, "") for name in nodes] for nodes in named], nodes_width, display, wide=wide
+        )
         counts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
         names = [summary or cell for summary, cell in zip(summaries, cells, strict=True)]
-        return in_columns(
+        return render_columns(
             [
-                Lane(
+                TextColumn(
                     safe_text(title),
                     width,
                     [row.text for row in rows],
                     styles=[row.style for row in rows],
                     indents=[row.indent for row in rows],
-                    least=width,
-                    hanging=_INDENT,
+                    min_width=width,
+                    hanging_indent=_INDENT,
                 ),
-                Lane(_COUNT, self.count, counts, right=True),
-                Lane(_NODES, room, names),
+                TextColumn(_COUNT, self.count, counts, align_right=True),
+                TextColumn(_NODES, nodes_width, names),
             ]
         )
 
 
-def _nodes_width(names: Sequence[str], reasons: Reasons, limit: int) -> int:
+def _nodes_width(names: Sequence[str], reasons: ReasonsTable, limit: int) -> int:
     """Return the width of the names, or of their summary if they exceed `limit`."""
     width = len(", ".join(names))
     return width if width <= limit else max(map(len, _summary(names, reasons)), default=width)
 
 
-def _summary(names: Sequence[str], reasons: Reasons) -> tuple[str, ...]:
+def _summary(names: Sequence[str], reasons: ReasonsTable) -> tuple[str, ...]:
     """Describe nodes that are too many to name. Return no lines if naming some says more."""
-    if len(names) == reasons.total and len(names) > 1:
+    if len(names) == reasons.total_nodes and len(names) > 1:
         return (_ALL,)
     return (
-        tuple(map(safe_text, by_pool_or_zone(names, reasons.nodes, _MAX_NODE_LINES)))
+        tuple(map(safe_text, count_by_pool_or_zone(names, reasons.nodes, _MAX_NODE_LINES)))
         if len(names) > 1
         else ()
     )

@@ -11,38 +11,38 @@ _SEPARATORS: Final = r"\-._/:,;=("
 _PIECE: Final = re.compile(f"[^{_SEPARATORS}]*[{_SEPARATORS}]+|[^{_SEPARATORS}]+")
 
 
-def pieces(word: str) -> list[str]:
+def split_at_separators(word: str) -> list[str]:
     """Split a word after each separator: `node-`, `role.`, `kubernetes.`, `io/`."""
     return _PIECE.findall(word)
 
 
-def wrapped(text: str, width: int, hanging: int = 0) -> list[str]:
+def wrap_text(text: str, width: int, hanging: int = 0) -> list[str]:
     """Wrap text into at least one line. An overlong word starts a new line.
 
     Lines after the first are indented by `hanging`, unless that would break a word.
     """
     if hanging and len(text) > width and max(map(len, text.split())) <= width - hanging:
-        first = wrapped(text, width)[0]
+        first = wrap_text(text, width)[0]
         return [
             first,
-            *(" " * hanging + line for line in wrapped(text.lstrip()[len(first) :], width - hanging)),
+            *(" " * hanging + line for line in wrap_text(text.lstrip()[len(first) :], width - hanging)),
         ]
     lines = [""]
     for word in _WORD.findall(text):
         if len(word.rstrip()) <= width:
-            _add(lines, word, width)
+            _append_word(lines, word, width)
             continue
         if lines[-1]:
             lines.append("")
-        whole = word.rstrip().rstrip(",;")
-        whole = whole.rstrip(")") if "(" not in whole[1:] else whole
-        if len(whole) <= width:  # keep the name whole and wrap its punctuation
-            _add(lines, whole, width)
-            _add(lines, word[len(whole) :], width)
+        bare_word = word.rstrip().rstrip(",;")
+        bare_word = bare_word.rstrip(")") if "(" not in bare_word[1:] else bare_word
+        if len(bare_word) <= width:  # keep the name whole and wrap its punctuation
+            _append_word(lines, bare_word, width)
+            _append_word(lines, word[len(bare_word) :], width)
             continue
-        for piece in pieces(word):
+        for piece in split_at_separators(word):
             for chunk in _chunks(piece, max(width, 1)):
-                _add(lines, chunk, width)
+                _append_word(lines, chunk, width)
     return [line.rstrip() for line in lines]
 
 
@@ -56,7 +56,7 @@ def _chunks(piece: str, width: int) -> Iterator[str]:
         piece = piece[end:]
 
 
-def _add(lines: list[str], part: str, width: int) -> None:
+def _append_word(lines: list[str], part: str, width: int) -> None:
     """Append to the last line, or start a new one if it is full."""
     if lines[-1] and len(lines[-1]) + len(part.rstrip()) > width:
         lines.append("")

@@ -74,7 +74,7 @@ def test_group_grows_up_to_its_maximum(deploy):
     assert (result.fits, result.count, result.reasons) == (False, 9, ["limit: max node group size reached"])
 
 
-def test_limit_is_not_blamed_for_a_pod_that_would_not_fit(deploy):
+def test_max_size_is_not_blamed_if_the_pod_would_not_fit_a_new_node(deploy):
     result = deploy([member("n1"), status(group(asg("main"), 1, 1))], 1, cpu="5")
     assert result.reasons == ["incompatible: Insufficient cpu, even on a new node"]
 
@@ -127,7 +127,7 @@ def with_provider_id(provider_id):
         ),
     ],
 )
-def test_members_are_found_before_and_after_redaction(deploy, name, other, existing):
+def test_nodes_are_matched_to_their_group_before_and_after_redaction(deploy, name, other, existing):
     result = deploy([existing, status(group(other, 0, 0), group(name, 1, 2))], 9)
     assert (result.count, result.verdict, result.caveats) == (1, "does-not-fit", "")
     assert "acme" not in redact()
@@ -147,7 +147,7 @@ def test_priorities_and_flags_survive_redaction(deploy):
     assert deploy(None, 28).count == 3
 
 
-def test_text_status(deploy):
+def test_legacy_text_status_config_map_supplies_group_bounds(deploy):
     text = f"""Cluster-autoscaler status at 2026-12-01 09:30:00.5 +0000 UTC:
 Cluster-wide:
   Health:      Healthy (ready=1 unready=0 notStarted=0 longNotStarted=0 registered=1 longUnregistered=0)
@@ -168,11 +168,11 @@ def test_malformed_status_is_a_caveat(deploy, text):
 
 
 @pytest.mark.parametrize("source", [status(), status(group("unmatched", 0)), deployment()])
-def test_group_without_a_template_is_unknown(deploy, source):
+def test_group_without_a_node_template_gives_an_unknown_verdict(deploy, source):
     assert deploy([member("n1"), source], 5).verdict == "unknown"
 
 
-def test_nodes_flag_supplies_bounds(deploy):
+def test_nodes_flag_supplies_min_and_max_size(deploy):
     assert deploy([member("n1"), deployment(f"--nodes=1:3:{asg('main')}")], 20).count == 2
 
 
@@ -190,7 +190,7 @@ def test_requested_nodes_arrive_although_the_target_is_at_the_maximum(deploy):
     assert (result.count, "already requested 2 nodes" in result.notes) == (2, True)
 
 
-def test_daemon_pods_and_template_outlive_the_last_member(deploy):
+def test_node_template_keeps_daemon_set_pods_after_last_node_is_removed(deploy):
     daemon = pod("agent", "n1", cpu="2", owner=controlled("DaemonSet", "agent"))
     result = deploy([*MAIN, daemon, node("control-plane", cordoned=True)], 6, "--remove-node n1")
     assert (result.fits, result.count) == (True, 3)
@@ -205,7 +205,7 @@ def test_daemon_pods_and_template_outlive_the_last_member(deploy):
         ("gpu", False),
     ],
 )
-def test_only_transient_taints_are_dropped(deploy, key, fits):
+def test_only_transient_taints_are_dropped_from_new_nodes(deploy, key, fits):
     cluster = [member("n1", taints=[f"{key}:NoSchedule"]), MAIN[1], deployment("--startup-taint=cni")]
     assert deploy(cluster, 1).fits is fits
 
@@ -217,13 +217,13 @@ def test_daemon_set_with_local_storage_runs_on_new_nodes(deploy, source):
     assert (result.fits, result.count) == (True, 3)
 
 
-def test_label_on_one_member_is_not_copied(deploy):
+def test_label_on_only_one_node_is_not_copied_to_new_nodes(deploy):
     cluster = [member("n1", labels={"disk": "ssd"}), member("n2"), status(group(asg("main"), 2))]
     assert deploy(cluster, 5, nodeSelector={"disk": "ssd"}).count == 0
 
 
 @pytest.mark.parametrize(("value", "fits"), [(-10, True), (-11, False)])
-def test_expendable_pod_gets_no_node(deploy, value, fits):
+def test_expendable_pod_does_not_trigger_scale_up(deploy, value, fits):
     low = {
         "apiVersion": "scheduling.k8s.io/v1",
         "kind": "PriorityClass",
@@ -243,7 +243,7 @@ def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
     assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
 
 
-def test_spread_constraints_converge(deploy):
+def test_scale_up_satisfies_zone_and_hostname_spread_constraints(deploy):
     assert deploy(ZONAL, 24, **spread(ZONE)).zones == {"a": 1, "b": 1, "c": 1}
     assert deploy(ZONAL, 24, **spread(HOST)).fits
 
@@ -262,7 +262,7 @@ def test_gke_balances_zones_and_flags_an_ambiguous_maximum(deploy):
     assert "would allow only 2 more nodes" in deploy(cluster, 17).caveats
 
 
-def test_random_choice_is_reported_as_a_set(deploy):
+def test_random_expander_lists_all_groups_it_could_choose(deploy):
     choices = f"{asg('large')} or {asg('small')}"
     assert deploy([*TWO_POOLS, deployment()], 13).notes == ""
     assert choices in deploy([*TWO_POOLS, deployment(tag="v1.32.0")], 13).notes
@@ -287,7 +287,7 @@ def test_pod_that_only_the_real_scheduler_rejects_adds_no_nodes(deploy):
     assert (result.count, result.reasons[0].partition(":")[0]) == (0, "ignored")
 
 
-def test_drain_gets_a_new_node(ask):
+def test_drain_succeeds_with_autoscale_by_adding_a_node(ask):
     cluster = [*MAIN, replica("web", "n1", cpu="1")]
     assert ask("drain n1 -c cluster.json", cluster=cluster)[0] == 1
     assert ask("drain n1 -c cluster.json --autoscale")[0] == 0
@@ -297,12 +297,12 @@ def test_drain_gets_a_new_node(ask):
     "entry", [{"name": "main"}, {"name": asg("main")}, {"name": "mine", "nodeSelector": {EKS_POOL: "main"}}]
 )
 @pytest.mark.parametrize("cluster", [MAIN, MAIN[:1]], ids=["status", "no status"])
-def test_file_sets_the_maximum(deploy, cluster, entry):
+def test_node_groups_file_sets_max_size(deploy, cluster, entry):
     result = deploy(cluster, 20, groups=groups_file(entry | {"maxSize": 3}))
     assert (result.count, result.verdict) == (2, "does-not-fit")
 
 
-def test_file_describes_a_group_at_zero(deploy):
+def test_node_groups_file_template_allows_scale_up_from_zero(deploy):
     template = {"allocatable": {"cpu": 16, "memory": "64Gi"}, "labels": {"size": "big"}}
     groups = groups_file({"name": "big", "template": template, "zones": ["b"]})
     cluster = [member("n1"), status(group(asg("main")), group(asg("big"), 0))]
@@ -329,7 +329,7 @@ def test_file_describes_a_group_at_zero(deploy):
         ("flags:\n- expander", "expected one flag"),
     ],
 )
-def test_bad_file_is_an_error_with_its_line(deploy, text, expected):
+def test_invalid_node_groups_file_error_gives_the_line_number(deploy, text, expected):
     Path("groups.yaml").write_text(f"apiVersion: kschedctl.dev/v1alpha1\nkind: NodeGroups\n{text}\n")
     with pytest.raises(cli.NoAnswerError, match=f"(?s)groups.yaml, line 4.*{expected}"):
         deploy(MAIN, 1, "--node-groups groups.yaml")

@@ -132,7 +132,7 @@ def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
         ("2026-12-05T10:00:00Z", ""),
     ],
 )
-def test_budget_schedule_is_evaluated_at_the_snapshot_time(ask, time, expected):
+def test_karpenter_budget_schedule_is_evaluated_at_the_snapshot_time(ask, time, expected):
     items = karpenter(budgets=[{"nodes": "0", "schedule": "0 9 * * mon-fri", "duration": "8h"}])
     snapshot = {"apiVersion": API_VERSION, "kind": KIND, "takenAt": time, "items": items}
     assert codes(ask("drain n1 -c cluster.json", cluster=snapshot)[1]) == expected
@@ -145,11 +145,11 @@ def test_blockers_are_in_every_format_and_do_not_fail_the_drain(ask, output):
     assert (result.passed, "local storage" in result.stdout) == (True, True)
 
 
-def test_changes_apply_first(ask):
+def test_cordon_flag_applies_before_scale_down_blockers_are_checked(ask):
     assert codes(ask("drain n1 -c cluster.json --cordon n2", cluster=[*GROUP, WEB])[1]) == "no-other-node"
 
 
-def test_cluster_without_an_autoscaler_has_no_entry(ask):
+def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
     assert ask("drain n1 -c cluster.json", cluster=[*GROUP[:2], SCRATCH])[1]["scaleDown"] == []
 
 
@@ -165,6 +165,6 @@ def test_cluster_without_an_autoscaler_has_no_entry(ask):
         (karpenter(budgets=[{"nodes": "0"}]), 0),
     ],
 )
-def test_shrink_respects_the_autoscaler(ask, cluster, removed):
+def test_plan_shrink_keeps_nodes_that_the_autoscaler_would_not_remove(ask, cluster, removed):
     _, report = ask("plan --shrink --keep n2 -c cluster.json", cluster=cluster)
     assert len(report["nodes"]) == removed

@@ -8,23 +8,23 @@ import pytest
 
 from kschedctl import Cluster
 from kschedctl.autoscaling.cluster_autoscaler.balancing import (
-    EmptyNode,
     GroupSize,
-    are_similar,
-    distribute,
+    TemplateNodeInfo,
+    are_nodes_similar,
+    balance_scale_up,
     headroom,
 )
 from kschedctl.autoscaling.cluster_autoscaler.candidates import not_triggered_message
-from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate
-from kschedctl.autoscaling.cluster_autoscaler.expanders import best_options, waste
-from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of
-from kschedctl.autoscaling.cluster_autoscaler.pending import is_expendable
+from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate_nodes
+from kschedctl.autoscaling.cluster_autoscaler.expanders import best_options, wasted_fraction
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
+from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
 from kschedctl.autoscaling.cluster_autoscaler.scale_up import ScaleUpRound
 from kschedctl.autoscaling.results import AutoscalerName, NewNode
-from kschedctl.framework.versions.cluster_autoscaler import AutoscalerFacts
+from kschedctl.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
-from kschedctl.objects.node_group_members import NODE_GROUP
-from kschedctl.simulation.controllers.cluster_autoscaler import autoscaler_of, trial_cluster
+from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
+from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from tests.autoscaling.cluster_autoscaler.clusters import (
@@ -44,12 +44,12 @@ GPU = "nvidia.com/gpu"
 
 def world_of(*items):
     Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    return Simulator.attach(Cluster.load("cluster.json").session).world
+    return Simulator.attach(Cluster.load("cluster.json").session).api_state
 
 
 def pool(name, cpu, memory="1000", used="0", size=1, maximum=10, **more):
     nodes = [
-        annotated(node(f"{name}-{i}", cpu=cpu, memory=memory, **more), {NODE_GROUP: name})
+        annotated(node(f"{name}-{i}", cpu=cpu, memory=memory, **more), {NODE_GROUP_ANNOTATION: name})
         for i in range(size)
     ]
     return group(name, size, maximum, 1), nodes + [
@@ -65,7 +65,7 @@ def round_of(pools, classes, *flags, more=()):
     members = [obj for _, objects in pools for obj in objects]
     world = world_of(status(*(entry for entry, _ in pools)), deployment(*flags), *members, *more)
     records = [[enter(world.session, data) for data in equivalent] for equivalent in classes]
-    return ScaleUpRound(autoscaler_of(world), world.autoscaling, trial_cluster(world), records)
+    return ScaleUpRound(discover_autoscaler(world), world.autoscaling, trial_cluster(world), records)
 
 
 def estimates(options):
@@ -88,14 +88,16 @@ def added(nodes):
         ),
     ],
 )
-def test_estimator(template, max_nodes, count, requests, constraints, expected):
+def test_binpacking_estimator_packs_pods_like_upstream(
+    template, max_nodes, count, requests, constraints, expected
+):
     """TestBinpackingEstimate."""
     world = world_of(node("old", "a", cpu="100m", memory="100Mi", pods="10"))
     shape = made(node("new", "b", cpu=template[0], memory=template[1], pods="10"))
     new = NewNode(autoscaler=AutoscalerName.CLUSTER_AUTOSCALER, pool="g", node=shape, pods=())
     pending = pods(count, cpu=requests[0], memory=requests[1], labels={"app": "web"}, **constraints)
     records = [enter(world.session, data) for data in pending]
-    nodes = estimate(trial_cluster(world), new, [records], max_nodes, AutoscalerFacts())
+    nodes = estimate_nodes(trial_cluster(world), new, [records], max_nodes, AutoscalerBehavior())
     assert list(map(len, nodes)) == expected
     assert world.session.cluster.nodes.names == [n.name for n in world.nodes] == ["old"]
 
@@ -103,12 +105,12 @@ def test_estimator(template, max_nodes, count, requests, constraints, expected):
 @pytest.mark.parametrize(
     ("sizes", "expected"), [([(10, 20), (5, 10), (50, 100), (3, 5)], 67), ([(5, 5), (10, 10), (100, 100)], 0)]
 )
-def test_headroom_of_similar_groups(sizes, expected):
+def test_capacity_threshold_sums_the_headroom_of_similar_groups(sizes, expected):
     """TestSngCapacityThreshold."""
     assert headroom(GroupSize(*size) for size in sizes) == expected
 
 
-def test_group_that_fits_grows():
+def test_scale_up_picks_the_node_group_that_fits_the_pod():
     """TestScaleUpOK."""
     result = round_of(
         [pool("a", "100m", "100", "80m"), pool("b", "1", used="800m")], [pods(1, cpu="500m")]
@@ -120,7 +122,7 @@ def test_one_round_helps_only_the_pods_of_one_group():
     """TestMixedScaleUp."""
     classes = [[pod("x", cpu="900m")], [pod("y", cpu="2")], [pod("z", memory="200")]]
     scale_up = round_of([pool("a", "100m", used="80m"), pool("b", "1", "100", "800m")], classes)
-    assert estimates(scale_up.options()) == {"a": [["z"]], "b": [["x"]]}
+    assert estimates(scale_up.expansion_options()) == {"a": [["z"]], "b": [["x"]]}
     assert [(new.pool, new.pods) for new in scale_up.run().nodes] == [("b", (("default", "x"),))]
 
 
@@ -129,7 +131,7 @@ def test_core_limit_caps_the_estimate():
     scale_up = round_of(
         [pool("a", "2", used="1"), pool("b", "4", used="3")], [pods(2, cpu="2")], "--cores-total=0:9"
     )
-    assert estimates(scale_up.options()) == {"a": [["p0"], ["p1"]]}
+    assert estimates(scale_up.expansion_options()) == {"a": [["p0"], ["p1"]]}
     assert added(scale_up.run().nodes) == {"a": 1}
 
 
@@ -139,7 +141,7 @@ def test_node_limit_caps_the_estimate():
         [pool("a", "2", "100Mi", "1"), pool("b", "4", "1000Mi", "3")],
         [pods(3, cpu="4", memory="100Mi")],
     )
-    (unlimited,) = round_of(pools, classes).options()
+    (unlimited,) = round_of(pools, classes).expansion_options()
     assert len(unlimited.nodes) == 3
     limited = round_of(pools, classes, "--max-nodes-total=3")
     assert added(limited.new_nodes(unlimited)) == added(limited.run().nodes) == {"b": 1}
@@ -164,7 +166,7 @@ def test_every_gpu_group_is_an_option():
     pending = pods(
         3, cpu="1m", memory="1Mi", more={GPU: "1"}, tolerations=[{"key": GPU, "operator": "Exists"}]
     )
-    options = round_of(pools, [pending]).options()
+    options = round_of(pools, [pending]).expansion_options()
     assert {option.group.name: len(option.nodes) for option in options} == {"gpu1": 3, "gpu2": 2, "gpu4": 1}
     assert [option.group.name for option in best_options(options, "most-pods,least-nodes")] == ["gpu4"]
 
@@ -178,11 +180,11 @@ def test_similar_groups_share_the_nodes():
 
 
 @pytest.mark.parametrize(("count", "kept"), [(2, "a"), (3, "c")])
-def test_least_waste(count, kept):
+def test_least_waste_expander_picks_the_tightest_node_group(count, kept):
     """TestLeastWaste."""
     pools = [pool("a", "8", "16000Mi"), pool("b", "8", "32000Mi"), pool("c", "4", "16000Mi")][:count]
-    options = round_of(pools, [pods(1, cpu="500m", memory="1000Mi")]).options()
-    assert list(map(waste, options)) == [1.875, 1.90625, 1.8125][:count]
+    options = round_of(pools, [pods(1, cpu="500m", memory="1000Mi")]).expansion_options()
+    assert list(map(wasted_fraction, options)) == [1.875, 1.90625, 1.8125][:count]
     assert [option.group.name for option in best_options(options, "least-waste")] == [kept]
 
 
@@ -199,10 +201,12 @@ PRIORITIES = "5: ['.*t2\\.micro.*']\n10: ['.*t2\\.large.*', '.*t3\\.large.*']\n5
         ("-2: [t2]", "m4.4xlarge t2.large", "m4.4xlarge t2.large"),
     ],
 )
-def test_priority_expander(text, types, kept):
+def test_priority_expander_keeps_the_highest_priority_groups(text, types, kept):
     """Three TestPriorityExpander tests, then an invalid pattern and a priority that never wins."""
     pools = [pool(f"my-asg.{name}", "1") for name in types.split()]
-    options = round_of(pools, [pods(1, cpu="1")], "--expander=priority", more=[priorities(text)]).options()
+    options = round_of(
+        pools, [pods(1, cpu="1")], "--expander=priority", more=[priorities(text)]
+    ).expansion_options()
     assert [o.group.name.removeprefix("my-asg.") for o in best_options(options, "priority")] == kept.split()
 
 
@@ -219,9 +223,9 @@ UNDER_MAXIMUM = [(1, 10), (3, 10), (5, 10), (5, 10)]
         ([(1, 3), (3, 10)], 4, [3, 5]),
     ],
 )
-def test_balancing(sizes, count, expected):
+def test_balancing_grows_the_smallest_group_first_up_to_max_size(sizes, count, expected):
     """TestBalanceUnderMaxSize and TestBalanceHittingMaxSize."""
-    chosen = distribute(count, [GroupSize(*size) for size in sizes])
+    chosen = balance_scale_up(count, [GroupSize(*size) for size in sizes])
     assert [size + chosen.count(index) for index, (size, _) in enumerate(sizes)] == expected
 
 
@@ -234,28 +238,31 @@ def test_balancing(sizes, count, expected):
         ({"more": {GPU: "1"}}, False),
     ],
 )
-def test_similar_nodes(change, expected):
+def test_similar_nodes_need_equal_capacity_and_close_allocatable(change, expected):
     """TestNodesSimilarVariousRequirements."""
     base = {"cpu": "1", "memory": "2000", "capacity": {"cpu": "1"}}
     nodes = made(node("a", **base)), made(node("b", **base | change))
-    assert are_similar(*(EmptyNode(n, allocatable_of(n)) for n in nodes), AutoscalerFlags()) is expected
+    assert (
+        are_nodes_similar(*(TemplateNodeInfo(n, node_allocatable(n)) for n in nodes), AutoscalerFlags())
+        is expected
+    )
 
 
-def test_expendable_pods():
+def test_pods_below_the_priority_cutoff_are_expendable():
     """TestFilterOutExpendablePods."""
     given = [*pods(2), pod("low", priority=-10, nominated="n"), pod("high", priority=10, nominated="n")]
     flags = AutoscalerFlags(expendable_pods_priority_cutoff=0)
     assert [p.name for p in map(made, given) if not is_expendable(p, flags)] == ["p0", "p1", "high"]
 
 
-def test_event_counts_groups():
+def test_not_triggered_event_counts_node_groups_per_reason():
     """TestReasonsMessage. Groups that do not exist yet are not simulated, so none is passed."""
     message = not_triggered_message([["A"], ["A"], ["B"], ["C"], ["D"], ["C"]])
     assert message == "pod didn't trigger scale-up: 2 A, 1 B, 2 C, 1 D"
 
 
 @pytest.mark.parametrize(("daemons", "expected"), [(0, "20%"), (2, "25%")])
-def test_utilization(daemons, expected):
+def test_node_utilization_ignores_daemon_set_pods_if_configured(daemons, expected):
     """TestCalculate."""
     size = {"on": "n", "cpu": "100m", "memory": "200000"}
     world = world_of(

@@ -43,7 +43,7 @@ def test_node_pool_from_a_manifest_launches_the_clusters_own_type(simulate):
     assert (counts(report), new_nodes(report), caveats(report)) == ((9, 0), ["m5.xlarge zone-a"] * 3, [])
 
 
-def test_daemon_sets_take_their_share(simulate):
+def test_daemon_set_requests_reduce_the_capacity_of_new_nodes(simulate):
     agent = workload("DaemonSet", "agent", None, pod={"containers": [container(cpu="1500m")]})
     report = simulate([pool(), agent], web(6))
     assert (counts(report)[1], len(new_nodes(report))) == (0, 3)
@@ -62,33 +62,33 @@ def test_daemon_sets_take_their_share(simulate):
         (web(3, **APART), [f"m5.large zone-{zone}" for zone in "abc"]),
     ],
 )
-def test_launches_the_smallest_ordinary_type(simulate, release, expected):
+def test_launches_the_smallest_suitable_instance_type(simulate, release, expected):
     report = simulate([pool(requirement("team", "Exists")), node_class("abc")], release, types=EC2_TYPES)
     assert (counts(report)[1], new_nodes(report), caveats(report)) == (0, expected, [])
 
 
-def test_price_decides_among_the_options(simulate):
+def test_cheapest_instance_type_is_launched(simulate):
     types = catalogue("a", "costly", pricePerHour=2)
     types["shapes"] += catalogue("b", "frugal", pricePerHour=0.5)["shapes"]
     report = simulate([pool()], web(5), types=types)
     assert (new_nodes(report), report["cluster"]["scaleUp"]["costPerHour"]) == (["frugal zone-b"] * 2, 1)
 
 
-def test_overflow_goes_to_the_next_node_pool(simulate):
+def test_pods_beyond_a_node_pool_limit_use_the_next_node_pool(simulate):
     preferred = pool(requirement(CAPACITY_TYPE, "In", "on-demand"), weight=10, limits={"cpu": 12})
     report = simulate([preferred, pool(name="overflow")], web(2, "3"))
     assert new_nodes(report, "pool", "capacityType") == ["general on-demand", "overflow spot"]
 
 
 @pytest.mark.parametrize("limits", [{"cpu": "16"}, {"nodes": "4"}])
-def test_limits_hold_across_passes(simulate, limits):
+def test_node_pool_limits_hold_across_provisioning_passes(simulate, limits):
     report = simulate([pool(limits=limits)], web(20))
     ((name, limit),) = limits.items()
     assert counts(report) == (8, 12)
     assert reason(report) == f"limit: would exceed limits.{name} ({limit} of {limit} in use)"
 
 
-def test_node_class_settings_apply(simulate):
+def test_node_class_disk_size_and_max_pods_apply_to_new_nodes(simulate):
     disk = {"deviceName": "/dev/xvdb", "ebs": {"volumeSize": "100Gi"}}
     settings = node_class(
         amiSelectorTerms=[{"alias": "bottlerocket@latest"}],
@@ -128,7 +128,7 @@ REASONS = {
 
 
 @pytest.mark.parametrize("expected", REASONS)
-def test_reason(simulate, expected):
+def test_reports_why_no_node_pool_can_launch_a_node(simulate, expected):
     node_pool, release = REASONS[expected]
     assert reason(simulate([node_pool, node_class()], release)).startswith(expected)
 
@@ -158,7 +158,7 @@ def test_missing_daemon_sets_are_a_caveat(simulate):
     assert any("DaemonSet" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
 
 
-def test_full_list_of_types_gives_a_definite_answer(simulate):
+def test_complete_instance_type_list_reports_huge_pod_as_incompatible(simulate):
     report = simulate([pool()], web(cpu="20"), types=EC2_TYPES)
     assert reason(report) == "incompatible: no instance type has 20 cpu free (at most 15.89)"
 
@@ -189,7 +189,7 @@ def test_pod_waits_for_a_starting_node(simulate):
     assert reason(simulate([pool(), node, claim], web())) == "unknown: waits for node c to finish starting"
 
 
-def test_pod_that_no_node_helps_gets_only_one(simulate):
+def test_pod_still_unschedulable_on_a_new_node_launches_only_one_node(simulate):
     affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [requirement(HOSTNAME, "In", "a")]}]}}
     volume = manifest("v1", "PersistentVolume", "disk", local={"path": "/data"}, nodeAffinity=affinity)
     bound = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
@@ -215,7 +215,7 @@ CAVEATS = {
 
 
 @pytest.mark.parametrize("subject", CAVEATS)
-def test_assumption_is_a_caveat_that_counts(simulate, subject):
+def test_unmodeled_karpenter_feature_is_a_caveat_affecting_the_result(simulate, subject):
     report = simulate(CAVEATS[subject], web())
     (message,) = (c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
     assert counts(report) == (1, 0)

@@ -7,7 +7,7 @@ from typing import Any
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration import SchedulerConfiguration, load_configuration
-from kschedctl.framework.versions import feature_gates, version_of
+from kschedctl.framework.versions import feature_gates, get_version
 from kschedctl.plugins.registry import IN_TREE
 
 Data = dict[str, Any]
@@ -40,11 +40,11 @@ def with_args(name: str, **args: Any) -> Data:
 def load(
     data: Data | None, version: str = "1.36", gates: Mapping[str, bool] | None = None
 ) -> SchedulerConfiguration:
-    parsed = version_of(version)
+    parsed = get_version(version)
     return load_configuration(data, parsed, feature_gates(parsed, gates or {}), IN_TREE)
 
 
-def refusal(data: Data, version: str = "1.36", gates: Mapping[str, bool] | None = None) -> str:
+def error_message(data: Data, version: str = "1.36", gates: Mapping[str, bool] | None = None) -> str:
     """Return the error message for a configuration, or "" if it is valid."""
     try:
         load(data, version, gates)

@@ -22,7 +22,7 @@ SECOND = 10**9
         pytest.param("100us1µs1μs", 102_000, id="three ways to write micro"),
     ],
 )
-def test_a_duration_is_read_as_go_reads_it(text: str, nanoseconds: int) -> None:
+def test_duration_is_parsed_like_go(text: str, nanoseconds: int) -> None:
     assert parse_duration(text) == nanoseconds
 
 
@@ -39,7 +39,7 @@ def test_a_duration_is_read_as_go_reads_it(text: str, nanoseconds: int) -> None:
         pytest.param("9999999h", 'time: invalid duration "9999999h"', id="too long for an int64"),
     ],
 )
-def test_what_is_no_duration_is_refused_in_gos_words(text: str, message: str) -> None:
+def test_invalid_duration_is_rejected_with_the_go_error_message(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=r"^time:") as caught:
         parse_duration(text)
     assert str(caught.value) == message
@@ -59,10 +59,10 @@ def test_what_is_no_duration_is_refused_in_gos_words(text: str, message: str) ->
         (3600 * SECOND, "1h0m0s"),
     ],
 )
-def test_a_duration_prints_as_go_prints_it(nanoseconds: int, text: str) -> None:
+def test_duration_is_formatted_like_go(nanoseconds: int, text: str) -> None:
     assert str(Duration(nanoseconds)) == text
 
 
 @given(st.integers(-(2**62), 2**62))
-def test_what_is_printed_reads_back(nanoseconds: int) -> None:
+def test_formatted_duration_parses_to_the_same_value(nanoseconds: int) -> None:
     assert parse_duration(str(Duration(nanoseconds))) == nanoseconds

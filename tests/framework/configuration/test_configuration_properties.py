@@ -5,7 +5,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.framework.configuration import SchedulerConfiguration, effective
+from kschedctl.framework.configuration import SchedulerConfiguration, effective_configuration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.plugins.registry import IN_TREE
 
@@ -47,7 +47,7 @@ def accepted(profile: Data) -> SchedulerConfiguration:
 
 
 @given(PROFILES)
-def test_every_point_has_distinct_plugins_that_implement_it(profile: Data) -> None:
+def test_every_extension_point_has_unique_plugins_that_implement_it(profile: Data) -> None:
     loaded = accepted(profile).profiles[0]
     for point in ExtensionPoint:
         names = loaded.plugins(point)
@@ -57,7 +57,7 @@ def test_every_point_has_distinct_plugins_that_implement_it(profile: Data) -> No
 
 
 @given(PROFILES)
-def test_what_is_disabled_runs_only_where_it_is_enabled_by_name(profile: Data) -> None:
+def test_disabled_plugin_runs_only_if_explicitly_enabled_again(profile: Data) -> None:
     loaded = accepted(profile).profiles[0]
     for point in ExtensionPoint:
         points = profile["plugins"].get(point, {"enabled": [], "disabled": []})
@@ -68,7 +68,7 @@ def test_what_is_disabled_runs_only_where_it_is_enabled_by_name(profile: Data) -
 
 
 @given(PROFILES)
-def test_the_effective_configuration_has_the_same_effect(profile: Data) -> None:
+def test_effective_config_of_random_profiles_round_trips(profile: Data) -> None:
     config = accepted(profile)
-    again = load(effective(config), "1.38")
-    assert effective(again) == effective(config)
+    again = load(effective_configuration(config), "1.38")
+    assert effective_configuration(again) == effective_configuration(config)

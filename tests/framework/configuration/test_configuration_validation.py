@@ -1,7 +1,7 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins, refusal, with_args
+from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 Q = "must be the same for all profiles"
 
@@ -68,8 +68,8 @@ def named(name: str, **profile: Any) -> Data:
         ),
     ],
 )
-def test_top_level_fields(top: Data, message: str) -> None:
-    assert refusal(configuration(**top)) == message
+def test_invalid_top_level_fields_give_the_upstream_errors(top: Data, message: str) -> None:
+    assert error_message(configuration(**top)) == message
 
 
 @pytest.mark.parametrize(
@@ -85,8 +85,8 @@ def test_top_level_fields(top: Data, message: str) -> None:
         pytest.param({"podInitialBackoffSeconds": 10}, id="equal backoffs"),
     ],
 )
-def test_top_level_fields_that_are_accepted(top: Data) -> None:
-    assert refusal(configuration(**top)) == ""
+def test_valid_top_level_edge_values_are_accepted(top: Data) -> None:
+    assert error_message(configuration(**top)) == ""
 
 
 @pytest.mark.parametrize(
@@ -158,17 +158,17 @@ def test_top_level_fields_that_are_accepted(top: Data) -> None:
         ),
     ],
 )
-def test_profiles(profiles: list[Data], message: str) -> None:
-    assert refusal(configuration(*profiles)) == message
+def test_invalid_profiles_give_the_upstream_errors(profiles: list[Data], message: str) -> None:
+    assert error_message(configuration(*profiles)) == message
 
 
-def test_a_removed_plugin_at_multipoint_only_does_not_exist() -> None:
-    message = refusal(configuration(plugins(multiPoint=plugin_set("EBSLimits"))))
+def test_removed_plugin_in_multipoint_is_reported_as_nonexistent() -> None:
+    message = error_message(configuration(plugins(multiPoint=plugin_set("EBSLimits"))))
     assert message.endswith('PreFilterPlugin "EBSLimits" does not exist')
 
 
 def test_a_removed_plugin_may_be_disabled() -> None:
-    assert refusal(configuration(plugins(filter=plugin_set(off="EBSLimits")))) == ""
+    assert error_message(configuration(plugins(filter=plugin_set(off="EBSLimits")))) == ""
 
 
 def managed(*names: str) -> list[Data]:
@@ -229,17 +229,17 @@ def managed(*names: str) -> list[Data]:
         ),
     ],
 )
-def test_extenders(extenders: list[Data], message: str) -> None:
-    assert refusal(configuration(extenders=extenders)) == message
+def test_invalid_extenders_give_the_upstream_errors(extenders: list[Data], message: str) -> None:
+    assert error_message(configuration(extenders=extenders)) == message
 
 
-def test_extenders_that_are_ignorable_come_last() -> None:
+def test_ignorable_extenders_are_ordered_last() -> None:
     urls = [("a", True), ("b", False), ("c", True), ("d", False)]
     config = load(configuration(extenders=[{"urlPrefix": url, "ignorable": last} for url, last in urls]))
     assert [extender.url_prefix for extender in config.extenders] == ["b", "d", "a", "c"]
 
 
-def test_the_timeout_of_an_extender_has_a_default() -> None:
+def test_extender_http_timeout_defaults_to_five_seconds() -> None:
     config = load(configuration(extenders=[{}, {"httpTimeout": "0s"}, {"httpTimeout": "1m"}]))
     assert [str(extender.http_timeout) for extender in config.extenders] == ["5s", "5s", "1m0s"]
 
@@ -250,7 +250,7 @@ IGNORED = [
 ]
 
 
-def test_resources_that_extenders_look_after_replace_the_ignored_ones_of_every_profile() -> None:
+def test_ignored_by_scheduler_overrides_ignored_resources_in_all_profiles() -> None:
     first = named("a", **with_args("NodeResourcesFit", ignoredResources=["x.y/z"]))
     config = load(configuration(first, named("b"), extenders=IGNORED))
     for profile in config.profiles:
@@ -258,13 +258,13 @@ def test_resources_that_extenders_look_after_replace_the_ignored_ones_of_every_p
         assert getattr(args, "ignored_resources", None) == ("a.b/gpu", "a.b/fpga")
 
 
-def test_such_resources_need_the_fit_plugin() -> None:
+def test_ignored_by_scheduler_requires_node_resources_fit() -> None:
     data = configuration(plugins(multiPoint=plugin_set(off="NodeResourcesFit")), extenders=IGNORED)
     message = "couldn't build extenders: can't find NodeResourcesFitArgs in plugin config"
-    assert refusal(data) == message
+    assert error_message(data) == message
 
 
-def test_defaults_of_the_rest() -> None:
+def test_parallelism_backoff_and_client_defaults_match_upstream() -> None:
     config = load(configuration(enableProfiling=False))
     assert (config.parallelism, config.percentage_of_nodes_to_score) == (16, 0)
     assert (config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds) == (1, 10)

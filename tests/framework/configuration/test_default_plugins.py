@@ -40,16 +40,16 @@ IN_1_37 = EXPANDED | {
 
 
 @pytest.mark.parametrize("point", list(P), ids=str)
-def test_the_default_profile_runs_these_plugins_in_this_order(point: ExtensionPoint) -> None:
+def test_default_profile_plugin_order_matches_1_36(point: ExtensionPoint) -> None:
     assert load(None).profiles[0].plugins(point) == tuple(EXPANDED[point].split())
 
 
 @pytest.mark.parametrize("point", list(P), ids=str)
-def test_the_default_profile_of_1_37(point: ExtensionPoint) -> None:
+def test_default_profile_plugin_order_matches_1_37(point: ExtensionPoint) -> None:
     assert load(None, "1.37").profiles[0].plugins(point) == tuple(IN_1_37[point].split())
 
 
-def test_the_default_weights() -> None:
+def test_default_score_weights_match_upstream() -> None:
     profile = load(None).profiles[0]
     assert {name: profile.weight(name) for name in profile.plugins(P.SCORE)} == {
         "TaintToleration": 3,
@@ -64,7 +64,7 @@ def test_the_default_weights() -> None:
     }
 
 
-def test_the_older_version_scores_no_devices_and_has_no_declared_features() -> None:
+def test_profile_of_1_34_lacks_dra_scoring_and_node_declared_features() -> None:
     profile = load(None, "1.34").profiles[0]
     assert "DynamicResources" not in profile.plugins(P.SCORE)
     assert profile.plugins(P.FILTER)[-1] == "DynamicResources"
@@ -72,7 +72,7 @@ def test_the_older_version_scores_no_devices_and_has_no_declared_features() -> N
     assert profile.plugins(P.PRE_ENQUEUE) == ("SchedulingGates", "DynamicResources", "DefaultPreemption")
 
 
-def test_gates_append_the_plugins_of_pod_groups() -> None:
+def test_workload_feature_gates_enable_the_pod_group_plugins() -> None:
     profile = load(None, gates=WORKLOADS).profiles[0]
     assert profile.plugins(P.PRE_ENQUEUE)[-1] == "GangScheduling"
     assert profile.plugins(P.PERMIT) == ("GangScheduling",)
@@ -80,7 +80,7 @@ def test_gates_append_the_plugins_of_pod_groups() -> None:
     assert profile.placement_weights == {"NodeResourcesFit": 1, "PodGroupPodsCount": 1}
 
 
-def test_gates_take_plugins_out() -> None:
+def test_disabled_feature_gate_removes_its_plugin() -> None:
     off = load(None, "1.35").profiles[0]
     assert "NodeDeclaredFeatures" not in off.plugins(P.FILTER)
     without_devices = load(None, "1.34", {"DynamicResourceAllocation": False}).profiles[0]
@@ -95,9 +95,9 @@ def test_plugin_types_are_named_as_in_go() -> None:
     ]
 
 
-def test_the_registry_holds_the_plugins_behind_gates() -> None:
+def test_registry_includes_gated_plugins_only_for_newer_versions() -> None:
     assert {"GangScheduling", "TopologyPlacementGenerator", "PodGroupPodsCount"} <= IN_TREE.points.keys()
-    assert V1_34.points(IN_TREE.points).keys() == IN_TREE.points.keys() - {
+    assert V1_34.available_points(IN_TREE.points).keys() == IN_TREE.points.keys() - {
         "DeferredPodScheduling",
         "GangScheduling",
         "NodeDeclaredFeatures",

@@ -3,7 +3,7 @@ import json
 import pytest
 from configuration_builders import Data, configuration, load, plugin_set, plugins, with_args
 
-from kschedctl.framework.configuration import effective
+from kschedctl.framework.configuration import effective_configuration
 
 CONFIGURATIONS = [
     pytest.param(configuration(), id="defaults"),
@@ -51,27 +51,28 @@ CONFIGURATIONS = [
 
 @pytest.mark.parametrize("version", ["1.34", "1.36"])
 @pytest.mark.parametrize("data", CONFIGURATIONS)
-def test_the_effective_configuration_is_a_configuration_with_the_same_effect(
-    data: Data, version: str
-) -> None:
+def test_effective_config_reloads_to_the_same_configuration(data: Data, version: str) -> None:
     config = load(data, version)
-    again = load(json.loads(json.dumps(effective(config))), version)
-    assert effective(again) == effective(config)
+    again = load(json.loads(json.dumps(effective_configuration(config))), version)
+    assert effective_configuration(again) == effective_configuration(config)
     for first, second in zip(config.profiles, again.profiles, strict=True):
         assert first.points == second.points
         assert first.plugin_args == second.plugin_args
     assert again.extenders == config.extenders
 
 
-def test_weights_stand_with_scores_only() -> None:
-    shown = effective(load(None))["profiles"][0]["plugins"]
+def test_weights_are_shown_only_for_score_plugins() -> None:
+    shown = effective_configuration(load(None))["profiles"][0]["plugins"]
     assert shown["score"]["enabled"][0] == {"name": "TaintToleration", "weight": 3}
     assert shown["filter"]["enabled"][2] == {"name": "TaintToleration"}
     assert shown["placementScore"]["enabled"] == [{"name": "NodeResourcesFit", "weight": 1}]
 
 
-def test_arguments_are_complete_and_named() -> None:
-    shown = {entry["name"]: entry["args"] for entry in effective(load(None))["profiles"][0]["pluginConfig"]}
+def test_plugin_args_are_shown_with_defaults_and_kind() -> None:
+    shown = {
+        entry["name"]: entry["args"]
+        for entry in effective_configuration(load(None))["profiles"][0]["pluginConfig"]
+    }
     assert shown["NodeResourcesFit"] == {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "NodeResourcesFitArgs",
@@ -86,8 +87,10 @@ def test_arguments_are_complete_and_named() -> None:
     assert "addedAffinity" not in shown["NodeAffinity"]
 
 
-def test_keys_and_certificates_are_not_shown() -> None:
+def test_tls_key_and_certificate_data_are_redacted() -> None:
     tls = {"certData": "Y2VydA==", "keyData": "a2V5", "caFile": "/ca.pem"}
-    shown = effective(load(configuration(extenders=[{"tlsConfig": tls}])))["extenders"][0]["tlsConfig"]
+    shown = effective_configuration(load(configuration(extenders=[{"tlsConfig": tls}])))["extenders"][0][
+        "tlsConfig"
+    ]
     assert (shown["certData"], shown["keyData"], shown["caFile"]) == ("(redacted)", "(redacted)", "/ca.pem")
     assert shown["caData"] == ""

@@ -19,9 +19,9 @@ def with_scores(*enabled, off="", **config):
 
 
 @pytest.mark.parametrize(("version", "weights"), [("v1beta1", OLD), ("v1beta2", OLD), ("v1beta3", NEW)])
-def test_default_weights_are_those_of_the_version(version, weights):
-    found = scores(beta(version))
-    assert {name: found[name] for name in weights} == weights
+def test_default_score_weights_depend_on_the_beta_api_version(version, weights):
+    result = scores(beta(version))
+    assert {name: result[name] for name in weights} == weights
 
 
 @pytest.mark.parametrize(
@@ -32,9 +32,9 @@ def test_default_weights_are_those_of_the_version(version, weights):
         pytest.param((), "*", {}, id="all disabled"),
     ],
 )
-def test_old_weights_give_way_to_what_is_written(enabled, off, weights):
-    found = scores(beta("v1beta2", with_scores(*enabled, off=off)))
-    assert {name: weight for name, weight in found.items() if name in OLD} == weights
+def test_explicit_score_config_overrides_legacy_default_weights(enabled, off, weights):
+    result = scores(beta("v1beta2", with_scores(*enabled, off=off)))
+    assert {name: weight for name, weight in result.items() if name in OLD} == weights
 
 
 @pytest.mark.parametrize(
@@ -63,14 +63,14 @@ def test_old_weights_give_way_to_what_is_written(enabled, off, weights):
         ),
     ],
 )
-def test_scoring_by_resources_is_a_strategy(profile, strategy, weight):
+def test_legacy_resource_score_plugins_become_a_scoring_strategy(profile, strategy, weight):
     data = beta("v1beta1", profile)
     assert scores(data)["NodeResourcesFit"] == weight
-    assert profile_of(data).args_of(NodeResourcesFitArgs).scoring_strategy.type == strategy
+    assert profile_of(data).args_by_type(NodeResourcesFitArgs).scoring_strategy.type == strategy
     assert translated(data).lost == ()
 
 
-def test_resources_of_a_strategy_join_other_arguments():
+def test_strategy_resources_merge_with_other_node_resources_fit_args():
     args = {"apiVersion": "kubescheduler.config.k8s.io/v1beta1", "resources": [{"name": "cpu", "weight": 3}]}
     fit = {"ignoredResources": ["x.example/a"]}
     profile = with_scores(
@@ -79,33 +79,33 @@ def test_resources_of_a_strategy_join_other_arguments():
         NodeResourcesMostAllocated=args,
         NodeResourcesFit=fit,
     )
-    found = profile_of(beta("v1beta1", profile)).args_of(NodeResourcesFitArgs)
-    assert [(r.name, r.weight) for r in found.scoring_strategy.resources] == [("cpu", 3)]
-    assert found.ignored_resources == ("x.example/a",)
+    result = profile_of(beta("v1beta1", profile)).args_by_type(NodeResourcesFitArgs)
+    assert [(r.name, r.weight) for r in result.scoring_strategy.resources] == [("cpu", 3)]
+    assert result.ignored_resources == ("x.example/a",)
 
 
-def test_scoring_by_resources_can_be_off():
+def test_disabling_least_allocated_disables_node_resources_fit_scoring():
     assert "NodeResourcesFit" not in scores(beta("v1beta1", with_scores(off="NodeResourcesLeastAllocated")))
 
 
-def test_two_strategies_do_not_go_into_one_profile():
-    found = translated(beta("v1beta1", with_scores("NodeResourcesMostAllocated=1")))
-    assert found.lost == (
+def test_second_resource_scoring_strategy_is_reported_as_lost():
+    result = translated(beta("v1beta1", with_scores("NodeResourcesMostAllocated=1")))
+    assert result.lost == (
         "profiles[0].plugins.score: NodeResourcesMostAllocated: NodeResourcesFit allows one strategy per profile; "
         "kept NodeResourcesLeastAllocated",
     )
 
 
 @pytest.mark.parametrize("version", BETAS)
-def test_plugins_that_are_gone_are_said(version):
-    found = translated(beta(version, with_scores("SelectorSpread=1", off="NodePreferAvoidPods")))
-    assert found.lost == (
+def test_removed_selector_spread_plugin_is_reported_as_lost(version):
+    result = translated(beta(version, with_scores("SelectorSpread=1", off="NodePreferAvoidPods")))
+    assert result.lost == (
         "profiles[0].plugins.score: SelectorSpread was removed: "
         "PodTopologySpread spreads pods by its default constraints",
     )
 
 
-def test_volume_limits_are_counted_by_driver():
+def test_removed_volume_limit_plugins_are_dropped_with_a_note():
     data = beta("v1beta3", {"plugins": {"filter": plugin_set("EBSLimits", "GCEPDLimits", off="*")}})
     assert filters(data) == set()
     assert translated(data).lost == ()
@@ -115,14 +115,14 @@ def test_volume_limits_are_counted_by_driver():
     ]
 
 
-def test_labels_of_nodes_are_an_added_affinity():
+def test_node_label_plugin_becomes_added_affinity():
     profile = {
         "plugins": {"filter": plugin_set("NodeLabel")},
         "pluginConfig": [{"name": "NodeLabel", "args": {"presentLabels": ["rack"], "absentLabels": ["old"]}}],
     }
     (term,) = (
         profile_of(beta("v1beta2", profile))
-        .args_of(NodeAffinityArgs)
+        .args_by_type(NodeAffinityArgs)
         .added_affinity.required.node_selector_terms
     )
     assert [(e.key, e.operator) for e in term.match_expressions] == [
@@ -131,15 +131,15 @@ def test_labels_of_nodes_are_an_added_affinity():
     ]
 
 
-def test_default_constraints_are_a_list():
+def test_default_constraints_set_defaulting_type_to_list():
     constraint = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "ScheduleAnyway"}
     profile = {"pluginConfig": [{"name": "PodTopologySpread", "args": {"defaultConstraints": [constraint]}}]}
-    args = profile_of(beta("v1beta1", profile)).args_of(PodTopologySpreadArgs)
+    args = profile_of(beta("v1beta1", profile)).args_by_type(PodTopologySpreadArgs)
     assert (args.defaulting_type, len(args.default_constraints)) == ("List", 1)
 
 
-def test_fields_that_are_gone_are_left_out():
-    found = translated(
+def test_removed_top_level_fields_are_dropped_with_a_note():
+    result = translated(
         beta(
             "v1beta2",
             healthzBindAddress="",
@@ -147,15 +147,15 @@ def test_fields_that_are_gone_are_left_out():
             leaderElection={"resourceLock": "endpoints"},
         )
     )
-    assert found.configuration.keys() & {"healthzBindAddress", "metricsBindAddress"} == set()
-    assert found.configuration["leaderElection"] == {"resourceLock": "leases"}
-    assert [note.split()[0] for note in found.notes[:2]] == [
+    assert result.configuration.keys() & {"healthzBindAddress", "metricsBindAddress"} == set()
+    assert result.configuration["leaderElection"] == {"resourceLock": "leases"}
+    assert [note.split()[0] for note in result.notes[:2]] == [
         "metricsBindAddress",
         "leaderElection.resourceLock:",
     ]
 
 
-def test_everything_else_stays():
+def test_fields_still_valid_in_v1_are_preserved():
     data = beta(
         "v1beta3",
         {"schedulerName": "a", "percentageOfNodesToScore": 3},
@@ -163,10 +163,10 @@ def test_everything_else_stays():
         parallelism=2,
         podMaxBackoffSeconds=60,
     )
-    found = loaded(data)
-    assert (found.parallelism, found.pod_max_backoff_seconds) == (2, 60)
-    assert [p.percentage_of_nodes_to_score for p in found.profiles] == [3, None]
-    assert found.profiles[1].weight("ImageLocality") == 5
+    result = loaded(data)
+    assert (result.parallelism, result.pod_max_backoff_seconds) == (2, 60)
+    assert [p.percentage_of_nodes_to_score for p in result.profiles] == [3, None]
+    assert result.profiles[1].weight("ImageLocality") == 5
     assert translated(data).notes == ()
 
 
@@ -192,7 +192,7 @@ def test_everything_else_stays():
         pytest.param(beta("v1beta2", profiles={}), "profiles: expected a list", id="a mapping of profiles"),
     ],
 )
-def test_other_files_are_refused(data, message):
+def test_v1_alpha_or_malformed_config_cannot_be_translated(data, message):
     with pytest.raises(ConfigurationError) as caught:
         translated(data)
     assert caught.value.message == message
@@ -200,6 +200,6 @@ def test_other_files_are_refused(data, message):
 
 @pytest.mark.parametrize("key", ["kind", "apiVersion"])
 @pytest.mark.parametrize("value", [[], {}, [{}], 1, None, True], ids=str)
-def test_what_says_in_no_word_what_it_is_is_refused(key, value):
+def test_non_string_kind_or_api_version_is_rejected(key, value):
     with pytest.raises(ConfigurationError):
         translated({"kind": "KubeSchedulerConfiguration", "apiVersion": "v1"} | {key: value})

@@ -18,7 +18,7 @@ ALWAYS = {"NodeUnschedulable", "TaintToleration"} | NEWER
 NEWER_SCORES = {"DynamicResources": 2, "VolumeBinding": 1}
 
 
-def test_a_policy_that_says_nothing_is_the_default_of_old():
+def test_empty_policy_translates_to_the_legacy_default_plugins():
     assert filters(policy()) == ALWAYS | {
         "InterPodAffinity",
         "NodeAffinity",
@@ -56,21 +56,21 @@ def test_a_policy_that_says_nothing_is_the_default_of_old():
         pytest.param("CheckNodeCondition", set(), id="done by a filter that is always there"),
     ],
 )
-def test_predicates_filter(name, plugins):
+def test_predicates_translate_to_filter_plugins(name, plugins):
     assert filters(policy(predicates=named(name))) == ALWAYS | plugins
 
 
-def test_two_filters_cannot_be_left_out():
+def test_unschedulable_and_taint_filters_remain_without_predicates():
     assert filters(policy(predicates=[])) == ALWAYS
 
 
-def test_priorities_score_by_their_weights():
-    found = scores(policy(priorities=weighing(ImageLocalityPriority=7, LeastRequestedPriority=2)))
-    assert found == NEWER_SCORES | {"ImageLocality": 7, "NodeResourcesFit": 2}
+def test_priorities_translate_to_score_plugins_with_their_weights():
+    result = scores(policy(priorities=weighing(ImageLocalityPriority=7, LeastRequestedPriority=2)))
+    assert result == NEWER_SCORES | {"ImageLocality": 7, "NodeResourcesFit": 2}
 
 
 @pytest.mark.parametrize("priorities", [[], weighing(EqualPriority=1)])
-def test_nothing_scores_where_no_priority_does(priorities):
+def test_empty_priorities_disable_all_legacy_score_plugins(priorities):
     assert scores(policy(priorities=priorities)) == NEWER_SCORES
 
 
@@ -83,20 +83,20 @@ def test_nothing_scores_where_no_priority_does(priorities):
         pytest.param(weighing(SelectorSpreadPriority=3, EvenPodsSpreadPriority=4), 4, "System", id="by both"),
     ],
 )
-def test_spreading(priorities, weight, defaulting):
+def test_spread_priorities_translate_to_pod_topology_spread(priorities, weight, defaulting):
     data = policy(priorities=priorities)
     assert scores(data)["PodTopologySpread"] == weight
-    assert profile_of(data).args_of(PodTopologySpreadArgs).defaulting_type == defaulting
+    assert profile_of(data).args_by_type(PodTopologySpreadArgs).defaulting_type == defaulting
 
 
-def test_most_requested_is_a_strategy():
+def test_most_requested_priority_translates_to_most_allocated():
     data = policy(priorities=weighing(MostRequestedPriority=5))
     assert scores(data)["NodeResourcesFit"] == 5
-    assert profile_of(data).args_of(NodeResourcesFitArgs).scoring_strategy.type == "MostAllocated"
+    assert profile_of(data).args_by_type(NodeResourcesFitArgs).scoring_strategy.type == "MostAllocated"
     assert translated(data).lost == ()
 
 
-def test_the_shape_of_a_ratio_stays():
+def test_requested_to_capacity_ratio_keeps_its_shape_and_resources():
     argument = {
         "requestedToCapacityRatioArguments": {
             "shape": [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}],
@@ -105,7 +105,7 @@ def test_the_shape_of_a_ratio_stays():
     }
     strategy = (
         profile_of(policy(priorities=[{"name": "Pack", "weight": 2, "argument": argument}]))
-        .args_of(NodeResourcesFitArgs)
+        .args_by_type(NodeResourcesFitArgs)
         .scoring_strategy
     )
     assert strategy.type == "RequestedToCapacityRatio"
@@ -116,31 +116,31 @@ def test_the_shape_of_a_ratio_stays():
     ]
 
 
-def test_two_strategies_do_not_go_into_one_profile():
-    found = translated(policy(priorities=weighing(LeastRequestedPriority=1, MostRequestedPriority=1)))
-    assert found.lost == (
+def test_second_resource_scoring_strategy_is_reported_as_lost():
+    result = translated(policy(priorities=weighing(LeastRequestedPriority=1, MostRequestedPriority=1)))
+    assert result.lost == (
         "priorities[1] MostRequestedPriority: NodeResourcesFit allows one strategy per profile",
     )
 
 
-def test_the_weight_of_hard_affinity_is_an_argument():
-    found = profile_of(policy(hardPodAffinitySymmetricWeight=17)).args_of(InterPodAffinityArgs)
-    assert found.hard_pod_affinity_weight == 17
+def test_symmetric_weight_translates_to_hard_pod_affinity_weight():
+    result = profile_of(policy(hardPodAffinitySymmetricWeight=17)).args_by_type(InterPodAffinityArgs)
+    assert result.hard_pod_affinity_weight == 17
 
 
-def test_the_weight_of_hard_affinity_weighs_nothing_where_affinity_does_not_score():
-    found = translated(policy(priorities=[], hardPodAffinitySymmetricWeight=17))
-    assert "pluginConfig" not in found.configuration["profiles"][0]
+def test_symmetric_weight_is_dropped_if_pod_affinity_is_not_scored():
+    result = translated(policy(priorities=[], hardPodAffinitySymmetricWeight=17))
+    assert "pluginConfig" not in result.configuration["profiles"][0]
 
 
-def test_labels_of_nodes_are_an_added_affinity():
+def test_labels_presence_predicate_becomes_added_affinity():
     predicates = named(
         "MatchNodeSelector",
         InRack={"labelsPresence": {"labels": ["rack"], "presence": True}},
         NotOld={"labelsPresence": {"labels": ["old"]}},
     )
     data = policy(predicates=predicates)
-    (term,) = profile_of(data).args_of(NodeAffinityArgs).added_affinity.required.node_selector_terms
+    (term,) = profile_of(data).args_by_type(NodeAffinityArgs).added_affinity.required.node_selector_terms
     assert [(e.key, e.operator) for e in term.match_expressions] == [
         ("rack", "Exists"),
         ("old", "DoesNotExist"),
@@ -173,9 +173,9 @@ def test_labels_of_nodes_are_an_added_affinity():
         ),
     ],
 )
-def test_what_has_no_equal_is_said(fields, lost):
-    found = translated(policy(**fields))
-    assert found.lost == (lost,)
+def test_policy_entry_without_a_v1_equivalent_is_reported_as_lost(fields, lost):
+    result = translated(policy(**fields))
+    assert result.lost == (lost,)
     assert loaded(policy(**fields))
 
 
@@ -200,13 +200,13 @@ def test_what_has_no_equal_is_said(fields, lost):
         ),
     ],
 )
-def test_what_never_was_valid_is_refused(fields, message):
+def test_invalid_policy_is_rejected(fields, message):
     with pytest.raises(ConfigurationError) as caught:
         translated(policy(**fields))
     assert caught.value.message == message
 
 
-def test_extenders_stay():
+def test_policy_extenders_are_preserved():
     written = {
         "urlPrefix": "https://x.example/s",
         "filterVerb": "filter",
@@ -216,17 +216,17 @@ def test_extenders_stay():
         "managedResources": [{"name": "x.example/dev", "ignoredByScheduler": True}],
         "ignorable": True,
     }
-    (found,) = loaded(policy(extenders=[written])).extenders
-    assert (found.url_prefix, found.enable_https, str(found.http_timeout)) == (
+    (result,) = loaded(policy(extenders=[written])).extenders
+    assert (result.url_prefix, result.enable_https, str(result.http_timeout)) == (
         "https://x.example/s",
         True,
         "2.5s",
     )
-    assert (found.node_cache_capable, found.ignorable) == (True, True)
-    assert found.managed_resources[0].ignored_by_scheduler
+    assert (result.node_cache_capable, result.ignorable) == (True, True)
+    assert result.managed_resources[0].ignored_by_scheduler
 
 
-def test_no_plugin_is_cut_in_half():
+def test_translated_plugins_keep_their_pre_filter_and_pre_score():
     data = policy(predicates=named("HostName"), priorities=weighing(NodeAffinityPriority=1))
     configuration = loaded(data)
     assert list(inconsistencies(configuration.profiles[0], configuration.registry)) == []

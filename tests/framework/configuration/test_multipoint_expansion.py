@@ -1,11 +1,11 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins, refusal
+from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration.load import create_profiles
-from kschedctl.framework.configuration.merge import MergedPlugins, merge_plugins, merge_set
+from kschedctl.framework.configuration.merge import MergedPlugins, merge_plugin_set, merge_plugins
 from kschedctl.framework.configuration.types import PluginRef, Plugins, PluginSet
 from kschedctl.framework.configuration.validation import MergedProfile
 from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
@@ -22,7 +22,7 @@ def refs(words: str) -> tuple[PluginRef, ...]:
 
 def merged(defaults: str, enabled: str = "", disabled: str = "") -> str:
     custom = PluginSet(enabled=refs(enabled), disabled=refs(disabled))
-    return " ".join(f"{p.name}={p.weight}" for p in merge_set(refs(defaults), custom).enabled)
+    return " ".join(f"{p.name}={p.weight}" for p in merge_plugin_set(refs(defaults), custom).enabled)
 
 
 @pytest.mark.parametrize(
@@ -46,12 +46,12 @@ def test_user_plugins_are_merged_with_the_defaults(
     assert merged(defaults, enabled, disabled) == result
 
 
-def test_what_is_disabled_is_kept_for_the_expansion() -> None:
+def test_merged_plugin_set_keeps_the_disabled_list() -> None:
     custom = PluginSet(disabled=refs("A=5 *"))
-    assert merge_set((), custom).disabled == (PluginRef(name="A"), PluginRef(name="*"))
+    assert merge_plugin_set((), custom).disabled == (PluginRef(name="A"), PluginRef(name="*"))
 
 
-def test_the_worked_example() -> None:
+def test_score_overrides_come_first_and_replace_default_weights() -> None:
     score = plugin_set("ImageLocality=5", "TaintToleration", off="NodeAffinity")
     profile = load(configuration(plugins(score=score))).profiles[0]
     assert [(name, profile.weight(name)) for name in profile.plugins(P.SCORE)] == [
@@ -109,30 +109,30 @@ REST = (
         ),
     ],
 )
-def test_the_order_after_expansion(points: Data, order: str) -> None:
+def test_explicit_score_list_determines_order_after_expansion(points: Data, order: str) -> None:
     assert score_list(**points) == order
 
 
 NEEDED = {"queueSort": plugin_set("PrioritySort"), "bind": plugin_set("DefaultBinder")}
 
 
-def test_nothing_in_multipoint_leaves_the_specific_lists_alone() -> None:
+def test_disabling_all_multipoint_plugins_keeps_explicit_score_list() -> None:
     points = {"multiPoint": plugin_set(off="*"), "score": plugin_set("ImageLocality"), **NEEDED}
     assert score_list(**points) == "ImageLocality"
 
 
-def test_multipoint_without_defaults_has_its_own_order() -> None:
+def test_multipoint_without_defaults_keeps_the_listed_order() -> None:
     points = {"multiPoint": plugin_set("ImageLocality", "NodeName", "TaintToleration", off="*"), **NEEDED}
     assert score_list(**points) == "ImageLocality TaintToleration"
 
 
-def test_points_do_not_pull_each_other_in() -> None:
+def test_disabling_pre_filter_leaves_filter_enabled() -> None:
     profile = load(configuration(plugins(preFilter=plugin_set(off="NodePorts")))).profiles[0]
     assert "NodePorts" not in profile.plugins(P.PRE_FILTER)
     assert "NodePorts" in profile.plugins(P.FILTER)
 
 
-def test_disabling_at_multipoint_leaves_specific_lists_alone() -> None:
+def test_plugin_disabled_in_multipoint_can_be_enabled_for_score_only() -> None:
     points = plugins(multiPoint=plugin_set(off="TaintToleration"), score=plugin_set("TaintToleration"))
     profile = load(configuration(points)).profiles[0]
     assert "TaintToleration" in profile.plugins(P.SCORE)
@@ -193,16 +193,17 @@ def test_disabling_at_multipoint_leaves_specific_lists_alone() -> None:
         ),
     ],
 )
-def test_a_profile_that_cannot_be_created(points: Data, message: str) -> None:
-    assert refusal(configuration(plugins(**points))) == START + message
+def test_invalid_plugin_set_fails_with_the_upstream_error(points: Data, message: str) -> None:
+    assert error_message(configuration(plugins(**points))) == START + message
 
 
-def test_a_plugin_of_the_newer_version_does_not_exist_in_the_older_one() -> None:
+def test_node_declared_features_plugin_does_not_exist_in_1_34() -> None:
     points = plugins(filter=plugin_set("NodeDeclaredFeatures"))
     assert (
-        refusal(configuration(points), "1.34") == START + 'FilterPlugin "NodeDeclaredFeatures" does not exist'
+        error_message(configuration(points), "1.34")
+        == START + 'FilterPlugin "NodeDeclaredFeatures" does not exist'
     )
-    assert refusal(configuration(points), "1.36") == ""
+    assert error_message(configuration(points), "1.36") == ""
 
 
 TWO_SORTS: PointsByPlugin = {
@@ -245,7 +246,7 @@ def custom_plugins(names: str) -> MergedPlugins:
         ),
     ],
 )
-def test_what_only_plugins_from_outside_can_get_wrong(profiles: list[str], message: str) -> None:
+def test_conflicting_queue_sort_or_placement_plugins_are_rejected(profiles: list[str], message: str) -> None:
     built = [custom_profile(f"p{i}", names) for i, names in enumerate(profiles)]
     with pytest.raises(ConfigurationError) as caught:
         create_profiles(built, TWO_SORTS, DEFAULT)

@@ -1,7 +1,7 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins, refusal, with_args
+from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 from kschedctl.framework.configuration import (
     DefaultPreemptionArgs,
@@ -18,8 +18,8 @@ from kschedctl.framework.configuration import (
     UtilizationShapePoint,
     VolumeBindingArgs,
 )
-from kschedctl.framework.configuration.args import RequestedToCapacityRatioParam
 from kschedctl.framework.configuration.duration import Duration
+from kschedctl.framework.configuration.plugin_args import RequestedToCapacityRatioParam
 from kschedctl.plugins.registry import IN_TREE
 
 PATH = "profiles[0].pluginConfig[0].args."
@@ -48,7 +48,7 @@ def plugin_of(args: PluginArgs) -> str:
     [
         DefaultPreemptionArgs(min_candidate_nodes_percentage=10, min_candidate_nodes_absolute=100),
         DynamicResourcesArgs(
-            filter_timeout=Duration.of_seconds(10), binding_timeout=Duration.of_seconds(600)
+            filter_timeout=Duration.from_seconds(10), binding_timeout=Duration.from_seconds(600)
         ),
         InterPodAffinityArgs(hard_pod_affinity_weight=1, ignore_preferred_terms_of_existing_pods=False),
         NodeAffinityArgs(added_affinity=None),
@@ -61,15 +61,15 @@ def plugin_of(args: PluginArgs) -> str:
     ],
     ids=plugin_of,
 )
-def test_the_defaults_of_each_plugin(expected: PluginArgs) -> None:
+def test_plugin_args_default_to_the_upstream_values(expected: PluginArgs) -> None:
     for data in (None, configuration(with_args(plugin_of(expected)))):
         default = load(data).profiles[0]
         assert default.args(plugin_of(expected)) == expected
-        assert default.args_of(type(expected)) == expected
+        assert default.args_by_type(type(expected)) == expected
 
 
-def test_the_older_version_has_no_binding_timeout() -> None:
-    expected = DynamicResourcesArgs(filter_timeout=Duration.of_seconds(10))
+def test_dynamic_resources_has_no_binding_timeout_in_1_34() -> None:
+    expected = DynamicResourcesArgs(filter_timeout=Duration.from_seconds(10))
     assert load(None, "1.34").profiles[0].args("DynamicResources") == expected
     assert (
         load(None, "1.34", {"DRADeviceBindingConditions": True}).profiles[0].args("DynamicResources")
@@ -77,15 +77,15 @@ def test_the_older_version_has_no_binding_timeout() -> None:
     )
 
 
-def test_a_gate_that_is_off_takes_its_timeout_away() -> None:
+def test_disabled_dra_gates_remove_the_default_timeouts() -> None:
     gates = {"DRASchedulerFilterTimeout": False, "DRADeviceBindingConditions": False}
     assert load(None, gates=gates).profiles[0].args("DynamicResources") == DynamicResourcesArgs()
 
 
 @pytest.mark.parametrize("args", [{}, {"shape": []}])
-def test_storage_scoring_has_a_default_curve(args: Data) -> None:
-    found = profile("VolumeBinding", gates=SCORING, **args).args_of(VolumeBindingArgs)
-    assert found.shape == (
+def test_storage_capacity_scoring_has_a_default_shape(args: Data) -> None:
+    result = profile("VolumeBinding", gates=SCORING, **args).args_by_type(VolumeBindingArgs)
+    assert result.shape == (
         UtilizationShapePoint(utilization=0, score=10),
         UtilizationShapePoint(utilization=100),
     )
@@ -125,14 +125,16 @@ def test_storage_scoring_has_a_default_curve(args: Data) -> None:
         ),
     ],
 )
-def test_a_scoring_strategy_is_completed(strategy: Data, expected: ScoringStrategy) -> None:
-    found = profile("NodeResourcesFit", scoringStrategy=strategy).args_of(NodeResourcesFitArgs)
-    assert found.scoring_strategy == expected
+def test_scoring_strategy_defaults_its_resources_and_weights(
+    strategy: Data, expected: ScoringStrategy
+) -> None:
+    result = profile("NodeResourcesFit", scoringStrategy=strategy).args_by_type(NodeResourcesFitArgs)
+    assert result.scoring_strategy == expected
 
 
-def test_resources_given_without_a_weight_balance_with_1() -> None:
-    found = profile("NodeResourcesBalancedAllocation", resources=[{"name": "a/b"}])
-    assert found.args_of(NodeResourcesBalancedAllocationArgs).resources == (
+def test_balanced_allocation_resource_weight_defaults_to_1() -> None:
+    result = profile("NodeResourcesBalancedAllocation", resources=[{"name": "a/b"}])
+    assert result.args_by_type(NodeResourcesBalancedAllocationArgs).resources == (
         ResourceSpec(name="a/b", weight=1),
     )
 
@@ -314,10 +316,10 @@ OPERATORS = '"In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"'
         ),
     ],
 )
-def test_arguments_that_are_refused(plugin: str, args: Data, messages: list[str]) -> None:
-    told = [PATH + message for message in messages]
-    expected = told[0] if len(told) == 1 else f"[{', '.join(told)}]"
-    assert refusal(configuration(with_args(plugin, **args))) == expected
+def test_invalid_plugin_args_give_the_upstream_errors(plugin: str, args: Data, messages: list[str]) -> None:
+    full_messages = [PATH + message for message in messages]
+    expected = full_messages[0] if len(full_messages) == 1 else f"[{', '.join(full_messages)}]"
+    assert error_message(configuration(with_args(plugin, **args))) == expected
 
 
 @pytest.mark.parametrize(
@@ -340,8 +342,8 @@ def test_arguments_that_are_refused(plugin: str, args: Data, messages: list[str]
         ),
     ],
 )
-def test_arguments_that_are_accepted(plugin: str, args: Data) -> None:
-    assert refusal(configuration(with_args(plugin, **args))) == ""
+def test_valid_edge_case_plugin_args_are_accepted(plugin: str, args: Data) -> None:
+    assert error_message(configuration(with_args(plugin, **args))) == ""
 
 
 @pytest.mark.parametrize(
@@ -369,14 +371,14 @@ def test_arguments_that_are_accepted(plugin: str, args: Data) -> None:
         ),
     ],
 )
-def test_timeouts_need_their_gates(gate: str, args: Data, message: str) -> None:
+def test_dra_timeouts_are_forbidden_without_their_feature_gates(gate: str, args: Data, message: str) -> None:
     data = configuration(with_args("DynamicResources", **args))
     off = {
         gate: False,
         "DRADeviceBindingConditions": False,
         "DRAResourceClaimGranularStatusAuthorization": False,
     }
-    assert refusal(data, gates=off | {gate: False}) == PATH + message
+    assert error_message(data, gates=off | {gate: False}) == PATH + message
 
 
 SHAPE_PROBLEMS = [
@@ -403,14 +405,14 @@ def shape(points: list[tuple[int, int]]) -> list[Data]:
 
 
 def joined(path: str, problems: list[str]) -> str:
-    told = [path + problem for problem in problems]
-    return told[0] if len(told) == 1 else f"[{', '.join(told)}]"
+    full_messages = [path + problem for problem in problems]
+    return full_messages[0] if len(full_messages) == 1 else f"[{', '.join(full_messages)}]"
 
 
 @pytest.mark.parametrize(("points", "problems"), SHAPE_PROBLEMS)
-def test_the_curve_of_storage_scoring(points: list[tuple[int, int]], problems: list[str]) -> None:
+def test_invalid_volume_binding_shape_is_rejected(points: list[tuple[int, int]], problems: list[str]) -> None:
     data = configuration(with_args("VolumeBinding", shape=shape(points)))
-    assert refusal(data, gates=SCORING) == joined(f"{PATH}shape", problems)
+    assert error_message(data, gates=SCORING) == joined(f"{PATH}shape", problems)
 
 
 @pytest.mark.parametrize(("points", "problems"), SHAPE_PROBLEMS)
@@ -418,10 +420,10 @@ def test_the_curve_of_storage_scoring(points: list[tuple[int, int]], problems: l
     ("version", "path"),
     [("1.34", "scoringStrategy.shape"), ("1.36", "scoringStrategy.requestedToCapacityRatio.shape")],
 )
-def test_the_curve_of_requested_to_capacity_ratio(
+def test_invalid_requested_to_capacity_ratio_shape_is_rejected(
     points: list[tuple[int, int]], problems: list[str], version: str, path: str
 ) -> None:
-    assert refusal(ratio(shape(points)), version) == FIT + joined(path, problems)
+    assert error_message(ratio(shape(points)), version) == FIT + joined(path, problems)
 
 
 def ratio(points: list[Data] | None, kind: str = "RequestedToCapacityRatio") -> Data:
@@ -472,8 +474,8 @@ def ratio(points: list[Data] | None, kind: str = "RequestedToCapacityRatio") -> 
         ),
     ],
 )
-def test_fit_arguments_are_refused_when_the_plugin_is_created(args: Data, problems: list[str]) -> None:
-    assert refusal(configuration(with_args("NodeResourcesFit", **args))) == FIT + joined("", problems)
+def test_invalid_node_resources_fit_args_fail_plugin_initialization(args: Data, problems: list[str]) -> None:
+    assert error_message(configuration(with_args("NodeResourcesFit", **args))) == FIT + joined("", problems)
 
 
 @pytest.mark.parametrize(
@@ -499,36 +501,36 @@ def test_fit_arguments_are_refused_when_the_plugin_is_created(args: Data, proble
         ),
     ],
 )
-def test_the_curve_goes_with_its_type(data: Data, message: str) -> None:
-    assert refusal(data) == FIT + message
+def test_shape_is_required_by_and_only_allowed_for_the_ratio_strategy(data: Data, message: str) -> None:
+    assert error_message(data) == FIT + message
 
 
-def test_the_older_version_ignores_a_curve_of_another_type() -> None:
-    assert refusal(ratio(shape([(0, 0)]), "MostAllocated"), "1.34") == ""
+def test_shape_of_another_strategy_type_is_ignored_in_1_34() -> None:
+    assert error_message(ratio(shape([(0, 0)]), "MostAllocated"), "1.34") == ""
 
 
-def test_the_older_version_would_crash_without_a_curve() -> None:
-    assert "requestedToCapacityRatio is missing" in refusal(ratio(None), "1.34")
+def test_ratio_strategy_without_a_shape_is_rejected_in_1_34() -> None:
+    assert "requestedToCapacityRatio is missing" in error_message(ratio(None), "1.34")
 
 
-def test_fit_arguments_are_not_looked_at_where_the_plugin_is_not_created() -> None:
+def test_args_of_disabled_node_resources_fit_are_not_validated() -> None:
     data = with_args("NodeResourcesFit", scoringStrategy={}) | plugins(
         multiPoint=plugin_set(off="NodeResourcesFit")
     )
-    assert refusal(configuration(data)) == ""
+    assert error_message(configuration(data)) == ""
 
 
-def test_a_plugin_that_every_point_disables_is_created_all_the_same() -> None:
+def test_args_are_validated_even_if_each_extension_point_is_disabled() -> None:
     everywhere = {
         point: plugin_set(off="NodeResourcesFit")
         for point in ("preFilter", "filter", "preScore", "score", "placementScore")
     }
     data = with_args("NodeResourcesFit", scoringStrategy={}) | plugins(**everywhere)
-    assert refusal(configuration(data)).startswith(FIT)
+    assert error_message(configuration(data)).startswith(FIT)
 
 
-def test_a_plugin_that_is_not_enabled_has_no_arguments() -> None:
-    found = load(configuration(plugins(multiPoint=plugin_set(off="NodeAffinity")))).profiles[0]
-    assert found.args("NodeAffinity") is None
+def test_disabled_plugin_has_no_args() -> None:
+    result = load(configuration(plugins(multiPoint=plugin_set(off="NodeAffinity")))).profiles[0]
+    assert result.args("NodeAffinity") is None
     with pytest.raises(KeyError):
-        found.args_of(NodeAffinityArgs)
+        result.args_by_type(NodeAffinityArgs)

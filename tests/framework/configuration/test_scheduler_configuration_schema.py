@@ -4,10 +4,10 @@ from typing import Any
 
 import msgspec
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins, refusal, with_args
+from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins, with_args
 from jsonschema import Draft202012Validator
 
-from kschedctl.framework.configuration import effective
+from kschedctl.framework.configuration import effective_configuration
 from kschedctl.framework.configuration.types import (
     ClientConnection,
     Extender,
@@ -26,7 +26,7 @@ SCHEMA: Data = json.loads(
 VALIDATOR = Draft202012Validator(SCHEMA)
 
 
-def test_the_schema_is_a_schema() -> None:
+def test_schema_is_valid_json_schema() -> None:
     Draft202012Validator.check_schema(SCHEMA)
 
 
@@ -50,10 +50,10 @@ VALID = [
 
 
 @pytest.mark.parametrize("data", VALID)
-def test_what_is_accepted_is_valid(data: Data) -> None:
-    assert refusal(data) == ""
+def test_accepted_config_passes_the_json_schema(data: Data) -> None:
+    assert error_message(data) == ""
     assert problems(data) == []
-    assert problems(effective(load(data))) == []
+    assert problems(effective_configuration(load(data))) == []
 
 
 INVALID = [
@@ -122,8 +122,8 @@ INVALID = [
 
 
 @pytest.mark.parametrize("data", INVALID)
-def test_what_is_refused_is_invalid(data: Data) -> None:
-    assert refusal(data) != ""
+def test_rejected_config_fails_the_json_schema(data: Data) -> None:
+    assert error_message(data) != ""
     assert problems(data) != []
 
 
@@ -139,19 +139,19 @@ def test_what_is_refused_is_invalid(data: Data) -> None:
         ("clientConnection", ClientConnection),
     ],
 )
-def test_the_schema_knows_the_fields_that_are_read(path: str, struct: type[msgspec.Struct]) -> None:
+def test_schema_lists_exactly_the_decoded_fields(path: str, struct: type[msgspec.Struct]) -> None:
     schema = SCHEMA["$defs"][path] if path else SCHEMA
     assert schema["properties"].keys() == fields(struct)
 
 
 @pytest.mark.parametrize("plugin", IN_TREE.args_types)
-def test_the_schema_knows_the_arguments_that_are_read(plugin: str) -> None:
+def test_schema_lists_exactly_the_decoded_plugin_args(plugin: str) -> None:
     expected = {"apiVersion", "kind"} | fields(IN_TREE.args_types[plugin])
     assert SCHEMA["$defs"][f"{plugin}Args"]["properties"].keys() == expected
 
 
 @pytest.mark.parametrize("point", list(ExtensionPoint), ids=str)
-def test_the_schema_knows_the_plugins_of_each_point(point: ExtensionPoint) -> None:
+def test_schema_lists_the_plugins_of_each_extension_point(point: ExtensionPoint) -> None:
     enabled = SCHEMA["$defs"][f"{point}Set"]["properties"]["enabled"]
     known = enabled["items"]["properties"]["name"]["enum"] if enabled.get("maxItems") != 0 else []
     assert set(known) == {name for name, points in IN_TREE.points.items() if point in points}

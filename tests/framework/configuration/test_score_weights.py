@@ -1,5 +1,5 @@
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins, refusal
+from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins
 
 START = "initializing profiles: creating profile for scheduler name default-scheduler: "
 OVERFLOW = "total score of Score plugins could overflow"
@@ -26,7 +26,7 @@ def weight(name: str, **points: Data) -> int:
         pytest.param({"score": plugin_set(off="TaintToleration")}, 3, id="disabled at score"),
     ],
 )
-def test_the_weight_of_a_plugin(points: Data, expected: int) -> None:
+def test_weight_comes_from_score_then_multipoint_then_default(points: Data, expected: int) -> None:
     assert weight("TaintToleration", **points) == expected
 
 
@@ -46,8 +46,8 @@ def test_a_plugin_without_score_has_no_weight() -> None:
         pytest.param({"score": plugin_set("NodeResourcesFit=1", "ImageLocality=-1")}, id="a sum of zero"),
     ],
 )
-def test_weights_that_are_accepted(points: Data) -> None:
-    assert refusal(configuration(plugins(**points))) == ""
+def test_extreme_weights_are_accepted_if_the_sum_is_never_negative(points: Data) -> None:
+    assert error_message(configuration(plugins(**points))) == ""
 
 
 @pytest.mark.parametrize(
@@ -61,11 +61,11 @@ def test_weights_that_are_accepted(points: Data) -> None:
     ],
 )
 @pytest.mark.parametrize(("version", "prefix"), [("1.34", ""), ("1.36", "score plugins: ")])
-def test_a_negative_running_sum_counts_as_overflow(points: Data, version: str, prefix: str) -> None:
-    assert refusal(configuration(plugins(**points)), version) == START + prefix + OVERFLOW
+def test_negative_running_weight_sum_is_rejected_as_overflow(points: Data, version: str, prefix: str) -> None:
+    assert error_message(configuration(plugins(**points)), version) == START + prefix + OVERFLOW
 
 
-def test_placement_scores_have_weights_of_their_own() -> None:
+def test_placement_score_weights_are_independent_of_score_weights() -> None:
     gates = {"GenericWorkload": True, "TopologyAwareWorkloadScheduling": True}
     points = plugins(placementScore=plugin_set("PodGroupPodsCount=3"))
     profile = load(configuration(points), gates=gates).profiles[0]
@@ -73,6 +73,6 @@ def test_placement_scores_have_weights_of_their_own() -> None:
     assert profile.weight("NodeResourcesFit") == 1
 
 
-def test_placement_scores_are_tested_for_overflow_too() -> None:
+def test_negative_placement_score_weight_is_rejected_as_overflow() -> None:
     points = plugins(placementScore=plugin_set("PodGroupPodsCount=-3"))
-    assert refusal(configuration(points)) == f"{START}placement score plugins: {OVERFLOW}"
+    assert error_message(configuration(points)) == f"{START}placement score plugins: {OVERFLOW}"

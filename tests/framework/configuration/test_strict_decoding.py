@@ -1,7 +1,7 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, load, refusal, with_args
+from configuration_builders import Data, configuration, error_message, load, with_args
 
 from kschedctl.errors import ConfigurationError
 
@@ -61,8 +61,8 @@ GROUP = "kubescheduler.config.k8s.io"
         ),
     ],
 )
-def test_unknown_fields_are_refused(data: Data, message: str) -> None:
-    assert refusal(data) == message
+def test_unknown_fields_are_rejected(data: Data, message: str) -> None:
+    assert error_message(data) == message
 
 
 @pytest.mark.parametrize(
@@ -121,8 +121,8 @@ def test_unknown_fields_are_refused(data: Data, message: str) -> None:
         ),
     ],
 )
-def test_wrong_types_are_refused_with_their_path(data: Data, message: str) -> None:
-    assert refusal(data) == message
+def test_wrong_types_are_rejected_with_the_field_path(data: Data, message: str) -> None:
+    assert error_message(data) == message
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,7 @@ def test_wrong_types_are_refused_with_their_path(data: Data, message: str) -> No
         ),
     ],
 )
-def test_other_documents_are_refused_with_a_hint(data: Any, message: str) -> None:
+def test_wrong_kind_or_api_version_is_rejected_with_a_hint(data: Any, message: str) -> None:
     with pytest.raises(ConfigurationError) as caught:
         load(data)
     assert caught.value.message == message
@@ -173,7 +173,7 @@ def test_other_documents_are_refused_with_a_hint(data: Any, message: str) -> Non
         ),
     ],
 )
-def test_what_older_schedulers_took_is_refused_with_the_way_out(data: Any, kind: str, version: str) -> None:
+def test_legacy_config_error_suggests_config_translate(data: Any, kind: str, version: str) -> None:
     with pytest.raises(ConfigurationError) as caught:
         load(data)
     assert caught.value.message == f'no kind "{kind}" is registered for version "{version}"'
@@ -206,8 +206,8 @@ def test_what_older_schedulers_took_is_refused_with_the_way_out(data: Any, kind:
         ),
     ],
 )
-def test_the_kind_of_arguments_must_fit_their_plugin(args: Data, message: str) -> None:
-    assert refusal(configuration(with_args("NodeAffinity", **args))) == message
+def test_args_kind_and_api_version_must_match_the_plugin(args: Data, message: str) -> None:
+    assert error_message(configuration(with_args("NodeAffinity", **args))) == message
 
 
 @pytest.mark.parametrize(
@@ -219,18 +219,18 @@ def test_the_kind_of_arguments_must_fit_their_plugin(args: Data, message: str) -
         ),
     ],
 )
-def test_fields_of_the_newer_version_are_unknown_to_the_older_one(profile: Data, path: str) -> None:
-    assert refusal(configuration(profile), "1.34") == f'strict decoding error: unknown field "{path}"'
-    assert refusal(configuration(profile), "1.36") == ""
+def test_placement_extension_points_are_unknown_fields_in_1_34(profile: Data, path: str) -> None:
+    assert error_message(configuration(profile), "1.34") == f'strict decoding error: unknown field "{path}"'
+    assert error_message(configuration(profile), "1.36") == ""
 
 
-def test_the_binding_timeout_is_unknown_to_the_older_version() -> None:
+def test_binding_timeout_is_an_unknown_field_in_1_34() -> None:
     data = configuration(with_args("DynamicResources", bindingTimeout="5s"))
-    assert refusal(data, "1.34").endswith('strict decoding error: unknown field "bindingTimeout"')
-    assert refusal(data, "1.36") == ""
+    assert error_message(data, "1.34").endswith('strict decoding error: unknown field "bindingTimeout"')
+    assert error_message(data, "1.36") == ""
 
 
-def test_null_means_absent() -> None:
+def test_null_fields_get_their_defaults() -> None:
     data = configuration(
         {"plugins": None, "pluginConfig": [{"name": "NodeAffinity", "args": None}], "schedulerName": None},
         parallelism=None,
@@ -241,7 +241,7 @@ def test_null_means_absent() -> None:
     assert config.profiles[0].scheduler_name == "default-scheduler"
 
 
-def test_arguments_of_other_names_pass_untouched() -> None:
+def test_args_of_unknown_plugins_are_passed_through() -> None:
     profile = load(configuration(with_args("Mine", anything=[1, {"a": None}]))).profiles[0]
     assert profile.other_args == {"Mine": {"anything": [1, {"a": None}]}}
     assert profile.args("Mine") is None
@@ -264,7 +264,7 @@ def test_arguments_of_other_names_pass_untouched() -> None:
         pytest.param(configuration(foo=1), None, id="like no field"),
     ],
 )
-def test_what_a_misspelt_field_was_meant_for(data: Data, hint: str | None) -> None:
+def test_misspelled_field_gets_a_did_you_mean_hint(data: Data, hint: str | None) -> None:
     with pytest.raises(ConfigurationError) as caught:
         load(data)
     assert caught.value.hint == hint

@@ -1,15 +1,15 @@
 """Configurations that name unknown plugins."""
 
 import pytest
-from configuration_builders import configuration, load, plugin_set, plugins, refusal
+from configuration_builders import configuration, error_message, load, plugin_set, plugins
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.extension_points import ExtensionPoint as P
-from kschedctl.framework.versions import feature_gates, version_of
+from kschedctl.framework.versions import feature_gates, get_version
 from kschedctl.plugins.registry import IN_TREE
 
-VERSION = version_of("1.36")
+VERSION = get_version("1.36")
 
 
 def ignoring(*profiles):
@@ -17,7 +17,7 @@ def ignoring(*profiles):
     return load_configuration(configuration(*profiles), VERSION, gates, IN_TREE, ignore_unknown=True)
 
 
-def test_the_refusal_says_where_plugins_come_from():
+def test_unknown_plugin_error_explains_how_to_load_or_ignore_it():
     with pytest.raises(ConfigurationError) as caught:
         load(configuration(plugins(score=plugin_set("Mine"))))
     assert caught.value.message.endswith('ScorePlugin "Mine" does not exist')
@@ -47,13 +47,13 @@ def test_the_refusal_says_where_plugins_come_from():
         pytest.param(plugins(permit=plugin_set("Mine")), P.PERMIT, (), id="permit"),
     ],
 )
-def test_they_are_left_out_where_somebody_wants_it(profile, point, left):
-    found = ignoring(profile)
-    assert found.profiles[0].plugins(point) == left
-    assert found.ignored_plugins == ("Mine",)
+def test_ignore_unknown_drops_unknown_plugins_from_the_profile(profile, point, left):
+    result = ignoring(profile)
+    assert result.profiles[0].plugins(point) == left
+    assert result.ignored_plugins == ("Mine",)
 
 
-def test_each_is_told_once():
+def test_each_ignored_plugin_is_listed_once():
     profiles = [
         plugins(score=plugin_set("B"), filter=plugin_set("A")) | {"schedulerName": "x"},
         plugins(multiPoint=plugin_set("A")) | {"schedulerName": "y"},
@@ -61,8 +61,8 @@ def test_each_is_told_once():
     assert sorted(ignoring(*profiles).ignored_plugins) == ["A", "B"]
 
 
-def test_nothing_is_left_out_where_all_are_known():
+def test_ignore_unknown_does_not_hide_a_missing_queue_sort_plugin():
     profile = plugins(score=plugin_set("ImageLocality=3"), queueSort=plugin_set(off="*"))
-    assert "queue sort plugin required" in refusal(configuration(profile))
+    assert "queue sort plugin required" in error_message(configuration(profile))
     with pytest.raises(ConfigurationError, match="queue sort plugin required"):
         ignoring(profile)

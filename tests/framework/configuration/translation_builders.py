@@ -8,11 +8,11 @@ from typing import Any
 from kschedctl.framework.configuration import Profile, SchedulerConfiguration, load_configuration
 from kschedctl.framework.configuration.legacy import Translation, translate
 from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.versions import feature_gates, version_of
+from kschedctl.framework.versions import feature_gates, get_version
 from kschedctl.plugins.registry import IN_TREE
 
 Data = dict[str, Any]
-VERSION = version_of("1.36")
+VERSION = get_version("1.36")
 GATES = feature_gates(VERSION, {})
 
 

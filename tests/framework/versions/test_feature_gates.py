@@ -21,25 +21,25 @@ from kschedctl.framework.versions.v1_37 import VERSION as V1_37
         ("CSIMigrationPortworx", True, False),
     ],
 )
-def test_each_version_has_its_own_defaults(gate: str, in_1_34: bool, in_1_36: bool) -> None:
+def test_feature_gate_defaults_depend_on_the_version(gate: str, in_1_34: bool, in_1_36: bool) -> None:
     assert feature_gates(V1_34).enabled(gate) is in_1_34
     assert feature_gates(V1_36).enabled(gate) is in_1_36
 
 
-def test_an_override_is_the_only_change() -> None:
+def test_only_non_default_overrides_are_listed_as_changed() -> None:
     gates = feature_gates(V1_36, {"StorageCapacityScoring": True, "PodLevelResources": True})
     assert gates.changed == {"StorageCapacityScoring": True}
     assert len(gates) == len(V1_36.gates)
 
 
-def test_gates_are_a_value() -> None:
+def test_equal_feature_gate_sets_compare_and_hash_equal() -> None:
     once, again = (feature_gates(V1_36, {"DRASchedulerFilterTimeout": False}) for _ in range(2))
     assert once == again
     assert hash(once) == hash(again)
     assert once != feature_gates(V1_36)
 
 
-def test_a_misspelt_name_in_the_code_is_no_silent_off() -> None:
+def test_looking_up_an_unknown_gate_raises_key_error() -> None:
     with pytest.raises(KeyError):
         feature_gates(V1_36).enabled("StorageCapacityScorin")
     with pytest.raises(KeyError):
@@ -97,7 +97,7 @@ def test_a_misspelt_name_in_the_code_is_no_silent_off() -> None:
         ),
     ],
 )
-def test_a_change_that_cannot_be_is_refused(
+def test_unknown_locked_or_inconsistent_gate_override_is_rejected(
     version: Version, overrides: dict[str, bool], message: str
 ) -> None:
     with pytest.raises(UsageError) as caught:
@@ -105,17 +105,17 @@ def test_a_change_that_cannot_be_is_refused(
     assert caught.value.message == message
 
 
-def test_the_oldest_version_looks_at_no_needs() -> None:
+def test_gate_dependencies_are_not_checked_in_1_34() -> None:
     gates = feature_gates(V1_34, {"MatchLabelKeysInPodTopologySpread": False})
     assert gates.enabled("MatchLabelKeysInPodTopologySpreadSelectorMerge")
 
 
-def test_a_locked_gate_may_be_set_to_what_it_is() -> None:
+def test_locked_gate_can_be_set_to_its_locked_value() -> None:
     gates = feature_gates(V1_36, {"DynamicResourceAllocation": True})
     assert gates == feature_gates(V1_36)
 
 
-def test_a_gate_that_is_not_locked_in_the_older_version_can_be_changed_there() -> None:
+def test_dra_gate_can_be_disabled_in_1_34() -> None:
     gates = feature_gates(V1_34, {"DynamicResourceAllocation": False})
     assert not gates.enabled("DynamicResourceAllocation")
 
@@ -130,12 +130,12 @@ def test_a_gate_that_is_not_locked_in_the_older_version_can_be_changed_there() -
         ("A=true,A=false", {"A": False}),
     ],
 )
-def test_gates_are_written_as_for_kube_scheduler(text: str, changes: dict[str, bool]) -> None:
+def test_feature_gates_flag_uses_the_kube_scheduler_syntax(text: str, changes: dict[str, bool]) -> None:
     assert parse_feature_gates(text) == changes
 
 
 @pytest.mark.parametrize("text", ["A", "A=", "=true", "A=1", "A=yes", "A=true=false"])
-def test_a_badly_written_gate_is_refused(text: str) -> None:
+def test_malformed_feature_gates_flag_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="is not of the form"):
         parse_feature_gates(text)
 
@@ -147,7 +147,7 @@ def test_a_badly_written_gate_is_refused(text: str) -> None:
         pytest.param("Nonsense", "Known gates: AtomicWriteVolumeUserFields, ", id="unlike any"),
     ],
 )
-def test_a_gate_that_was_probably_meant(name, hint):
+def test_unknown_gate_hint_suggests_a_similar_name_or_lists_all(name, hint):
     with pytest.raises(UsageError) as caught:
         feature_gates(V1_37, {name: True})
     assert (caught.value.hint or "").startswith(hint)

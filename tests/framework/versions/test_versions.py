@@ -16,7 +16,7 @@ from kschedctl.errors import UnsupportedError
 from kschedctl.framework.configuration import load_configuration
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.versions import SUPPORTED, DefaultPlugin, Version, feature_gates, parse_version
-from kschedctl.framework.versions.gates import OFF_ALPHA, ON_BETA
+from kschedctl.framework.versions.gate_spec import OFF_ALPHA, ON_BETA
 from kschedctl.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.framework.versions.v1_37 import VERSION as V1_37
@@ -39,16 +39,18 @@ from kschedctl.plugins.registry import IN_TREE
         ),
     ],
 )
-def test_a_version_is_read_as_people_write_it(text: str, minor: str, patch: int | None) -> None:
-    found = parse_version(text)
-    assert (found.minor, found.patch, found.asked) == (minor, patch, "")
+def test_version_is_parsed_from_provider_and_kubectl_formats(
+    text: str, minor: str, patch: int | None
+) -> None:
+    result = parse_version(text)
+    assert (result.minor, result.patch, result.asked) == (minor, patch, "")
 
 
 @pytest.mark.parametrize(("text", "minor"), [("1.33", "1.34"), ("v1.39.0", "1.38"), ("1.360", "1.38")])
-def test_the_nearest_version_stands_in_for_an_unknown_one(text: str, minor: str) -> None:
-    found = parse_version(text)
-    assert found.minor == minor
-    assert found.asked == ".".join(text.removeprefix("v").split(".")[:2])
+def test_unsupported_version_falls_back_to_the_nearest_supported_one(text: str, minor: str) -> None:
+    result = parse_version(text)
+    assert result.minor == minor
+    assert result.asked == ".".join(text.removeprefix("v").split(".")[:2])
 
 
 @pytest.mark.parametrize(
@@ -62,28 +64,28 @@ def test_the_nearest_version_stands_in_for_an_unknown_one(text: str, minor: str)
         pytest.param("1.39.1 emulating 1.38", "1.38", "1.39 emulating 1.38", id="in an unknown one"),
     ],
 )
-def test_a_version_may_emulate_another_one(text: str, shown: str, asked: str) -> None:
-    found = parse_version(text)
-    assert (str(found), found.asked) == (shown, asked)
+def test_emulated_version_syntax_is_parsed(text: str, shown: str, asked: str) -> None:
+    result = parse_version(text)
+    assert (str(result), result.asked) == (shown, asked)
 
 
-def test_an_emulating_version_has_code_of_its_own_and_gates_of_the_other_one() -> None:
-    found = parse_version("1.37 emulating 1.36")
-    assert found.facts == V1_37.facts
-    assert not found.gates["StorageCapacityScoring"].default
-    assert "GangScheduling" not in found.gates, "1.37 has forgotten it"
-    assert "CompositePodGroup" not in found.gates, "1.36 did not know it"
-    assert found != V1_37
+def test_emulation_keeps_binary_behavior_and_uses_older_gate_defaults() -> None:
+    result = parse_version("1.37 emulating 1.36")
+    assert result.facts == V1_37.facts
+    assert not result.gates["StorageCapacityScoring"].default
+    assert "GangScheduling" not in result.gates, "1.37 has forgotten it"
+    assert "CompositePodGroup" not in result.gates, "1.36 did not know it"
+    assert result != V1_37
 
 
 @pytest.mark.parametrize("binary", SUPPORTED, ids=str)
 @pytest.mark.parametrize("older", SUPPORTED, ids=str)
-def test_every_emulation_starts_with_its_defaults(binary: Version, older: Version) -> None:
+def test_every_emulated_version_has_valid_default_gates(binary: Version, older: Version) -> None:
     if binary.minor > older.minor:
         assert feature_gates(binary.emulating(older)).changed == {}
 
 
-def test_none_emulates_a_newer_one() -> None:
+def test_emulating_a_newer_version_is_rejected() -> None:
     with pytest.raises(UnsupportedError, match=r"1\.36 cannot emulate 1\.37, which is newer"):
         parse_version("1.36.1 emulating 1.37")
 
@@ -99,12 +101,14 @@ def test_none_emulates_a_newer_one() -> None:
         ("1.36", "1.37", False),
     ],
 )
-def test_a_version_answers_for_clusters_that_run_it(decides: str, runs: str, same: bool) -> None:
-    assert parse_version(decides).answers_for(parse_version(runs)) is same
+def test_version_matches_clusters_with_the_same_minor_and_emulation(
+    decides: str, runs: str, same: bool
+) -> None:
+    assert parse_version(decides).matches_cluster_version(parse_version(runs)) is same
 
 
 @pytest.mark.parametrize("text", ["latest", "", "1", "2.0", "1.x"])
-def test_what_is_no_version_is_refused_with_those_that_are_known(text: str) -> None:
+def test_invalid_version_error_lists_the_supported_versions(text: str) -> None:
     with pytest.raises(UnsupportedError) as caught:
         parse_version(text)
     assert text in caught.value.message
@@ -115,17 +119,17 @@ def test_what_is_no_version_is_refused_with_those_that_are_known(text: str) -> N
     ("text", "named"),
     [("1.34.0", True), ("1.34.1", True), ("1.34.2", False), ("1.34", False), ("1.35.0", False)],
 )
-def test_the_first_patches_of_1_34_name_the_taint(text: str, named: bool) -> None:
+def test_taint_rejection_names_the_taint_only_before_1_34_2(text: str, named: bool) -> None:
     assert parse_version(text).facts.taint_reason_names_the_taint is named
 
 
-def test_gates_move_between_patches_too() -> None:
+def test_gate_default_can_change_between_patch_releases() -> None:
     assert feature_gates(parse_version("1.35.0")).enabled("SchedulerAsyncAPICalls")
     assert not feature_gates(parse_version("1.35.1")).enabled("SchedulerAsyncAPICalls")
 
 
 @pytest.mark.parametrize("version", SUPPORTED, ids=str)
-def test_a_version_is_a_value(version: Version) -> None:
+def test_version_is_hashable_and_survives_pickling(version: Version) -> None:
     again = pickle.loads(pickle.dumps(version))
     assert again == version
     assert hash(again) == hash(version)
@@ -133,12 +137,12 @@ def test_a_version_is_a_value(version: Version) -> None:
 
 
 @pytest.mark.parametrize("version", SUPPORTED, ids=str)
-def test_every_default_plugin_exists_and_does_something(version: Version) -> None:
-    registry = version.points(IN_TREE.points)
+def test_every_default_plugin_is_registered_with_an_extension_point(version: Version) -> None:
+    registry = version.available_points(IN_TREE.points)
     assert all(registry[plugin.name] for plugin in version.default_plugins(feature_gates(version).enabled))
 
 
-def test_a_new_version_is_one_value() -> None:
+def test_derived_version_can_change_behavior_gates_and_plugins() -> None:
     """The new version changes one fact, one gate and one default plugin, without touching another file."""
     made_up = V1_37.successor(
         "1.99",
@@ -152,7 +156,7 @@ def test_a_new_version_is_one_value() -> None:
 
     def reasons(version: Version) -> list[str]:
         decision = decide(session(node("n1", taints=["k=v:NoSchedule"]), version=version), pod("p"))
-        status = decision.status_of(0)
+        status = decision.row_status(0)
         assert status is not None
         return list(status.reasons)
 
@@ -176,7 +180,7 @@ print(DEFAULT, len(SUPPORTED), parse_version("v1.39.1").facts.taint_reason_names
 """
 
 
-def test_the_next_version_is_one_file(tmp_path: Path) -> None:
+def test_adding_one_file_adds_a_supported_version(tmp_path: Path) -> None:
     """Add the file to a copy of the package and change nothing else."""
     package = Path(kschedctl.__file__).parent
     copied = tmp_path / package.name
@@ -194,7 +198,7 @@ def test_the_next_version_is_one_file(tmp_path: Path) -> None:
     assert asked.stdout.split() == ["1.39", str(len(SUPPORTED) + 1), "True"]
 
 
-def test_facts_of_a_version_do_not_leak_into_others() -> None:
+def test_behavior_flags_are_independent_between_versions() -> None:
     assert V1_34.facts.ties_are_random
     assert not V1_36.facts.ties_are_random
     assert replace(V1_36.facts, ties_are_random=True) != V1_36.facts

@@ -3,8 +3,8 @@
 import pytest
 from builders import HOST, decide, node, pod, session
 
-from kschedctl.framework.cause import Cause
-from kschedctl.reports.simulate.inspection import Inspector
+from kschedctl.framework.rejection_cause import Cause
+from kschedctl.reports.simulate.pending_inspection import Inspector
 
 PORT = [{"name": "c", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]
 TERM = {
@@ -16,7 +16,7 @@ VOLUMES = [{"name": "tmp", "emptyDir": {}}, {"name": "d", "persistentVolumeClaim
 
 
 def only_reason(cluster, **spec):
-    (reason,) = Inspector(nodes=False).inspect(decide(cluster, pod("new", **spec))).reasons
+    (reason,) = Inspector(keep_node_results=False).inspect(decide(cluster, pod("new", **spec))).reasons
     return reason
 
 
@@ -42,19 +42,19 @@ def only_reason(cluster, **spec):
         ({"volumes": VOLUMES}, Cause.of_pvc("PVCUnusable", "default", "data"), ["volumes", 1]),
     ],
 )
-def test_cause_and_field_path(spec, cause, path):
+def test_rejection_reason_has_cause_and_pod_field_path(spec, cause, path):
     reason = only_reason(session(node("n1"), pod("db", "n1", labels={"app": "db"}, containers=PORT)), **spec)
 
     assert (reason.cause, reason.field_path) == (cause, ["spec", *path])
 
 
-def test_quantities_span_the_nodes():
+def test_reason_has_min_and_max_free_amount_across_nodes():
     reason = only_reason(session(node("n1", cpu="1"), node("n2", cpu="2")), cpu="3")
 
     assert (reason.needs, reason.min_free, reason.max_free) == (3000, 1000, 2000)
 
 
-def test_no_object_is_named_if_it_differs_between_nodes():
+def test_blocking_pod_is_omitted_if_it_differs_between_nodes():
     cluster = session(
         node("n1"), node("n2"), pod("a", "n1", containers=PORT), pod("b", "n2", containers=PORT)
     )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.reports.explain.events import cut_note
+from kschedctl.reports.explain.events import truncate_note
 
 
 @pytest.mark.parametrize(
@@ -13,10 +13,10 @@ from kschedctl.reports.explain.events import cut_note
         pytest.param("x" * 1025, "x" * 1020 + " ...", id="a byte too long"),
     ],
 )
-def test_notes_are_cut_to_1024_bytes(text, note):
-    assert cut_note(text) == note
+def test_event_message_is_truncated_to_1024_bytes(text, note):
+    assert truncate_note(text) == note
 
 
-def test_what_is_cut_counts_in_bytes_and_stays_text():
-    note = cut_note("ä" * 600)
+def test_truncation_does_not_split_utf8_characters():
+    note = truncate_note("ä" * 600)
     assert note == "ä" * 510 + " ..."

@@ -12,38 +12,38 @@ def scheduled_condition(reason: str) -> dict:
 
 def state_of(data, **status):
     data["status"] = {**data.get("status", {}), **status}
-    found = session(node("n", cpu="4"), data)
-    with found.deciding(found.find("default", "x")) as decision:
+    result = session(node("n", cpu="4"), data)
+    with result.deciding(result.find("default", "x")) as decision:
         return queue_state(decision)
 
 
-def test_a_pod_that_was_not_tried_is_next():
-    found = state_of(pod("x"))
+def test_pod_never_attempted_is_in_active_queue():
+    result = state_of(pod("x"))
 
-    assert (found.queue, found.certain) == ("Active", True)
-
-
-def test_a_pod_that_fits_nowhere_waits_for_what_its_plugins_hear_of():
-    found = state_of(pod("x", cpu="9"), **scheduled_condition("Unschedulable"))
-
-    assert (found.queue, found.certain) == ("Unschedulable", False)
-    assert "a bound pod terminates" in found.wakes
-    assert found.text.startswith("Unschedulable; retried when a bound pod terminates")
+    assert (result.queue, result.certain) == ("Active", True)
 
 
-def test_a_pod_that_fits_by_now_says_so():
-    found = state_of(pod("x", cpu="1"), **scheduled_condition("Unschedulable"))
+def test_unschedulable_pod_lists_events_that_requeue_it():
+    result = state_of(pod("x", cpu="9"), **scheduled_condition("Unschedulable"))
 
-    assert "fits now" in found.text
-
-
-def test_a_gated_pod_waits_for_its_gates():
-    found = state_of(pod("x", schedulingGates=[{"name": "g"}]), **scheduled_condition("SchedulingGated"))
-
-    assert (found.queue, found.wakes) == ("Gated", ["its scheduling gates are removed"])
+    assert (result.queue, result.certain) == ("Unschedulable", False)
+    assert "a bound pod terminates" in result.wakes
+    assert result.text.startswith("Unschedulable; retried when a bound pod terminates")
 
 
-def test_errors_back_off():
+def test_previously_unschedulable_pod_is_reported_to_fit_now():
+    result = state_of(pod("x", cpu="1"), **scheduled_condition("Unschedulable"))
+
+    assert "fits now" in result.text
+
+
+def test_gated_pod_waits_for_scheduling_gate_removal():
+    result = state_of(pod("x", schedulingGates=[{"name": "g"}]), **scheduled_condition("SchedulingGated"))
+
+    assert (result.queue, result.wakes) == ("Gated", ["its scheduling gates are removed"])
+
+
+def test_pod_with_scheduler_error_is_in_backoff_queue():
     assert state_of(pod("x"), **scheduled_condition("SchedulerError")).queue == "Backoff"
 
 
@@ -54,9 +54,9 @@ def test_errors_back_off():
         pytest.param(pod("x", terminating=True), id="it is being deleted"),
     ],
 )
-def test_pods_in_no_queue(data):
+def test_terminating_or_other_scheduler_pod_has_no_queue_state(data):
     assert state_of(data) is None
 
 
-def test_a_condition_that_nobody_knows():
+def test_unknown_pod_scheduled_reason_gives_no_queue_state():
     assert state_of(pod("x"), **scheduled_condition("Sulking")) is None

@@ -5,11 +5,11 @@ from builders import node, pod, session
 
 from kschedctl.reports.simulate.allocation import (
     AllocationSample,
-    allocation_figures,
+    allocation_charts,
     allocation_samples,
     allocation_table,
 )
-from kschedctl.simulation.task import PodOrigin, Task
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.workloads import WorkloadKey
 
@@ -28,13 +28,13 @@ def arrived(count, placed):
         if at < placed:
             asked.cluster.assume(record.id, asked.cluster.nodes.row_of["a"])
         tasks.append(
-            Task(record.pod.source, record, WorkloadKey("Pod", "default", f"p{at}"), PodOrigin.PENDING,
+            TrackedPod(record.pod.source, record, WorkloadKey("Pod", "default", f"p{at}"), PodOrigin.PENDING,
                  node="a" if at < placed else None)
         )  # fmt: skip
-    return tasks, Utilization.of(asked.cluster)
+    return tasks, Utilization.from_cluster(asked.cluster)
 
 
-def test_the_curve_ends_with_what_is_in_use():
+def test_allocation_curve_ends_at_final_utilization():
     tasks, after = arrived(30, 20)
     samples = allocation_samples(tasks, after)
     assert [sample.pods for sample in samples] == list(range(31))
@@ -44,14 +44,14 @@ def test_the_curve_ends_with_what_is_in_use():
     assert samples[30].allocated["cpu"] == after.total()["cpu"].requested
 
 
-def test_of_many_pods_not_every_one_is_told():
+def test_allocation_curve_is_downsampled_for_many_pods():
     tasks, after = arrived(450, 0)
     samples = allocation_samples(tasks, after)
     assert len(samples) == 151
     assert samples[-1].pods == 450
 
 
-def test_amounts_stop_at_64_bits():
+def test_amounts_saturate_at_int64_max():
     tasks, after = arrived(30, 0)
     for task in tasks:
         task.record.pod_class.requests["cpu"] = 2**62
@@ -59,9 +59,9 @@ def test_amounts_stop_at_64_bits():
     assert samples[-1].asked["cpu"] == 2**63 - 1
 
 
-def test_of_few_pods_there_is_no_curve():
+def test_no_allocation_curve_for_fewer_than_20_pods():
     assert allocation_samples(*arrived(19, 0)) == []
-    assert allocation_figures([], {"cpu": 1}) == []
+    assert allocation_charts([], {"cpu": 1}) == []
 
 
 @pytest.mark.parametrize(
@@ -71,21 +71,21 @@ def test_of_few_pods_there_is_no_curve():
         pytest.param({"memory": 8}, [], id="nothing of it"),
     ],
 )
-def test_a_curve_is_of_all_that_there_is(room, titles):
+def test_allocation_curve_is_a_fraction_of_allocatable(room, titles):
     samples = [
         AllocationSample(0, {"cpu": 2000, "pods": 1}, {"cpu": 2000, "pods": 1}),
         AllocationSample(40, {"cpu": 10000, "pods": 9}, {"cpu": 6000, "pods": 5}),
     ]
-    found = allocation_figures(samples, room)
-    assert [one.title.partition(" ")[0] for one in found] == titles
-    for one in found:
-        assert {curve.label: curve.points for curve in one.curves} == {
+    result = allocation_charts(samples, room)
+    assert [item.title.partition(" ")[0] for item in result] == titles
+    for item in result:
+        assert {curve.label: curve.points for curve in item.curves} == {
             "requested": [(0, 0.25), (40, 1.25)],
             "allocated": [(0, 0.25), (40, 0.75)],
         }
 
 
-def test_the_table_has_ten_steps():
+def test_allocation_table_has_ten_rows():
     tasks, after = arrived(30, 20)
     table = allocation_table(allocation_samples(tasks, after), {"cpu": 40_000})
 

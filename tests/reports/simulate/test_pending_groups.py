@@ -9,12 +9,12 @@ from kschedctl import SimulationQuestion, simulate
 from kschedctl.questions.cluster import Cluster
 
 
-def written(path, *data):
+def write_list(path, *data):
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(data)}))
     return str(path)
 
 
-def asking(kind, replicas=None, **requests):
+def workload_requesting(kind, replicas=None, **requests):
     """Build a workload whose pods have these requests."""
     container = {"name": "c", "image": "app", "resources": {"requests": requests}}
     template = {"metadata": {"labels": {"app": "w"}}, "spec": {"containers": [container]}}
@@ -39,27 +39,29 @@ NODES = [
     ("workload", "groups"),
     [
         (
-            asking("DaemonSet", cpu="2", memory="2Gi"),
+            workload_requesting("DaemonSet", cpu="2", memory="2Gi"),
             [
                 (2, {"Insufficient cpu: requests 2, only 1 to 1.5 allocatable": ["n1", "n2"]}),
                 (1, {"Insufficient memory: requests 2Gi, only 1Gi allocatable": ["n3"]}),
             ],
         ),
         (
-            asking("ReplicaSet", 2, cpu="5"),
+            workload_requesting("ReplicaSet", 2, cpu="5"),
             [(2, {"Insufficient cpu: requests 5, only 1 to 4 allocatable": ["n1", "n2", "n3", "n4"]})],
         ),
     ],
     ids=["daemons are judged by their own nodes", "others by all"],
 )
-def test_reasons_are_those_of_the_nodes_that_matter(workload, groups, tmp_path):
-    cluster = Cluster.load(written(tmp_path / "cluster.json", *NODES))
-    found = simulate(cluster, SimulationQuestion(manifests=[written(tmp_path / "workload.json", workload)]))
+def test_daemonset_pod_reasons_cover_only_their_target_nodes(workload, groups, tmp_path):
+    cluster = Cluster.load(write_list(tmp_path / "cluster.json", *NODES))
+    result = simulate(
+        cluster, SimulationQuestion(manifests=[write_list(tmp_path / "workload.json", workload)])
+    )
 
-    assert [(len(g.pods), {r.text: r.nodes for r in g.reasons}) for g in found.pending] == groups
+    assert [(len(g.pods), {r.text: r.nodes for r in g.reasons}) for g in result.pending] == groups
 
 
-def lonely(name, cpu, **more):
+def bare_pod(name, cpu, **more):
     return pod(name, cpu=cpu, labels={"name": name}, **more)
 
 
@@ -67,29 +69,29 @@ def lonely(name, cpu, **more):
     ("pods", "told"),
     [
         pytest.param(
-            [lonely(f"p{i}", "9") for i in range(1003)],
+            [bare_pod(f"p{i}", "9") for i in range(1003)],
             [("Pod/p0", 1003, 1003)],
             id="a thousand equal pods, each with its name",
         ),
         pytest.param(
-            [lonely("a", "9"), lonely("b", "8"), lonely("c", "9")],
+            [bare_pod("a", "9"), bare_pod("b", "8"), bare_pod("c", "9")],
             [("Pod/a", 2, 2), ("Pod/b", 1, 1)],
             id="two shapes",
         ),
         pytest.param(
-            [lonely("a", "9"), lonely("b", "9", namespace="other")],
+            [bare_pod("a", "9"), bare_pod("b", "9", namespace="other")],
             [("Pod/a", 1, 1), ("other/Pod/b", 1, 1)],
             id="two namespaces",
         ),
         pytest.param(
-            [lonely("a", "9", nodeSelector={"x": "1"}), lonely("b", "9", nodeSelector={"x": "2"})],
+            [bare_pod("a", "9", nodeSelector={"x": "1"}), bare_pod("b", "9", nodeSelector={"x": "2"})],
             [("Pod/a", 1, 1), ("Pod/b", 1, 1)],
             id="the same event for other reasons",
         ),
     ],
 )
-def test_pods_that_wait_for_the_same_are_one_group(pods, told, tmp_path):
-    cluster = Cluster.load(written(tmp_path / "cluster.json", *NODES, *pods))
-    found = simulate(cluster)
+def test_pods_pending_for_the_same_reason_are_grouped(pods, told, tmp_path):
+    cluster = Cluster.load(write_list(tmp_path / "cluster.json", *NODES, *pods))
+    result = simulate(cluster)
 
-    assert [(g.workload, g.workloads, len(g.pods)) for g in found.pending] == told
+    assert [(g.workload, g.workloads, len(g.pods)) for g in result.pending] == told

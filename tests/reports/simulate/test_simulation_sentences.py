@@ -1,7 +1,7 @@
 import pytest
 
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup
-from kschedctl.reports.simulate.sentences import not_counted, not_created
+from kschedctl.reports.simulate.sentences import excluded_nodes_text, not_created_rows
 
 CORDONED, NOT_READY = "cordoned", "not ready"
 
@@ -20,10 +20,10 @@ CORDONED, NOT_READY = "cordoned", "not ready"
         ),
     ],
 )
-def test_nodes_that_no_share_counts_are_told(closed, told):
+def test_note_lists_nodes_excluded_from_utilization(closed, told):
     nodes = [ClosedNode(name=f"n{i}", before=was, after=then) for i, (was, then) in enumerate(closed)]
 
-    assert not_counted(nodes) == told
+    assert excluded_nodes_text(nodes) == told
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def test_nodes_that_no_share_counts_are_told(closed, told):
         (["ns/db-2", "ns/db-3"], "ns/StatefulSet/db: db-2 and db-3 are waiting for db-1"),
     ],
 )
-def test_members_that_are_not_created_are_told(pods, told):
+def test_uncreated_statefulset_pods_name_the_pod_they_wait_for(pods, told):
     group = NotCreatedGroup(workload="ns/StatefulSet/db", pods=pods, counted=0, waits_for="db-1")
 
-    assert not_created([group]) == [("not created", told)]
+    assert not_created_rows([group]) == [("not created", told)]

@@ -20,7 +20,7 @@ def _axe():
         return (folder / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8")
 
 
-def faults_of_use(browser):
+def accessibility_violations(browser):
     """Return the accessibility violations of the open page."""
     browser.run(f"{_axe()}\n;0")
     return browser.run(_RUN)

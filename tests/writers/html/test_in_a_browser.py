@@ -5,11 +5,11 @@ from pathlib import Path
 from shutil import which
 
 import pytest
-from accessibility import faults_of_use
+from accessibility import accessibility_violations
 from browser import PROGRAM, Browser
 from builders import node, pod
+from example_commands import ROOT, VERBS, arguments
 from hostile_builders import write_hostile_inputs
-from verbs import ROOT, VERBS, arguments
 
 from commands import main
 
@@ -52,7 +52,7 @@ def test_page_is_accessible_offline_and_starts_with_its_summary(browser, page, v
         browser.open(url)
         assert browser.run("document.querySelectorAll('h1').length") >= 1
         assert browser.run("document.documentElement.scrollWidth") <= width
-        assert faults_of_use(browser) == []
+        assert accessibility_violations(browser) == []
         assert browser.faults == []
         assert browser.requests == [url]
     assert browser.run("document.querySelector('.summary').lastElementChild?.offsetTop ?? 0") < DESK[1] - 40
@@ -92,7 +92,7 @@ def test_long_summary_leaves_the_fix_on_the_first_screen(browser, page, tmp_path
     ],
     ids=" ".join,
 )
-def test_hostile_names_do_nothing(browser, page, tmp_path, monkeypatch, command):
+def test_script_injected_in_object_names_does_not_run(browser, page, tmp_path, monkeypatch, command):
     write_hostile_inputs(tmp_path, EVIL)
     monkeypatch.chdir(tmp_path)
     alone = command[0] in ("gate", "snapshot")
@@ -119,7 +119,7 @@ def test_filter_matches_rows_and_nodes(browser, page):
     )  # one for each pod
 
 
-def test_filter_matches_branches_and_lanes(browser, page):
+def test_filter_matches_tree_branches_and_timeline_rows(browser, page):
     shown = "Array.from(document.querySelectorAll('{}')).filter((e) => !e.hidden).map((e) => e.firstChild.textContent)"
     browser.open(page(*arguments("preempt")))
     assert len(browser.run(shown.format(".tree li"))) == 7
@@ -132,44 +132,44 @@ def test_filter_matches_branches_and_lanes(browser, page):
     assert browser.run(shown.format(".lane")) == [f"default/batch-{name}2" for name in "abc"]
 
 
-def test_a_click_on_a_title_sorts(browser, page):
+def test_clicking_a_column_header_sorts_the_table(browser, page):
     browser.open(explain(page))
     column = "Array.from(document.querySelector('table').tBodies[0].rows, (r) => r.cells[1].textContent)"
     assert browser.run(column) == ["392", "129"]
-    for order, told in ((["129", "392"], "ascending"), (["392", "129"], "descending")):
+    for order, reported in ((["129", "392"], "ascending"), (["392", "129"], "descending")):
         browser.run("document.querySelectorAll('th button')[1].click()")
         assert browser.run(column) == order
-        assert browser.run("document.querySelectorAll('th')[1].getAttribute('aria-sort')") == told
+        assert browser.run("document.querySelectorAll('th')[1].getAttribute('aria-sort')") == reported
 
 
-def test_arrow_keys_walk_over_the_nodes(browser, page):
+def test_arrow_keys_navigate_the_node_grid(browser, page):
     browser.open(explain(page))
-    told = "document.querySelector('.told').textContent"
+    reported = "document.querySelector('.told').textContent"
     browser.run("document.querySelector('.grid i').focus()")
-    assert browser.run(told).startswith("worker-5: score 392; eu-1c, ")
+    assert browser.run(reported).startswith("worker-5: score 392; eu-1c, ")
     browser.press("ArrowRight")
-    assert browser.run(told).startswith("worker-7: score 129; ")
+    assert browser.run(reported).startswith("worker-7: score 129; ")
     browser.press("ArrowRight")
-    assert browser.run(told).startswith("cp-1: Untolerated taint ")
+    assert browser.run(reported).startswith("cp-1: Untolerated taint ")
     browser.press("ArrowUp")
-    assert browser.run(told).startswith("worker-7: ")
+    assert browser.run(reported).startswith("worker-7: ")
     browser.press("ArrowDown")
     browser.press("ArrowDown")
-    assert browser.run(told).startswith("worker-6: ")
+    assert browser.run(reported).startswith("worker-6: ")
 
 
-def test_arrow_keys_walk_over_the_lanes_of_a_run(browser, page):
+def test_arrow_keys_navigate_timeline_rows(browser, page):
     browser.open(page(*arguments("simulate timeline")))
     browser.run("document.querySelector('.lane').focus()")
-    told = "document.querySelector('figure.story .told').textContent"
-    assert "unschedulable" in browser.run(told)
+    reported = "document.querySelector('figure.story .told').textContent"
+    assert "unschedulable" in browser.run(reported)
     browser.press("ArrowDown")
     browser.press("ArrowDown")
     browser.press("ArrowDown")
-    assert "preempted by default/web-" in browser.run(told)
+    assert "preempted by default/web-" in browser.run(reported)
 
 
-def test_a_node_can_be_linked_to(browser, page):
+def test_url_fragment_focuses_a_node(browser, page):
     browser.open(explain(page) + "#node=gpu-2")
     assert browser.run("document.activeElement.id") == "node=gpu-2"
     assert browser.run("document.querySelector('.told').textContent").startswith(
@@ -196,7 +196,7 @@ def test_nodes_can_be_recolored_and_regrouped(browser, page):
     assert browser.run("document.querySelector('.grid i').textContent") == "worker-5"
     browser.run(f"{choose}(1, 'zone')")
     assert browser.run(titles) == ["eu-1a", "eu-1b", "eu-1c"]
-    assert faults_of_use(browser) == []
+    assert accessibility_violations(browser) == []
     browser.run("document.querySelectorAll('.grid')[1].querySelector('[tabindex=\"0\"]').focus()")
     browser.press("ArrowRight")
     assert browser.run("document.querySelector('.told').textContent").startswith(
@@ -207,7 +207,7 @@ def test_nodes_can_be_recolored_and_regrouped(browser, page):
     assert browser.run(squares) == before
 
 
-def test_the_report_behind_a_page_can_be_saved(browser, page, capsys):
+def test_save_button_downloads_the_json_report(browser, page, capsys):
     browser.open(explain(page))
     browser.run("URL.createObjectURL = (blob) => { saved = blob; return '#'; }")
     browser.run("document.querySelector('#save').click()")
@@ -226,7 +226,7 @@ def browser_work(browser):
     )
 
 
-def test_five_thousand_nodes(browser, tmp_path, page):
+def test_page_with_5000_nodes_renders_and_filters_in_linear_work(browser, tmp_path, page):
     cluster, manifest = tmp_path / "cluster.json", Path("fixtures/quickstart/pod.yaml")
     cluster.write_text(
         dumps({"kind": "List", "apiVersion": "v1", "items": [node(f"n{i}") for i in range(5000)]})

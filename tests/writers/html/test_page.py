@@ -6,47 +6,47 @@ import re
 from html.parser import HTMLParser
 
 import pytest
-from verbs import ROOT, VERBS, arguments
+from example_commands import ROOT, VERBS, arguments
 
+from kschedctl.reports.charts import (
+    Bar,
+    BarChart,
+    Curve,
+    CurveChart,
+    NodeColoring,
+    NodeGrid,
+    NodeGroup,
+    NodePartition,
+    NodeShading,
+    Panel,
+    PanelChart,
+    StackedBars,
+    TimeLane,
+    TimelineChart,
+    TimeSpan,
+    TreeBranch,
+    TreeChart,
+    UtilizationStrip,
+    UtilizationStrips,
+)
 from kschedctl.reports.document import (
     CheckItem,
     Checklist,
-    Concerned,
     Fact,
     FactList,
     Headline,
     KeyFigure,
-    Reasons,
+    ReasonsForPods,
+    ReasonsTable,
     ReportDocument,
     Section,
     TextLines,
 )
 from kschedctl.reports.explain.model import ReasonGroup
-from kschedctl.reports.figures import (
-    Bar,
-    Bars,
-    Branch,
-    BranchTree,
-    Colouring,
-    Curve,
-    Curves,
-    NodeGrid,
-    NodeGroup,
-    Panel,
-    Panels,
-    Partition,
-    Shading,
-    Span,
-    StackedBars,
-    Strip,
-    Strips,
-    TimeLane,
-    TimeLanes,
-)
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Share, Table
+from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.figures.axes import ticks
 from kschedctl.writers.html.page import html_pieces
 
@@ -81,7 +81,7 @@ class Page(HTMLParser):
 
 
 def page(*documents, **look):
-    return "".join(html_pieces(documents, Look(**look)))
+    return "".join(html_pieces(documents, DisplayOptions(**look)))
 
 
 def everything(text):
@@ -96,35 +96,41 @@ def everything(text):
     names = NodeNames([(text, text)])
     return ReportDocument(
         Headline(Tone.NO, text),
-        lead=[text],
+        lead_lines=[text],
         key_figures=[KeyFigure(text, text)],
         node_suffix=text,
-        about=[FactList.of([(text, text)])],
-        head=text,
+        subject_facts=[FactList.from_pairs([(text, text)])],
+        header_line=text,
         changes=[text],
-        figures=lambda: [
+        build_charts=lambda: [
             NodeGrid(
                 text,
                 [NodeGroup(text, True, [(text, text)]), NodeGroup(text, False, [(text + "2", "")])],
                 text,
-                [Colouring(text, [(text, True)], {text: 0})],
-                [Shading(text, {text: 0.5})],
-                [Partition(text, {text: text})],
+                [NodeColoring(text, [(text, True)], {text: 0})],
+                [NodeShading(text, {text: 0.5})],
+                [NodePartition(text, {text: text})],
             ),
-            Strips(text, [Strip(text, [1, 0.5], [0.2], text)]),
-            Bars(text, [Bar(text, 3, text, Tone.YES), Bar(text, -2)], 1, text),
-            BranchTree(text, [Branch(text, text, Tone.NO, [Branch(text)])]),
-            Panels(text, [Panel(text, text, Tone.NO, [(text, [text])], chosen=True)]),
-            TimeLanes(text, 1, [(text, Tone.NO)], [TimeLane(text, [Span(0, 1, 0)], [(0, text)])], text),
-            Curves(text, text, 1, [Curve(text, [(0, 1), (0.5, 2)])]),
+            UtilizationStrips(text, [UtilizationStrip(text, [1, 0.5], [0.2], text)]),
+            BarChart(text, [Bar(text, 3, text, Tone.YES), Bar(text, -2)], 1, text),
+            TreeChart(text, [TreeBranch(text, text, Tone.NO, [TreeBranch(text)])]),
+            PanelChart(text, [Panel(text, text, Tone.NO, [(text, [text])], chosen=True)]),
+            TimelineChart(
+                text, 1, [(text, Tone.NO)], [TimeLane(text, [TimeSpan(0, 1, 0)], [(0, text)])], text
+            ),
+            CurveChart(text, text, 1, [Curve(text, [(0, 1), (0.5, 2)])]),
             StackedBars(text, [text, text], [(text, [1, 2])]),
         ],
         blocks=[
-            Table(columns, [Row([text, names, Share(0.5, text), text], chosen=True)], notes=[text]),
-            Reasons(text, [Concerned(text, text, [why]), Concerned(text, text, [], text)]),
+            Table(
+                columns,
+                [Row([text, names, FractionCell(0.5, text), text], is_highlighted=True)],
+                notes=[text],
+            ),
+            ReasonsTable(text, [ReasonsForPods(text, text, [why]), ReasonsForPods(text, text, [], text)]),
             FactList([Fact(text, [text], [(0, text), (1, text), (0, text)])], title=text),
-            TextLines([text], head=text),
-            TextLines([text], whole=True),
+            TextLines([text], heading=text),
+            TextLines([text], no_wrap=True),
             Checklist(Headline(Tone.NO, text), text, text, [CheckItem(False, text, [(text, text)])], [text]),
             Section(text, [TextLines([text], dim=True)]),
         ],
@@ -142,10 +148,10 @@ def test_all_input_is_escaped():
     assert "\u202e" not in page(everything(EVIL))
 
 
-def test_policy_allows_only_inline_style_and_script():
+def test_content_security_policy_allows_only_inline_style_and_script():
     text = page(everything("plain"))
-    found = Page(text)
-    (policy,) = [m["content"] for m in found.all("meta") if m.get("http-equiv") == "Content-Security-Policy"]
+    parsed = Page(text)
+    (policy,) = [m["content"] for m in parsed.all("meta") if m.get("http-equiv") == "Content-Security-Policy"]
     directives = dict(part.split(" ", 1) for part in policy.split("; "))
 
     def digest(tag):
@@ -161,34 +167,34 @@ def test_policy_allows_only_inline_style_and_script():
     }
     assert not any(
         name in ("style", "src", "href", "srcset") or name.startswith("on")
-        for _, a in found.tags
+        for _, a in parsed.tags
         for name in a
     )
     assert "://" not in text.replace("http://www.w3.org", "")
 
 
 def test_nodes_can_be_linked_to_and_ids_are_unique():
-    found = Page(page(everything("n1"), everything("n1")))
-    ids = [attributes["id"] for _, attributes in found.tags if "id" in attributes]
+    parsed = Page(page(everything("n1"), everything("n1")))
+    ids = [attributes["id"] for _, attributes in parsed.tags if "id" in attributes]
     assert sorted(ids) == ["filter", "node=n1", "node=n12", "save"]
 
 
-def test_one_square_of_each_group_is_reached_by_the_tab_key():
+def test_each_node_group_has_one_tab_stop():
     group = NodeGroup("feasible", True, [(f"n{i}", "") for i in range(100)])
-    found = Page(
-        page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [NodeGrid("nodes", [group] * 2)]))
+    parsed = Page(
+        page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [NodeGrid("nodes", [group] * 2)]))
     )
-    assert [square["tabindex"] for square in found.all("i")].count("0") == 2
-    assert {square["aria-label"] for square in found.all("i")} == {f"n{i}: feasible" for i in range(100)}
+    assert [square["tabindex"] for square in parsed.all("i")].count("0") == 2
+    assert {square["aria-label"] for square in parsed.all("i")} == {f"n{i}: feasible" for i in range(100)}
 
 
 def test_every_chart_has_alternative_text():
-    found = Page(page(everything("plain")))
-    assert all("aria-label" in a or a.get("aria-hidden") == "true" for a in found.all("svg"))
+    parsed = Page(page(everything("plain")))
+    assert all("aria-label" in a or a.get("aria-hidden") == "true" for a in parsed.all("svg"))
 
 
-def test_quiet_is_the_verdict_alone():
-    text = page(ReportDocument(Headline(Tone.YES, "it fits"), lead=["41 points"]), quiet=True)
+def test_quiet_page_shows_only_the_verdict():
+    text = page(ReportDocument(Headline(Tone.YES, "it fits"), lead_lines=["41 points"]), quiet=True)
     assert "it fits" in text
     assert "41 points" not in text
 
@@ -196,10 +202,10 @@ def test_quiet_is_the_verdict_alone():
 @pytest.mark.parametrize(
     ("part", "width"), [(0.0, "0.0"), (0.5, "50.0"), (1.3, "100.0"), (-0.5, "0.0")], ids=str
 )
-def test_shares_are_drawn_within_their_bounds(part, width):
-    table = Table([Column("used", CellKind.SHARE)], [Row([Share(part, "so much")])])
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), blocks=[table])))
-    assert found.all("rect")[1]["width"] == width
+def test_percentage_bars_are_clamped_to_0_and_100(part, width):
+    table = Table([Column("used", CellKind.SHARE)], [Row([FractionCell(part, "so much")])])
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), blocks=[table])))
+    assert parsed.all("rect")[1]["width"] == width
 
 
 @pytest.mark.parametrize(
@@ -210,50 +216,60 @@ def test_shares_are_drawn_within_their_bounds(part, width):
         pytest.param([1.5, 0.5, 0.5, 0.0], "M0 100H0.0V0.0H250.0V50.0H750.0V100.0H1000V100Z", id="steps"),
     ],
 )
-def test_strips_step_where_nodes_differ(after, path):
-    strip = Strips("how full", [Strip("cpu", [], after, "")])
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [strip])))
-    assert [shape["d"] for shape in found.all("path")] == ([] if path is None else [path])
+def test_utilization_chart_steps_between_nodes_with_different_usage(after, path):
+    strip = UtilizationStrips("how full", [UtilizationStrip("cpu", [], after, "")])
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [strip])))
+    assert [shape["d"] for shape in parsed.all("path")] == ([] if path is None else [path])
 
 
 def test_large_tables_defer_layout():
     rows = [Row([f"n{at}"]) for at in range(201)]
     tables = [Table([Column("node")], rows), Table([Column("node")], rows[:200])]
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), blocks=tables)))
-    assert [one["class"] for one in found.all("div") if "scroll" in one["class"]] == ["scroll big", "scroll"]
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), blocks=tables)))
+    assert [item["class"] for item in parsed.all("div") if "scroll" in item["class"]] == [
+        "scroll big",
+        "scroll",
+    ]
 
 
 def test_long_pod_list_is_collapsed():
     names = [f"shop/web-{at}" for at in range(100)]
-    groups = [Concerned(" ".join(names), "shop/web: 100 pods", []), Concerned("shop/db", "shop/db", [])]
-    found = Page(page(ReportDocument(Headline(Tone.NO, ""), blocks=[Reasons("why", groups)])))
-    assert len(found.all("details")) == 1
-    assert "shop/web: 100 pods" in found.texts
+    groups = [
+        ReasonsForPods(" ".join(names), "shop/web: 100 pods", []),
+        ReasonsForPods("shop/db", "shop/db", []),
+    ]
+    parsed = Page(page(ReportDocument(Headline(Tone.NO, ""), blocks=[ReasonsTable("why", groups)])))
+    assert len(parsed.all("details")) == 1
+    assert "shop/web: 100 pods" in parsed.texts
 
 
-def test_a_tree_folds_where_it_branches_much():
-    below = [Branch(f"pod-{at}") for at in range(100)]
-    tree = BranchTree("who goes where", [Branch("n1", below=below), Branch("n2", below=below[:2])])
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [tree])))
-    assert ["open" in details for details in found.all("details")] == [False, True]
+def test_tree_branch_with_many_children_is_collapsed():
+    below = [TreeBranch(f"pod-{at}") for at in range(100)]
+    tree = TreeChart(
+        "who goes where", [TreeBranch("n1", children=below), TreeBranch("n2", children=below[:2])]
+    )
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [tree])))
+    assert ["open" in details for details in parsed.all("details")] == [False, True]
 
 
-def test_lanes_show_durations_and_events():
-    lane = TimeLane("web", [Span(0, 30, 1), Span(30, 40, 0)], [(0.0, "unschedulable"), (30.0, "bound to n1")])
-    lanes = TimeLanes("in time", 30, [("on its node", Tone.YES), ("waits", Tone.NO)], [lane, lane])
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [lanes])))
-    spans = [(piece["x"], piece["width"]) for piece in found.all("rect") if piece["class"].startswith("k")]
+def test_timeline_rows_show_durations_and_events():
+    lane = TimeLane(
+        "web", [TimeSpan(0, 30, 1), TimeSpan(30, 40, 0)], [(0.0, "unschedulable"), (30.0, "bound to n1")]
+    )
+    lanes = TimelineChart("in time", 30, [("on its node", Tone.YES), ("waits", Tone.NO)], [lane, lane])
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [lanes])))
+    spans = [(piece["x"], piece["width"]) for piece in parsed.all("rect") if piece["class"].startswith("k")]
     assert spans == [("0.0", "750.0"), ("750.0", "250.0")] * 2
-    told = [one for one in found.all("div") if one.get("class") == "lane"]
-    assert {one["aria-label"] for one in told} == {"web: 0 s unschedulable; 30 s bound to n1"}
-    assert [one["tabindex"] for one in told] == ["0", "-1"]
+    reported = [item for item in parsed.all("div") if item.get("class") == "lane"]
+    assert {item["aria-label"] for item in reported} == {"web: 0 s unschedulable; 30 s bound to n1"}
+    assert [item["tabindex"] for item in reported] == ["0", "-1"]
 
 
-def test_curves_step():
-    curves = Curves("queue", "s", 10, [Curve("waits", [(0, 0), (5, 4), (10, 2)])])
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [curves])))
-    assert [path["d"] for path in found.all("path")] == ["M0.0 200.0H500.0V0.0H1000.0V100.0H1000"]
-    assert found.all("svg")[0]["aria-label"] == "queue: waits from 0, at most 4"
+def test_line_charts_are_drawn_as_steps():
+    curves = CurveChart("queue", "s", 10, [Curve("waits", [(0, 0), (5, 4), (10, 2)])])
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [curves])))
+    assert [path["d"] for path in parsed.all("path")] == ["M0.0 200.0H500.0V0.0H1000.0V100.0H1000"]
+    assert parsed.all("svg")[0]["aria-label"] == "queue: waits from 0, at most 4"
 
 
 @pytest.mark.parametrize(
@@ -265,18 +281,18 @@ def test_curves_step():
     ],
 )
 def test_curve_legend_uses_units(facts, told):
-    curves = Curves("free", "nodes", 10, [Curve("free", [(0, 4), (5, 1)])], **facts)
-    assert told in Page(page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [curves]))).texts
+    curves = CurveChart("free", "nodes", 10, [Curve("free", [(0, 4), (5, 1)])], **facts)
+    assert told in Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [curves]))).texts
 
 
-def test_bars_go_both_ways_from_one_line():
-    bars = Bars("points", [Bar("Fit", 30), Bar("Spread", -10)])
-    found = Page(page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [bars])))
-    assert [(piece["x"], piece["width"]) for piece in found.all("rect")] == [
+def test_positive_and_negative_bars_share_a_baseline():
+    bars = BarChart("points", [Bar("Fit", 30), Bar("Spread", -10)])
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [bars])))
+    assert [(piece["x"], piece["width"]) for piece in parsed.all("rect")] == [
         ("250.0", "750.0"),
         ("0.0", "250.0"),
     ]
-    assert [picture["aria-label"] for picture in found.all("svg") if "role" in picture] == [
+    assert [picture["aria-label"] for picture in parsed.all("svg") if "role" in picture] == [
         "Fit: +30",
         "Spread: -10",
     ]
@@ -286,7 +302,7 @@ def test_bars_go_both_ways_from_one_line():
     ("low", "high", "labels"),
     [(0, 0, "0"), (0, 2, "0 1 2"), (0, 21, "0 5 10 15 20"), (-120, 300, "-100 0 100 200 300")],
 )
-def test_ticks_are_round_and_proportional(low, high, labels):
+def test_axis_ticks_are_round_and_proportional(low, high, labels):
     assert ticks(low, high) == [((int(label) - low) / (high - low or 1), label) for label in labels.split()]
 
 
@@ -299,8 +315,8 @@ def test_ticks_are_round_and_proportional(low, high, labels):
     ],
 )
 def test_axes_use_the_unit_of_the_chart(options, top, labels):
-    chart = Curves("free", "nodes", 2, [Curve("free", [(0, top)])], **options)
-    text = page(ReportDocument(Headline(Tone.YES, ""), figures=lambda: [chart]))
+    chart = CurveChart("free", "nodes", 2, [Curve("free", [(0, top)])], **options)
+    text = page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [chart]))
     assert re.findall(r">([^<]*)</text>", text) == [*labels, "0", "1", "2"]
 
 
@@ -309,11 +325,11 @@ def test_cause_and_fix_precede_the_charts():
     document = ReportDocument(
         Headline(Tone.NO, "verdict"),
         key_figures=[KeyFigure("number", "1")],
-        figures=lambda: [Bars("chart", [])],
+        build_charts=lambda: [BarChart("chart", [])],
         blocks=[
-            FactList.of([("a", "blocker")]),
-            Reasons("b", [Concerned("", "", [], "reason")]),
-            FactList.of([("c", "fix")]),
+            FactList.from_pairs([("a", "blocker")]),
+            ReasonsTable("b", [ReasonsForPods("", "", [], "reason")]),
+            FactList.from_pairs([("c", "fix")]),
             TextLines(["detail"]),
         ],
     )
@@ -325,8 +341,11 @@ def test_node_names_are_short_except_in_links_and_commands():
     document = ReportDocument(
         Headline(Tone.NO, ""),
         nodes=[NamedNode(name)],
-        figures=lambda: [NodeGrid("", [NodeGroup("", True, [(name, "")])]), Bars("", [Bar(name, 1)])],
-        blocks=[TextLines([name]), TextLines([f"kubectl uncordon {name}"], whole=True)],
+        build_charts=lambda: [
+            NodeGrid("", [NodeGroup("", True, [(name, "")])]),
+            BarChart("", [Bar(name, 1)]),
+        ],
+        blocks=[TextLines([name]), TextLines([f"kubectl uncordon {name}"], no_wrap=True)],
     )
     parsed = Page(page(document))
     assert parsed.texts.count("ip-10-0-1-2") == 3
@@ -335,12 +354,12 @@ def test_node_names_are_short_except_in_links_and_commands():
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_every_verb_makes_a_page(verb, capsys, monkeypatch):
+def test_every_command_writes_well_formed_html(verb, capsys, monkeypatch):
     from commands import main
 
     monkeypatch.chdir(ROOT)
     with pytest.raises(SystemExit):
         main.run(arguments(verb))
-    found = Page(capsys.readouterr().out)
-    assert len(found.all("article")) >= 1
-    assert found.all("title")
+    parsed = Page(capsys.readouterr().out)
+    assert len(parsed.all("article")) >= 1
+    assert parsed.all("title")

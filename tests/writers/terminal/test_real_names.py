@@ -2,29 +2,36 @@
 
 import pytest
 
-from kschedctl.reports.document import Concerned, Headline, Reasons, ReportDocument
+from kschedctl.reports.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 
 NODES = [f"ip-10-42-{number}-147" for number in range(10, 40)]
 COLUMNS = [
     Column("workload", CellKind.NAME_CUT),
-    Column("from", CellKind.NAMES, detail=True),
+    Column("from", CellKind.NAMES, is_detail=True),
     Column("to", CellKind.NAMES),
     Column("delayed by PDB", CellKind.NAME_CUT),
 ]
 ROWS = [
-    Row(["payments/Deployment/checkout", NodeNames.of(NODES[:12]), NodeNames.of(NODES[12:]), "shop/ingress"]),
-    Row(["shop/Deployment/web", NodeNames.of(NODES[:1]), NodeNames.of(NODES[1:3]), ""]),
+    Row(
+        [
+            "payments/Deployment/checkout",
+            NodeNames.from_names(NODES[:12]),
+            NodeNames.from_names(NODES[12:]),
+            "shop/ingress",
+        ]
+    ),
+    Row(["shop/Deployment/web", NodeNames.from_names(NODES[:1]), NodeNames.from_names(NODES[1:3]), ""]),
 ]
 
 
 def render(block, width, write=table_pieces):
     document = ReportDocument(Headline(Tone.YES, ""), blocks=[block])
-    return "".join(write([document], Look(width=width))).splitlines()[2:]
+    return "".join(write([document], DisplayOptions(width=width))).splitlines()[2:]
 
 
 def test_detail_column_is_dropped_before_names_are_truncated():
@@ -51,5 +58,5 @@ def test_wide_output_keeps_detail_columns():
 def test_single_node_is_not_truncated_for_the_sake_of_a_summarized_row():
     text = "PDB payments/ledger allows no disruption: 1 of 1 pods healthy, 1 needed by minAvailable 1"
     rows = [ReasonGroup(text=text, plugin="", nodes=nodes) for nodes in (NODES, NODES[:1])]
-    lines = render(Reasons("reason", [Concerned("", "", rows)], total=len(NODES)), 80)
+    lines = render(ReasonsTable("reason", [ReasonsForPods("", "", rows)], total_nodes=len(NODES)), 80)
     assert [line.split()[-1] for line in lines[1::2]] == ["all", NODES[0]]

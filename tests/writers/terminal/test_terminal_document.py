@@ -2,30 +2,41 @@
 
 import pytest
 
-from kschedctl.reports.document import Fact, FactList, Headline, Only, ReportDocument, Section, TextLines
-from kschedctl.reports.medium import Medium
+from kschedctl.reports.document import (
+    Fact,
+    FactList,
+    Headline,
+    MediaSpecificBlock,
+    ReportDocument,
+    Section,
+    TextLines,
+)
+from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Column, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 
 YES = Headline(Tone.YES, "it fits")
 
 
-def written(*documents, write=table_pieces, **look):
-    return "".join(write(documents, Look(**look))).splitlines()
+def render(*documents, write=table_pieces, **look):
+    return "".join(write(documents, DisplayOptions(**look))).splitlines()
 
 
-def test_a_document_from_top_to_bottom():
+def test_sections_are_printed_in_order():
     document = ReportDocument(
         YES,
-        lead=["41 points"],
-        head="kube-scheduler 1.37; a.yaml",
+        lead_lines=["41 points"],
+        header_line="kube-scheduler 1.37; a.yaml",
         changes=["drain a", "cordon b"],
-        blocks=[TextLines(["no [x]"], head="a.yaml:"), Section("spread", [TextLines(["the minimum is 0"])])],
+        blocks=[
+            TextLines(["no [x]"], heading="a.yaml:"),
+            Section("spread", [TextLines(["the minimum is 0"])]),
+        ],
     )
 
-    assert written(document) == [
+    assert render(document) == [
         "✓ it fits",
         "  41 points",
         "  kube-scheduler 1.37; a.yaml",
@@ -48,26 +59,26 @@ def test_a_document_from_top_to_bottom():
     ],
     ids=["plain", "ascii", "colours"],
 )
-def test_the_verdict(look, line):
-    assert written(ReportDocument(YES), **look) == [line]
+def test_verdict_mark_adapts_to_ascii_and_color(look, line):
+    assert render(ReportDocument(YES), **look) == [line]
 
 
-def test_quiet_is_the_verdict_alone():
+def test_quiet_prints_only_verdicts():
     documents = [
-        ReportDocument(Headline(Tone.PLAIN, "all"), about_all=True),
-        ReportDocument(YES, lead=["41 points"]),
-        ReportDocument(Headline(Tone.PLAIN, "prod.json", short="prod.json: 6 nodes")),
+        ReportDocument(Headline(Tone.PLAIN, "all"), is_summary=True),
+        ReportDocument(YES, lead_lines=["41 points"]),
+        ReportDocument(Headline(Tone.PLAIN, "prod.json", short_text="prod.json: 6 nodes")),
     ]
 
-    assert written(*documents, quiet=True) == ["✓ it fits", "prod.json: 6 nodes"]
+    assert render(*documents, quiet=True) == ["✓ it fits", "prod.json: 6 nodes"]
 
 
-def test_what_stands_above_already_is_not_said_again():
+def test_repeated_headers_and_caveats_are_printed_once():
     def document(*caveats):
         facts = FactList([Fact("caveat", [text]) for text in caveats])
-        return ReportDocument(YES, head="kube-scheduler 1.37", blocks=[facts])
+        return ReportDocument(YES, header_line="kube-scheduler 1.37", blocks=[facts])
 
-    assert written(document("one"), document("one", "two"), document("two")) == [
+    assert render(document("one"), document("one", "two"), document("two")) == [
         "✓ it fits",
         "  kube-scheduler 1.37",
         "",
@@ -81,9 +92,9 @@ def test_what_stands_above_already_is_not_said_again():
     ]
 
 
-def test_long_text_goes_on_below_itself():
-    facts = FactList.of([("label", "one two three four"), ("", "five")])
-    assert written(ReportDocument(YES, blocks=[facts]), width=20)[2:] == [
+def test_long_text_wraps_with_hanging_indent():
+    facts = FactList.from_pairs([("label", "one two three four"), ("", "five")])
+    assert render(ReportDocument(YES, blocks=[facts]), width=20)[2:] == [
         "  Label:  one two",
         "            three",
         "            four",
@@ -91,72 +102,70 @@ def test_long_text_goes_on_below_itself():
     ]
 
 
-def test_what_follows_from_a_fact_is_set_in():
-    fact = Fact("then", ["two"], [(0, "a moves"), (1, "b goes"), (0, "c"), (0, "d")], {Medium.TABLE: 2})
+def test_nested_lines_are_indented_and_truncated():
+    fact = Fact("then", ["two"], [(0, "a moves"), (1, "b goes"), (0, "c"), (0, "d")], {OutputMedium.TABLE: 2})
     document = ReportDocument(YES, blocks=[FactList([fact])])
 
-    assert written(document)[2:] == [
+    assert render(document)[2:] == [
         "  Then:  two",
         "         a moves",
         "           b goes",
         "         2 more lines, see -o wide",
     ]
-    assert written(document, write=wide_pieces)[-1] == "         d"
+    assert render(document, write=wide_pieces)[-1] == "         d"
 
 
-def test_blocks_for_other_media_are_not_even_made():
+def test_blocks_for_other_formats_are_not_built():
     def unwanted():
         raise AssertionError("made")
 
     document = ReportDocument(
         YES,
         blocks=[
-            Only(frozenset({Medium.WIDE}), unwanted),
-            Only(frozenset({Medium.TABLE}), lambda: TextLines(["a"])),
+            MediaSpecificBlock(frozenset({OutputMedium.WIDE}), unwanted),
+            MediaSpecificBlock(frozenset({OutputMedium.TABLE}), lambda: TextLines(["a"])),
         ],
     )
-    assert written(document)[-1] == "  a"
+    assert render(document)[-1] == "  a"
 
 
-def test_facts_of_several_blocks_stand_below_one_another():
+def test_labels_of_adjacent_blocks_are_aligned():
     document = ReportDocument(
-        YES, blocks=[FactList.of([("a", "1")]), FactList([]), FactList.of([("longer", "2")])]
+        YES, blocks=[FactList.from_pairs([("a", "1")]), FactList([]), FactList.from_pairs([("longer", "2")])]
     )
-    assert written(document)[2:] == ["  A:       1", "  Longer:  2"]
+    assert render(document)[2:] == ["  A:       1", "  Longer:  2"]
 
 
 @pytest.mark.parametrize("left", [1, 2])
-def test_a_single_line_is_never_left_out(left):
-    lines = TextLines([f"line {i}" for i in range(2 + left)], limits={Medium.TABLE: 2})
-    last = written(ReportDocument(YES, blocks=[lines]))[-1]
+def test_truncation_never_hides_just_one_line(left):
+    lines = TextLines([f"line {i}" for i in range(2 + left)], limits={OutputMedium.TABLE: 2})
+    last = render(ReportDocument(YES, blocks=[lines]))[-1]
     assert last == ("  line 2" if left == 1 else "  2 more notes, see -o wide")
 
 
-def test_a_path_that_is_longer_than_the_screen_stays_whole():
+def test_path_longer_than_terminal_is_not_wrapped():
     path = "/a/" + "b" * 90
-    assert written(ReportDocument(Headline(Tone.NO, f"{path} cannot be read"))) == [
-        f"✗ {path} cannot be read"
-    ]
+    assert render(ReportDocument(Headline(Tone.NO, f"{path} cannot be read"))) == [f"✗ {path} cannot be read"]
 
 
-def test_text_in_brackets_is_no_markup_and_nothing_moves_the_cursor():
+def test_markup_is_literal_and_control_characters_are_escaped():
     evil = "[bold]x\x1b[2J\u202e"
     shown = r"[bold]x\u{1b}[2J\u{202e}"
     table = Table([Column(evil)], [Row([evil])])
     document = ReportDocument(
         Headline(Tone.NO, evil),
-        lead=[evil],
-        head=evil,
+        lead_lines=[evil],
+        header_line=evil,
         changes=[evil],
-        blocks=[FactList.of([(evil, evil)]), TextLines([evil], head=evil), Section(evil, [table])],
+        blocks=[FactList.from_pairs([(evil, evil)]), TextLines([evil], heading=evil), Section(evil, [table])],
     )
 
-    text = "\n".join(written(document))
+    text = "\n".join(render(document))
     assert text.count(shown) == 11
     assert "\x1b" not in text
 
 
-def test_a_document_may_ask_for_a_wide_screen():
-    document = ReportDocument(Headline(Tone.NO, "word " * 30), width=160)
-    assert len(written(document)) == 2
-    assert len(written(document, write=wide_pieces)) == 1
+def test_document_width_override_applies_only_to_wide_output():
+    document = ReportDocument(Headline(Tone.NO, "word " * 30), min_width=160)
+    assert len(render(document)) == 2
+    assert len(render(document, write=wide_pieces)) == 1

@@ -5,28 +5,28 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kschedctl.reports.document import Headline, ReportDocument
-from kschedctl.reports.medium import Medium
-from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Share, Table
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.table import CellKind, Column, FractionCell, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.formats import Look
+from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 
 POOL = "gke-prod-cluster-europe-west1-pool-highmem-1-3f2a9c1d"
 POINTS = [
     Column("node", CellKind.NAME_CUT),
-    Column("Taint", CellKind.NUMBER, long="TaintToleration", suffix=" x3", optional=True),
-    Column("Fit", CellKind.NUMBER, long="NodeResourcesFit", optional=True),
-    Column("Image", CellKind.NUMBER, long="ImageLocality", optional=True),
+    Column("Taint", CellKind.NUMBER, long_title="TaintToleration", suffix=" x3", optional=True),
+    Column("Fit", CellKind.NUMBER, long_title="NodeResourcesFit", optional=True),
+    Column("Image", CellKind.NUMBER, long_title="ImageLocality", optional=True),
 ]
 
 
 def drawn(table, write=table_pieces, **look):
     document = ReportDocument(Headline(Tone.YES, ""), blocks=[table])
-    return "".join(write([document], Look(**look))).splitlines()[2:]
+    return "".join(write([document], DisplayOptions(**look))).splitlines()[2:]
 
 
-def test_numbers_stand_to_the_right_and_the_chosen_row_is_marked():
-    rows = [Row(["n1", 300, 5, 1], chosen=True), Row(["n2", 0, 40, 1])]
+def test_numbers_are_right_aligned_and_selected_row_is_marked():
+    rows = [Row(["n1", 300, 5, 1], is_highlighted=True), Row(["n2", 0, 40, 1])]
     assert drawn(Table(POINTS, rows)) == [
         "  NODE  TAINT x3  FIT  IMAGE",
         "  n1 *       300    5      1",
@@ -34,14 +34,14 @@ def test_numbers_stand_to_the_right_and_the_chosen_row_is_marked():
     ]
 
 
-def test_zeros_are_for_wide_tables():
+def test_all_zero_columns_appear_only_in_wide_output():
     table = Table(POINTS, [Row(["n1", 300, 5, 0]), Row(["n2", 0, 40, 0])])
     assert drawn(table)[0] == "  NODE  TAINT x3  FIT"
     assert drawn(table, wide_pieces)[0] == "  NODE  TAINT x3  FIT  IMAGE"
     assert drawn(table, wide_pieces, width=24)[0] == "  NODE  TAINT x3  FIT"
 
 
-def test_what_is_the_same_for_all_goes_where_there_is_no_room():
+def test_constant_columns_move_to_a_footnote_on_narrow_terminals():
     table = Table(POINTS, [Row(["n1", 300, 5, 7]), Row(["n2", 300, 40, 7])])
     assert drawn(table, width=24) == [
         "  NODE  FIT",
@@ -53,8 +53,8 @@ def test_what_is_the_same_for_all_goes_where_there_is_no_room():
     ]
 
 
-def test_cells_that_repeat_the_ones_above_are_empty():
-    columns = [Column("node", merged=True), Column("plugin", merged=True), Column("why")]
+def test_repeated_cells_in_merged_columns_are_blank():
+    columns = [Column("node", merge_repeats=True), Column("plugin", merge_repeats=True), Column("why")]
     rows = [Row(["n1", "A", "x"]), Row(["n1", "A", "y"]), Row(["n1", "B", "z"]), Row(["n2", "B", "z"])]
     assert drawn(Table(columns, rows))[1:] == [
         "  n1    A       x",
@@ -68,7 +68,7 @@ def test_cells_that_repeat_the_ones_above_are_empty():
     ("write", "lines", "told"),
     [(table_pieces, 2, "3 more nodes, see -o wide"), (wide_pieces, 4, "1 more node, see -o json")],
 )
-def test_rows_that_are_left_out_are_told_and_never_made(write, lines, told):
+def test_omitted_rows_are_counted_but_not_built(write, lines, told):
     made = []
 
     def row(number):
@@ -78,8 +78,8 @@ def test_rows_that_are_left_out_are_told_and_never_made(write, lines, told):
     table = Table(
         [Column("n", CellKind.NUMBER)],
         LazyRows(range(5), row),
-        noun="node",
-        limits={Medium.TABLE: 2, Medium.WIDE: 4},
+        row_noun="node",
+        limits={OutputMedium.TABLE: 2, OutputMedium.WIDE: 4},
         notes=["a note"],
     )
     assert drawn(table, write)[1 + lines :] == ["  a note", f"  {told}"]
@@ -89,20 +89,20 @@ def test_rows_that_are_left_out_are_told_and_never_made(write, lines, told):
 @pytest.mark.parametrize(
     ("share", "line"),
     [
-        (Share(0.0, "0 %"), "  ▁▁▁▁▁▁▁▁▁▁  0 %"),
-        (Share(0.001, "0 %"), "  ▇▁▁▁▁▁▁▁▁▁  0 %"),
-        (Share(0.5, "50 %"), "  ▇▇▇▇▇▁▁▁▁▁  50 %"),
-        (Share(0.999, "100 %"), "  ▇▇▇▇▇▇▇▇▇▁  100 %"),
-        (Share(1.2, "120 %"), "  ▇▇▇▇▇▇▇▇▇▇  120 %"),
-        (Share(0.5, "50 %", drawn=False), "  50 %"),
+        (FractionCell(0.0, "0 %"), "  ▁▁▁▁▁▁▁▁▁▁  0 %"),
+        (FractionCell(0.001, "0 %"), "  ▇▁▁▁▁▁▁▁▁▁  0 %"),
+        (FractionCell(0.5, "50 %"), "  ▇▇▇▇▇▁▁▁▁▁  50 %"),
+        (FractionCell(0.999, "100 %"), "  ▇▇▇▇▇▇▇▇▇▁  100 %"),
+        (FractionCell(1.2, "120 %"), "  ▇▇▇▇▇▇▇▇▇▇  120 %"),
+        (FractionCell(0.5, "50 %", draw_bar=False), "  50 %"),
     ],
     ids=["nothing", "hardly anything", "half", "nearly full", "more than full", "not drawn"],
 )
-def test_shares_are_drawn(share, line):
+def test_percentages_are_drawn_as_bars(share, line):
     assert drawn(Table([Column("used", CellKind.SHARE)], [Row([share])]))[1] == line
 
 
-def test_names_get_what_others_leave():
+def test_node_list_column_fills_remaining_width():
     nodes = NodeNames([(f"n{i}", ":1") for i in range(40)])
     table = Table(
         [Column("workload", CellKind.NAME_CUT), Column("nodes", CellKind.NAMES)], [Row(["web", nodes])]
@@ -115,14 +115,14 @@ def test_names_get_what_others_leave():
 
 @pytest.mark.parametrize("write", [table_pieces, wide_pieces])
 @pytest.mark.parametrize("told", [[], ["in words"]])
-def test_where_names_would_be_broken_rows_are_lists(write, told):
+def test_table_falls_back_to_list_if_names_do_not_fit(write, told):
     columns = [
         Column("pod", CellKind.NAME),
         Column("prio", CellKind.NUMBER),
         Column("node", CellKind.NAME),
-        Column("then", plain=True),
+        Column("then", omit_title_in_list=True),
     ]
-    rows = [Row([f"shop/{POOL}", 5, POOL, "goes on"], chosen=True, told=told)]
+    rows = [Row([f"shop/{POOL}", 5, POOL, "goes on"], is_highlighted=True, told=told)]
     lines = drawn(Table(columns, rows), write)
     words = ["  POD", f"  shop/{POOL} *", f"      prio 5, node {POOL}, goes", "      on"]
     assert lines == (["  in words"] if told else words)
@@ -130,7 +130,7 @@ def test_where_names_would_be_broken_rows_are_lists(write, told):
 
 @pytest.mark.parametrize("width", [60, 80, 160])
 @pytest.mark.parametrize("write", [table_pieces, wide_pieces])
-def test_cut_names_tell_rows_apart(write, width):
+def test_truncated_names_stay_distinguishable(write, width):
     rows = [Row([f"{POOL}-x7k{i}", "cpu: needs 1, free 0.8 of 3, and so on and on"]) for i in range(5)]
     lines = drawn(Table([Column("node", CellKind.NAME_CUT), Column("why")], rows), write, width=width)
     assert max(map(len, lines)) <= width
@@ -143,7 +143,7 @@ KINDS = st.sampled_from([CellKind.TEXT, CellKind.NAME_CUT, CellKind.NAME])
 
 
 @given(st.lists(KINDS, min_size=1, max_size=5), st.data(), st.integers(60, 120))
-def test_nothing_is_wider_than_the_screen(kinds, data, width):
+def test_table_never_exceeds_terminal_width(kinds, data, width):
     columns = [Column(f"c{i}", kind) for i, kind in enumerate(kinds)]
     cells = st.lists(WORDS, min_size=len(kinds), max_size=len(kinds))
     rows = [Row(row) for row in data.draw(st.lists(cells, min_size=1, max_size=4))]

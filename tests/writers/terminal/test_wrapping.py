@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.writers.terminal.wrapping import wrapped
+from kschedctl.writers.terminal.wrapping import wrap_text
 
 
 @pytest.mark.parametrize(
@@ -22,12 +22,12 @@ from kschedctl.writers.terminal.wrapping import wrapped
         pytest.param("abcdefgh", 3, ["abc", "def", "gh"], id="a word without parts"),
     ],
 )
-def test_lines(text, width, lines):
-    assert wrapped(text, width) == lines
+def test_text_wraps_at_words_then_at_separators(text, width, lines):
+    assert wrap_text(text, width) == lines
 
 
 @given(st.text("ab-. ", max_size=60), st.integers(1, 20))
-def test_nothing_is_lost_and_nothing_is_too_long(text, width):
-    lines = wrapped(text, width)
+def test_wrapping_keeps_all_text_and_respects_width(text, width):
+    lines = wrap_text(text, width)
     assert max(map(len, lines)) <= width
     assert "".join("".join(lines).split()) == "".join(text.split())

@@ -11,16 +11,16 @@ from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration.base import API_VERSION, KIND
 from kschedctl.framework.configuration.duration import Duration
 from kschedctl.framework.configuration.legacy.policy_names import (
-    ALWAYS,
-    BY_SELECTOR,
     DEFAULT_PREDICATES,
     DEFAULT_PRIORITIES,
     EQUAL_PRIORITY,
-    FILTERS,
-    IN_OTHER_WORDS,
-    LOST_PRIORITIES,
-    SCORES,
-    STRATEGIES,
+    FILTERS_BY_PREDICATE,
+    MANDATORY_PREDICATES,
+    REMOVED_PRIORITIES,
+    REPLACED_PREDICATES,
+    SCORE_PLUGIN_BY_PRIORITY,
+    SELECTOR_SPREAD_PRIORITIES,
+    STRATEGY_BY_PRIORITY,
 )
 from kschedctl.framework.configuration.legacy.policy_types import (
     LegacyPolicy,
@@ -28,19 +28,19 @@ from kschedctl.framework.configuration.legacy.policy_types import (
     Priority,
     RatioArguments,
 )
-from kschedctl.framework.configuration.legacy.profile import FIT, profile
+from kschedctl.framework.configuration.legacy.profile import FIT_PLUGIN, build_profile
 from kschedctl.framework.configuration.legacy.translation import (
-    REMOVED,
-    Data,
-    Remarks,
+    REMOVED_PLUGINS,
+    JsonObject,
     Translation,
+    TranslationMessages,
     label_affinity,
 )
 from kschedctl.framework.extension_points import PointsByPlugin
 from kschedctl.framework.versions import DefaultPlugin
-from kschedctl.objects.go import quote
+from kschedctl.objects.go_semantics import quote
 
-_SPREAD: Final = "PodTopologySpread"
+_SPREAD_PLUGIN: Final = "PodTopologySpread"
 
 
 def translate_policy(
@@ -60,150 +60,168 @@ def translate_policy(
         policy = msgspec.convert(data, LegacyPolicy)
     except msgspec.ValidationError as error:
         raise ConfigurationError(f"invalid Policy: {error}") from error
-    work = _Work(policy)
-    work.filter()
-    work.score()
-    work.rest()
-    configuration: Data = {"apiVersion": API_VERSION, "kind": KIND}
-    configuration["profiles"] = [profile(work.filters, work.scores, work.args, defaults, points)]
+    translator = _PolicyTranslator(policy)
+    translator.translate_predicates()
+    translator.translate_priorities()
+    translator.translate_other_fields()
+    configuration: JsonObject = {"apiVersion": API_VERSION, "kind": KIND}
+    configuration["profiles"] = [
+        build_profile(translator.filters, translator.scores, translator.args, defaults, points)
+    ]
     if policy.extenders:
-        configuration["extenders"] = [_extender(extender) for extender in policy.extenders]
-    return Translation(configuration, tuple(work.remarks.lost), tuple(work.remarks.notes))
+        configuration["extenders"] = [_translate_extender(extender) for extender in policy.extenders]
+    return Translation(
+        configuration, tuple(translator.messages.dropped_settings), tuple(translator.messages.notes)
+    )
 
 
-class _Work:
+class _PolicyTranslator:
     """A Policy being translated.
 
     Attributes:
         filters: The Filter plugins.
         scores: Weights by Score plugin.
         args: Arguments by plugin.
-        remarks: Settings that were dropped or are expressed differently.
+        messages: Settings that were dropped or are expressed differently.
     """
 
     def __init__(self, policy: LegacyPolicy) -> None:
         self._policy = policy
         self.filters: set[str] = set()
         self.scores: dict[str, int] = {}
-        self.args: dict[str, Data] = {}
-        self.remarks = Remarks.none()
+        self.args: dict[str, JsonObject] = {}
+        self.messages = TranslationMessages.empty()
 
-    def filter(self) -> None:
+    def translate_predicates(self) -> None:
         """Translate the predicates."""
-        written = self._policy.predicates
-        predicates = [Predicate(name) for name in DEFAULT_PREDICATES] if written is None else list(written)
+        configured = self._policy.predicates
+        predicates = (
+            [Predicate(name) for name in DEFAULT_PREDICATES] if configured is None else list(configured)
+        )
         present, absent = list[str](), list[str]()
-        for at, predicate in enumerate(predicates):
+        for index, predicate in enumerate(predicates):
             argument = predicate.argument
             if argument is not None and argument.labels_presence is not None:
                 labels = argument.labels_presence
                 (present if labels.presence else absent).extend(labels.labels)
             elif argument is not None and argument.service_affinity is not None:
-                self.remarks.lost.append(f"predicates[{at}] {predicate.name}: {REMOVED['ServiceAffinity']}")
+                self.messages.dropped_settings.append(
+                    f"predicates[{index}] {predicate.name}: {REMOVED_PLUGINS['ServiceAffinity']}"
+                )
             else:
-                self._filter_by(predicate.name, at)
-        for name in sorted(ALWAYS):
-            self.filters.update(FILTERS[name])
+                self._translate_predicate(predicate.name, index)
+        for name in sorted(MANDATORY_PREDICATES):
+            self.filters.update(FILTERS_BY_PREDICATE[name])
         if present or absent:
-            self._filter_by_labels(present, absent)
+            self._translate_labels_presence(present, absent)
 
-    def _filter_by(self, name: str, at: int) -> None:
-        if name in FILTERS:
-            self.filters.update(FILTERS[name])
-        elif name in IN_OTHER_WORDS:
-            plugin, how = IN_OTHER_WORDS[name]
+    def _translate_predicate(self, name: str, index: int) -> None:
+        if name in FILTERS_BY_PREDICATE:
+            self.filters.update(FILTERS_BY_PREDICATE[name])
+        elif name in REPLACED_PREDICATES:
+            plugin, explanation = REPLACED_PREDICATES[name]
             self.filters.add(plugin)
-            self.remarks.notes.append(f"predicates[{at}] {name} was converted to {plugin}: {how}")
+            self.messages.notes.append(f"predicates[{index}] {name} was converted to {plugin}: {explanation}")
         else:
-            raise ConfigurationError(f"predicates[{at}].name: unknown predicate {quote(name)}")
+            raise ConfigurationError(f"predicates[{index}].name: unknown predicate {quote(name)}")
 
-    def _filter_by_labels(self, present: list[str], absent: list[str]) -> None:
+    def _translate_labels_presence(self, present: list[str], absent: list[str]) -> None:
         """Translate `labelsPresence` to `addedAffinity`, provided that NodeAffinity is already a filter."""
         if "NodeAffinity" not in self.filters:
-            self.remarks.lost.append(
+            self.messages.dropped_settings.append(
                 f"labelsPresence of {', '.join([*present, *absent])}: converting it requires NodeAffinity, which "
                 "would also enforce the node selectors that this Policy ignores"
             )
             return
         self.args["NodeAffinity"] = {"addedAffinity": label_affinity(present, absent)}
-        self.remarks.notes.append("labelsPresence was converted to NodeAffinity's addedAffinity")
+        self.messages.notes.append("labelsPresence was converted to NodeAffinity's addedAffinity")
 
-    def score(self) -> None:
+    def translate_priorities(self) -> None:
         """Translate the priorities and their weights."""
-        written = self._policy.priorities
+        configured = self._policy.priorities
         priorities = (
             [Priority(name, weight) for name, weight in DEFAULT_PRIORITIES.items()]
-            if written is None
-            else list(written)
+            if configured is None
+            else list(configured)
         )
         names = {priority.name for priority in priorities}
-        for at, priority in enumerate(priorities):
+        for index, priority in enumerate(priorities):
             if priority.weight <= 0:
-                text = f"priorities[{at}].weight: {quote(priority.name)} should have a positive weight"
+                text = f"priorities[{index}].weight: {quote(priority.name)} should have a positive weight"
                 raise ConfigurationError(text)
-            self._score_by(priority, f"priorities[{at}] {priority.name}")
-        if _SPREAD in self.scores and not names & BY_SELECTOR:
-            self.args[_SPREAD] = {"defaultingType": "List"}
-        if names & BY_SELECTOR:
-            own = "EvenPodsSpreadPriority" in names
-            self._note_spreading(sorted(names & BY_SELECTOR)[0], weighs_alone=not own)
+            self._translate_priority(priority, f"priorities[{index}] {priority.name}")
+        if _SPREAD_PLUGIN in self.scores and not names & SELECTOR_SPREAD_PRIORITIES:
+            self.args[_SPREAD_PLUGIN] = {"defaultingType": "List"}
+        if names & SELECTOR_SPREAD_PRIORITIES:
+            has_even_pods_spread = "EvenPodsSpreadPriority" in names
+            self._note_spreading(
+                sorted(names & SELECTOR_SPREAD_PRIORITIES)[0], keeps_own_weight=not has_even_pods_spread
+            )
 
-    def _note_spreading(self, name: str, *, weighs_alone: bool) -> None:
-        weight = "" if weighs_alone else " and the weight of EvenPodsSpreadPriority"
-        self.remarks.notes.append(
+    def _note_spreading(self, name: str, *, keeps_own_weight: bool) -> None:
+        weight = "" if keeps_own_weight else " and the weight of EvenPodsSpreadPriority"
+        self.messages.notes.append(
             f"{name} was converted to PodTopologySpread with its default constraints{weight}"
         )
 
-    def _score_by(self, priority: Priority, where: str) -> None:
+    def _translate_priority(self, priority: Priority, field_path: str) -> None:
         name, argument = priority.name, priority.argument
         ratio = None if argument is None else argument.requested_to_capacity_ratio_arguments
         if argument is not None and argument.label_preference is not None:
-            self.remarks.lost.append(f"{where}: {REMOVED['NodeLabel']}")
+            self.messages.dropped_settings.append(f"{field_path}: {REMOVED_PLUGINS['NodeLabel']}")
         elif argument is not None and argument.service_anti_affinity is not None:
-            self.remarks.lost.append(f"{where}: {REMOVED['ServiceAffinity']}")
-        elif ratio is not None or name in STRATEGIES:
-            self._score_by_resources(priority, ratio, where)
-        elif name in SCORES:
+            self.messages.dropped_settings.append(f"{field_path}: {REMOVED_PLUGINS['ServiceAffinity']}")
+        elif ratio is not None or name in STRATEGY_BY_PRIORITY:
+            self._translate_resource_priority(priority, ratio, field_path)
+        elif name in SCORE_PLUGIN_BY_PRIORITY:
             # EvenPodsSpreadPriority's weight overrides the weights of selector-based priorities.
-            if name not in BY_SELECTOR or SCORES[name] not in self.scores:
-                self.scores[SCORES[name]] = priority.weight
-        elif name in LOST_PRIORITIES:
-            self.remarks.lost.append(f"{where}: {REMOVED[LOST_PRIORITIES[name]]}")
+            if name not in SELECTOR_SPREAD_PRIORITIES or SCORE_PLUGIN_BY_PRIORITY[name] not in self.scores:
+                self.scores[SCORE_PLUGIN_BY_PRIORITY[name]] = priority.weight
+        elif name in REMOVED_PRIORITIES:
+            self.messages.dropped_settings.append(
+                f"{field_path}: {REMOVED_PLUGINS[REMOVED_PRIORITIES[name]]}"
+            )
         elif name != EQUAL_PRIORITY:
-            raise ConfigurationError(f"{where.split()[0]}.name: unknown priority {quote(name)}")
+            raise ConfigurationError(f"{field_path.split()[0]}.name: unknown priority {quote(name)}")
 
-    def _score_by_resources(self, priority: Priority, ratio: RatioArguments | None, where: str) -> None:
-        if FIT in self.scores:
-            self.remarks.lost.append(f"{where}: NodeResourcesFit allows one strategy per profile")
+    def _translate_resource_priority(
+        self, priority: Priority, ratio: RatioArguments | None, field_path: str
+    ) -> None:
+        if FIT_PLUGIN in self.scores:
+            self.messages.dropped_settings.append(
+                f"{field_path}: NodeResourcesFit allows one strategy per profile"
+            )
             return
-        self.scores[FIT] = priority.weight
-        strategy = "RequestedToCapacityRatio" if ratio is not None else STRATEGIES[priority.name]
-        scoring: Data = {"type": strategy}
+        self.scores[FIT_PLUGIN] = priority.weight
+        strategy = "RequestedToCapacityRatio" if ratio is not None else STRATEGY_BY_PRIORITY[priority.name]
+        scoring: JsonObject = {"type": strategy}
         if ratio is not None:
             scoring["resources"] = [{"name": r.name, "weight": r.weight or 1} for r in ratio.resources]
             shape = [{"utilization": point.utilization, "score": point.score} for point in ratio.shape]
             scoring["requestedToCapacityRatio"] = {"shape": shape}
         if strategy != "LeastAllocated":
-            self.args[FIT] = {"scoringStrategy": scoring}
-            self.remarks.notes.append(f"{where} was converted to the {strategy} strategy of NodeResourcesFit")
+            self.args[FIT_PLUGIN] = {"scoringStrategy": scoring}
+            self.messages.notes.append(
+                f"{field_path} was converted to the {strategy} strategy of NodeResourcesFit"
+            )
 
-    def rest(self) -> None:
+    def translate_other_fields(self) -> None:
         """Translate the remaining Policy fields."""
         weight = self._policy.hard_pod_affinity_symmetric_weight
         if weight and "InterPodAffinity" in self.scores:
             self.args["InterPodAffinity"] = {"hardPodAffinityWeight": weight}
         if self._policy.always_check_all_predicates:
-            self.remarks.notes.append(
+            self.messages.notes.append(
                 "alwaysCheckAllPredicates was removed: kube-scheduler stops at the first failing filter, which "
                 "does not change any decision"
             )
 
 
-def _extender(written: Mapping[str, Any]) -> Data:
+def _translate_extender(legacy_extender: Mapping[str, Any]) -> JsonObject:
     """Translate an extender: convert its timeout from nanoseconds and rename `enableHttps`."""
-    found: Data = {key: value for key, value in written.items() if key != "enableHttps"}
-    if "enableHttps" in written:
-        found["enableHTTPS"] = written["enableHttps"]
-    if isinstance(timeout := written.get("httpTimeout"), int):
-        found["httpTimeout"] = str(Duration(timeout))
-    return found
+    extender: JsonObject = {key: value for key, value in legacy_extender.items() if key != "enableHttps"}
+    if "enableHttps" in legacy_extender:
+        extender["enableHTTPS"] = legacy_extender["enableHttps"]
+    if isinstance(timeout := legacy_extender.get("httpTimeout"), int):
+        extender["httpTimeout"] = str(Duration(timeout))
+    return extender

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-FILTERS: Final[Mapping[str, tuple[str, ...]]] = {
+FILTERS_BY_PREDICATE: Final[Mapping[str, tuple[str, ...]]] = {
     "CheckNodeUnschedulable": ("NodeUnschedulable",),
     "CheckVolumeBinding": ("VolumeBinding",),
     "EvenPodsSpread": ("PodTopologySpread",),
@@ -23,7 +23,7 @@ FILTERS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The Filter plugins that implement each predicate."""
 
-IN_OTHER_WORDS: Final[Mapping[str, tuple[str, str]]] = {
+REPLACED_PREDICATES: Final[Mapping[str, tuple[str, str]]] = {
     "CheckNodeCondition": ("TaintToleration", "node conditions are now taints"),
     "CheckNodeDiskPressure": ("TaintToleration", "node conditions are now taints"),
     "CheckNodeMemoryPressure": ("TaintToleration", "node conditions are now taints"),
@@ -36,7 +36,7 @@ IN_OTHER_WORDS: Final[Mapping[str, tuple[str, str]]] = {
 }
 """For each predicate without a direct equivalent, the replacement plugin and an explanation."""
 
-ALWAYS: Final = frozenset({"CheckNodeUnschedulable", "PodToleratesNodeTaints"})
+MANDATORY_PREDICATES: Final = frozenset({"CheckNodeUnschedulable", "PodToleratesNodeTaints"})
 """Predicates that a Policy could not disable."""
 
 DEFAULT_PREDICATES: Final = (
@@ -52,7 +52,7 @@ DEFAULT_PREDICATES: Final = (
 )
 """The defaults for `predicates`, omitting those that MaxCSIVolumeCountPred replaces."""
 
-SCORES: Final[Mapping[str, str]] = {
+SCORE_PLUGIN_BY_PRIORITY: Final[Mapping[str, str]] = {
     "BalancedResourceAllocation": "NodeResourcesBalancedAllocation",
     "EvenPodsSpreadPriority": "PodTopologySpread",
     "ImageLocalityPriority": "ImageLocality",
@@ -64,7 +64,7 @@ SCORES: Final[Mapping[str, str]] = {
 }
 """The Score plugin that implements each priority."""
 
-STRATEGIES: Final[Mapping[str, str]] = {
+STRATEGY_BY_PRIORITY: Final[Mapping[str, str]] = {
     "LeastRequestedPriority": "LeastAllocated",
     "MostRequestedPriority": "MostAllocated",
     "RequestedToCapacityRatio": "RequestedToCapacityRatio",
@@ -72,10 +72,10 @@ STRATEGIES: Final[Mapping[str, str]] = {
 }
 """The NodeResourcesFit scoring strategy that implements each priority."""
 
-BY_SELECTOR: Final = frozenset({"SelectorSpreadPriority", "ServiceSpreadingPriority"})
+SELECTOR_SPREAD_PRIORITIES: Final = frozenset({"SelectorSpreadPriority", "ServiceSpreadingPriority"})
 """Priorities that are replaced by the default constraints of PodTopologySpread."""
 
-LOST_PRIORITIES: Final[Mapping[str, str]] = {
+REMOVED_PRIORITIES: Final[Mapping[str, str]] = {
     "NodePreferAvoidPodsPriority": "NodePreferAvoidPods",
     "ResourceLimitsPriority": "NodeResourceLimits",
 }

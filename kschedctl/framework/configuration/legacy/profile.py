@@ -5,25 +5,28 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
-from kschedctl.framework.configuration.legacy.policy_names import FILTERS, SCORES
-from kschedctl.framework.configuration.legacy.translation import Data
+from kschedctl.framework.configuration.legacy.policy_names import (
+    FILTERS_BY_PREDICATE,
+    SCORE_PLUGIN_BY_PRIORITY,
+)
+from kschedctl.framework.configuration.legacy.translation import JsonObject
 from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.framework.versions import DefaultPlugin
 
-FIT: Final = "NodeResourcesFit"
-_FILTERING: Final = frozenset(name for names in FILTERS.values() for name in names)
-_SCORING: Final = frozenset(SCORES.values()) | {FIT}
+FIT_PLUGIN: Final = "NodeResourcesFit"
+_POLICY_FILTER_PLUGINS: Final = frozenset(name for names in FILTERS_BY_PREDICATE.values() for name in names)
+_POLICY_SCORE_PLUGINS: Final = frozenset(SCORE_PLUGIN_BY_PRIORITY.values()) | {FIT_PLUGIN}
 _FILTER_POINTS: Final = (ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER)
 _SCORE_POINTS: Final = (ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE)
 
 
-def profile(
+def build_profile(
     filters: Collection[str],
     scores: Mapping[str, int],
-    args: Mapping[str, Data],
+    args: Mapping[str, JsonObject],
     defaults: Sequence[DefaultPlugin],
     points: PointsByPlugin,
-) -> Data:
+) -> JsonObject:
     """Build a profile as plain data.
 
     Args:
@@ -34,28 +37,28 @@ def profile(
         points: The extension points of each plugin.
     """
     order = ("multiPoint", *(point.value for point in ExtensionPoint))
-    sets: dict[str, dict[str, list[dict[str, Any]]]] = {point: {} for point in order}
+    plugin_sets: dict[str, dict[str, list[dict[str, Any]]]] = {point: {} for point in order}
 
-    def add(point: str, change: str, entry: dict[str, Any]) -> None:
-        sets[point].setdefault(change, []).append(entry)
+    def add(point: str, list_name: str, entry: dict[str, Any]) -> None:
+        plugin_sets[point].setdefault(list_name, []).append(entry)
 
     for plugin in defaults:
         name = plugin.name
-        if name not in _FILTERING | _SCORING:
+        if name not in _POLICY_FILTER_PLUGINS | _POLICY_SCORE_PLUGINS:
             continue
         if name not in filters and name not in scores:
             add("multiPoint", "disabled", {"name": name})
             continue
         if name in scores and scores[name] != (plugin.weight or 1):
             add("multiPoint", "enabled", {"name": name, "weight": scores[name]})
-        off = _FILTER_POINTS * (name in _FILTERING - set(filters)) + _SCORE_POINTS * (
-            name in _SCORING - scores.keys()
+        disabled_points = _FILTER_POINTS * (name in _POLICY_FILTER_PLUGINS - set(filters)) + _SCORE_POINTS * (
+            name in _POLICY_SCORE_PLUGINS - scores.keys()
         )
-        for point in off:
+        for point in disabled_points:
             if point in points.get(name, ()):
                 add(point.value, "disabled", {"name": name})
-    changed = {point: changes for point, changes in sets.items() if changes}
-    found: Data = {"schedulerName": "default-scheduler", "plugins": changed}
+    changed_sets = {point: plugin_set for point, plugin_set in plugin_sets.items() if plugin_set}
+    result: JsonObject = {"schedulerName": "default-scheduler", "plugins": changed_sets}
     if args:
-        found["pluginConfig"] = [{"name": name, "args": dict(args[name])} for name in sorted(args)]
-    return found
+        result["pluginConfig"] = [{"name": name, "args": dict(args[name])} for name in sorted(args)]
+    return result

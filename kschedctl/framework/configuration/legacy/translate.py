@@ -7,15 +7,15 @@ from typing import Any, Final
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration.base import API_VERSION, GROUP, KIND
-from kschedctl.framework.configuration.legacy.beta import VERSIONS, translate_beta
+from kschedctl.framework.configuration.legacy.beta import BETA_VERSIONS, translate_beta
 from kschedctl.framework.configuration.legacy.policy import translate_policy
 from kschedctl.framework.configuration.legacy.translation import Translation
 from kschedctl.framework.registry import Registry
 from kschedctl.framework.versions import FeatureGates, Version
 
-_BETA: Final = tuple(f"{GROUP}/{version}" for version in VERSIONS)
-_POLICY: Final = "Policy"
-_POLICY_GROUPS: Final = ("v1", f"{GROUP}/v1")
+_BETA_API_VERSIONS: Final = tuple(f"{GROUP}/{version}" for version in BETA_VERSIONS)
+_POLICY_KIND: Final = "Policy"
+_POLICY_API_VERSIONS: Final = ("v1", f"{GROUP}/v1")
 _POLICY_KEY: Final = "policy.cfg"
 """The ConfigMap key from which kube-scheduler read a Policy."""
 
@@ -27,10 +27,10 @@ def is_legacy(data: Mapping[str, Any]) -> bool:
 
 def policy_text(data: Mapping[str, Any]) -> str | None:
     """Return the Policy text from a ConfigMap, or None if `data` is not a Policy ConfigMap."""
-    held = data.get("data")
-    if data.get("kind") != "ConfigMap" or not isinstance(held, Mapping):
+    config_map_data = data.get("data")
+    if data.get("kind") != "ConfigMap" or not isinstance(config_map_data, Mapping):
         return None
-    text = held.get(_POLICY_KEY)
+    text = config_map_data.get(_POLICY_KEY)
     return text if isinstance(text, str) else None
 
 
@@ -43,7 +43,9 @@ def translate(
         ConfigurationError: `data` is malformed or in another format.
     """
     if _is_policy(data):
-        return translate_policy(data, version.default_plugins(gates.enabled), version.points(registry.points))
+        return translate_policy(
+            data, version.default_plugins(gates.enabled), version.available_points(registry.points)
+        )
     if _is_beta(data):
         return translate_beta(data)
     kind, api_version = data.get("kind"), data.get("apiVersion")
@@ -51,13 +53,16 @@ def translate(
         raise ConfigurationError(f"nothing to translate: this is already {KIND} {API_VERSION}")
     raise ConfigurationError(
         f"cannot translate kind {kind} of {api_version} to {API_VERSION}",
-        hint=f"Supported: Policy (v1), a ConfigMap with a Policy in {_POLICY_KEY}, and {KIND} {', '.join(VERSIONS)}.",
+        hint=(
+            f"Supported: Policy (v1), a ConfigMap with a Policy in {_POLICY_KEY}, "
+            f"and {KIND} {', '.join(BETA_VERSIONS)}."
+        ),
     )
 
 
 def _is_policy(data: Mapping[str, Any]) -> bool:
-    return data.get("kind") == _POLICY and data.get("apiVersion") in _POLICY_GROUPS
+    return data.get("kind") == _POLICY_KIND and data.get("apiVersion") in _POLICY_API_VERSIONS
 
 
 def _is_beta(data: Mapping[str, Any]) -> bool:
-    return data.get("kind") == KIND and data.get("apiVersion") in _BETA
+    return data.get("kind") == KIND and data.get("apiVersion") in _BETA_API_VERSIONS

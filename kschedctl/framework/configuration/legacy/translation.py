@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-Data = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
 class Translation(Struct, frozen=True):
@@ -19,24 +19,24 @@ class Translation(Struct, frozen=True):
         notes: Settings that are now expressed differently, and side effects of their replacements.
     """
 
-    configuration: Data
+    configuration: JsonObject
     lost: tuple[str, ...]
     notes: tuple[str, ...]
 
 
-class Remarks(Struct, frozen=True):
+class TranslationMessages(Struct, frozen=True):
     """Messages collected during translation, in file order."""
 
-    lost: list[str]
+    dropped_settings: list[str]
     notes: list[str]
 
     @classmethod
-    def none(cls) -> Remarks:
+    def empty(cls) -> TranslationMessages:
         """Return an empty collection."""
         return cls([], [])
 
 
-REMOVED: Final[Mapping[str, str]] = {
+REMOVED_PLUGINS: Final[Mapping[str, str]] = {
     "AzureDiskLimits": "NodeVolumeLimits counts such volumes by their CSI driver",
     "CinderLimits": "NodeVolumeLimits counts such volumes by their CSI driver",
     "EBSLimits": "NodeVolumeLimits counts such volumes by their CSI driver",
@@ -48,11 +48,13 @@ REMOVED: Final[Mapping[str, str]] = {
     "ServiceAffinity": "use pod affinity or topology spread constraints",
 }
 """Removed plugins and what replaces them."""
-COUNTED_BY_DRIVER: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
+IN_TREE_VOLUME_LIMIT_PLUGINS: Final = frozenset(
+    {"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"}
+)
 """The removed plugins that NodeVolumeLimits fully replaces."""
 
 
-def label_affinity(present: list[str], absent: list[str]) -> Data:
+def label_affinity(present: list[str], absent: list[str]) -> JsonObject:
     """Build an `addedAffinity` that requires the `present` node labels and forbids the `absent` ones."""
     expressions = [{"key": key, "operator": "Exists"} for key in present]
     expressions += [{"key": key, "operator": "DoesNotExist"} for key in absent]

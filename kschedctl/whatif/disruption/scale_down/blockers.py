@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.disruption_budgets import Budget
+from kschedctl.simulation.disruption_budgets import PdbState
 
 
 class BlockerCode(StrEnum):
@@ -36,7 +36,7 @@ class BlockerCode(StrEnum):
     NO_OTHER_NODE = "no-other-node"
 
 
-_SENTENCES: Final = {
+_MESSAGE_TEMPLATES: Final = {
     BlockerCode.NOT_MANAGED: "Node belongs to no {subject}",
     BlockerCode.NOT_INITIALIZED: "Node is not initialized",
     BlockerCode.DISABLED: "{subject} sets {field} to {value}",
@@ -81,8 +81,8 @@ class ScaleDownBlocker(Struct, frozen=True):
     @property
     def message(self) -> str:
         """The reason in words, without the pods."""
-        sentence = _SENTENCES[self.code]
-        text = sentence.format(subject=self.subject, field=self.field, value=self.value, limit=self.limit)
+        template = _MESSAGE_TEMPLATES[self.code]
+        text = template.format(subject=self.subject, field=self.field, value=self.value, limit=self.limit)
         return f"{text} ({self.condition})" if self.condition else text
 
 
@@ -96,7 +96,7 @@ class NodeScaleDown(Struct, frozen=True):
     assumptions: Sequence[str] = ()
 
 
-def by_reason(blocked: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:
+def merge_blockers_by_reason(blocked: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:
     """Merge the pods that have the same blocker."""
     pods: dict[ScaleDownBlocker, list[str]] = {}
     for pod, blocker in blocked:
@@ -104,10 +104,12 @@ def by_reason(blocked: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDown
     return [replace(blocker, pods=tuple(names)) for blocker, names in pods.items()]
 
 
-def pdb_blockers(refusing: list[Budget]) -> Iterator[ScaleDownBlocker]:
+def pdb_blockers(blocking_pdbs: list[PdbState]) -> Iterator[ScaleDownBlocker]:
     """Yield the blocker for the PDBs, if any, that refuse a pod's eviction."""
-    names = " and ".join(budget.name for budget in refusing)
-    if len(refusing) > 1:
+    names = " and ".join(budget.name for budget in blocking_pdbs)
+    if len(blocking_pdbs) > 1:
         yield ScaleDownBlocker(BlockerCode.SEVERAL_PDBS, names)
-    elif refusing:
-        yield ScaleDownBlocker(BlockerCode.PDB, names, "status.disruptionsAllowed", refusing[0].state())
+    elif blocking_pdbs:
+        yield ScaleDownBlocker(
+            BlockerCode.PDB, names, "status.disruptionsAllowed", blocking_pdbs[0].blocking_reason()
+        )

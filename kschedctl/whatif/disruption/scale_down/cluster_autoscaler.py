@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
-from kschedctl.admission.admitted import AdmittedPod
-from kschedctl.autoscaling.cluster_autoscaler.groups import allocatable_of, is_unready
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits
-from kschedctl.autoscaling.cluster_autoscaler.pending import is_expendable
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable
+from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
 from kschedctl.autoscaling.results import AutoscalerName
-from kschedctl.cluster.start_times import NO_START, start_of
+from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.configuration.duration import parse_duration
 from kschedctl.objects.apps import DaemonSet, Job, ReplicaSet, ReplicationController, StatefulSet
@@ -21,17 +21,17 @@ from kschedctl.objects.cluster_autoscaler import (
     SAFE_TO_EVICT,
     SCALE_DOWN_DISABLED,
 )
+from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.resource import ResourceSlice
-from kschedctl.objects.units import amount_phrase, amount_text
-from kschedctl.simulation.controllers.cluster_autoscaler import autoscaler_of
+from kschedctl.objects.units import amount_phrase, format_resource_amount
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.world import World
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, ScaleDownBlocker, pdb_blockers
-from kschedctl.workloads.controllers import is_daemon, is_static
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _CONTROLLERS: Final[Mapping[str, type[TopLevel]]] = {
     kind.__name__: kind for kind in (ReplicaSet, ReplicationController, StatefulSet, Job, DaemonSet)
@@ -39,9 +39,9 @@ _CONTROLLERS: Final[Mapping[str, type[TopLevel]]] = {
 _GPU: Final = "nvidia.com/gpu"
 
 
-def counts_as_daemon(pod: Pod | AdmittedPod) -> bool:
+def counts_as_daemon_set_pod(pod: Pod | AdmittedPod) -> bool:
     """Return whether the autoscaler treats a pod as a DaemonSet pod."""
-    return is_daemon(pod) or pod.metadata.annotations.get(DAEMON_SET_POD) == "true"
+    return is_daemon_set_pod(pod) or pod.metadata.annotations.get(DAEMON_SET_POD) == "true"
 
 
 class ClusterAutoscalerRules:
@@ -49,26 +49,35 @@ class ClusterAutoscalerRules:
 
     name = AutoscalerName.CLUSTER_AUTOSCALER
 
-    def __init__(self, world: World, budgets: DisruptionBudgets, cluster: ClusterState) -> None:
-        self._world, self._budgets, self._cluster = world, budgets, cluster
-        self._autoscaler = autoscaler_of(world)
-        self.flags, self._facts = self._autoscaler.flags, self._autoscaler.facts
-        self._members = self._autoscaler.membership.members(world.all(Node))
-        self._group_of = {node.name: group for group, nodes in self._members.items() for node in nodes}
-        self._limits = [limit for limit in cluster_limits(self.flags, world.all(Node)) if limit.minimum]
-        self._kinds_read = {name for name, kind in _CONTROLLERS.items() if world.original.all(kind)}
-        self._device_nodes = {device_slice.spec.node_name for device_slice in world.all(ResourceSlice)}
+    def __init__(self, api_state: ApiState, pdbs: DisruptionBudgets, cluster: ClusterState) -> None:
+        self._api_state, self._pdbs, self._cluster = api_state, pdbs, cluster
+        self._autoscaler = discover_autoscaler(api_state)
+        self.flags, self._version_facts = self._autoscaler.flags, self._autoscaler.version_rules
+        self._nodes_by_group = self._autoscaler.membership.nodes_by_group(api_state.all(Node))
+        self._group_by_node = {
+            node.name: group for group, nodes in self._nodes_by_group.items() for node in nodes
+        }
+        self._limits = [limit for limit in cluster_limits(self.flags, api_state.all(Node)) if limit.minimum]
+        self._loaded_controller_kinds = {
+            name for name, kind in _CONTROLLERS.items() if api_state.original.all(kind)
+        }
+        self._device_nodes = {device_slice.spec.node_name for device_slice in api_state.all(ResourceSlice)}
 
-    def pool_of(self, node: Node) -> str | None:
+    def node_pool_name(self, node: Node) -> str | None:
         """Return a node's group. It is empty if the node may belong to a group whose members are unknown."""
-        if node.name in self._group_of:
-            return self._group_of[node.name]
+        if node.name in self._group_by_node:
+            return self._group_by_node[node.name]
         groups = self._autoscaler.groups.values()
-        return "" if not groups or any(g.unseen and not self._members[g.name] for g in groups) else None
+        return (
+            ""
+            if not groups
+            or any(g.instances_without_node and not self._nodes_by_group[g.name] for g in groups)
+            else None
+        )
 
     def assumptions(self, node: Node) -> Iterator[str]:
         """Name the inputs that are missing."""
-        if not self.pool_of(node):
+        if not self.node_pool_name(node):
             yield "the node group and its minimum size are unknown; use --node-groups"
         if self._autoscaler.assumes_flags:
             yield "assuming default Cluster Autoscaler flags; set others in --node-groups"
@@ -91,47 +100,51 @@ class ClusterAutoscalerRules:
 
     def minimum_blockers(self, node: Node, removed: Sequence[str]) -> Iterator[ScaleDownBlocker]:
         """Yield the minimums that removing a node would violate, once some others are removed."""
-        if group := self._autoscaler.groups.get(self._group_of.get(node.name, "")):
-            size = len(self._members[group.name]) + group.unseen
-            size -= sum(self._group_of.get(name) == group.name for name in removed)
+        if group := self._autoscaler.groups.get(self._group_by_node.get(node.name, "")):
+            size = len(self._nodes_by_group[group.name]) + group.instances_without_node
+            size -= sum(self._group_by_node.get(name) == group.name for name in removed)
             if size <= group.min_size:
                 minimum = plural(group.min_size, "node")
                 yield ScaleDownBlocker(
                     BlockerCode.MINIMUM_SIZE, f"node group {group.name}", "minSize", str(size), minimum
                 )
         for limit in self._limits:
-            others = (other for name in removed if (other := self._world.find(Node, name)))
-            used, resource = limit.used - sum(map(limit.amount, others)), limit.resource
-            if used - limit.amount(node) < limit.minimum:
+            removed_nodes = (other for name in removed if (other := self._api_state.find(Node, name)))
+            used, resource = limit.used - sum(map(limit.node_amount, removed_nodes)), limit.resource
+            if used - limit.node_amount(node) < limit.minimum:
                 minimum = amount_phrase(resource, limit.minimum)
                 yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_SIZE, "the cluster", limit.flag, amount_text(resource, used), minimum
+                    BlockerCode.MINIMUM_SIZE,
+                    "the cluster",
+                    limit.flag,
+                    format_resource_amount(resource, used),
+                    minimum,
                 )
 
     def _is_measured_by_devices(self, node: Node) -> bool:
         has_devices = self.flags.enable_dynamic_resource_allocation and node.name in self._device_nodes
-        return has_devices and not allocatable_of(node).get(_GPU)
+        return has_devices and not node_allocatable(node).get(_GPU)
 
     def _utilization_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
         flag, threshold = "--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold
         resources = ["cpu", "memory"]
-        if allocatable_of(node).get(_GPU):
+        if node_allocatable(node).get(_GPU):
             flag, resources = "--scale-down-gpu-utilization-threshold", [_GPU]
             threshold = self.flags.scale_down_gpu_utilization_threshold
         share, resource = max((self._utilization(node, resource), resource) for resource in resources)
-        if share > threshold or (share == threshold and not self._facts.removes_at_threshold):
+        if share > threshold or (share == threshold and not self._version_facts.removes_at_threshold):
             yield ScaleDownBlocker(
-                BlockerCode.UTILIZATION, resource, flag, _percent(share), _percent(threshold)
+                BlockerCode.UTILIZATION, resource, flag, _format_percent(share), _format_percent(threshold)
             )
 
     def _utilization(self, node: Node, resource: str) -> float:
         cluster, flags = self._cluster, self.flags
-        requested, allocatable = 0, allocatable_of(node).get(resource, 0)
+        requested, allocatable = 0, node_allocatable(node).get(resource, 0)
         for index in cluster.usage.pods[cluster.nodes.row_of[node.name]]:
             record = cluster.pods.records[index]
             amount = 0 if is_expendable(record.pod, flags) else record.pod_class.requests.get(resource, 0)
-            if (flags.ignore_daemonsets_utilization and counts_as_daemon(record.pod)) or (
-                flags.ignore_mirror_pods_utilization and is_static(record.pod)
+            if (flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(record.pod)) or (
+                flags.ignore_mirror_pods_utilization and is_static_pod(record.pod)
             ):
                 allocatable -= amount
             elif not record.pod.is_terminating:
@@ -140,29 +153,29 @@ class ClusterAutoscalerRules:
 
     def pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         """Apply upstream's drainability rules in order, but continue after the first one that blocks."""
-        if is_static(pod) or pod.is_terminating or is_expendable(pod, self.flags):
+        if is_static_pod(pod) or pod.is_terminating or is_expendable(pod, self.flags):
             return
         if self.flags.skip_nodes_with_custom_controller_pods:
             yield from self._replica_blockers(pod)
-        if counts_as_daemon(pod):
+        if counts_as_daemon_set_pod(pod):
             return
-        safe = pod.metadata.annotations.get(SAFE_TO_EVICT)
-        if safe == "true":
-            yield from pdb_blockers(self._budgets.refusing(pod))  # the eviction would still fail
-        elif safe == "on-completion" and self._facts.knows_on_completion:
+        safe_to_evict = pod.metadata.annotations.get(SAFE_TO_EVICT)
+        if safe_to_evict == "true":
+            yield from pdb_blockers(self._pdbs.refusing(pod))  # the eviction would still fail
+        elif safe_to_evict == "on-completion" and self._version_facts.supports_on_completion:
             yield ScaleDownBlocker(
-                BlockerCode.POD_ANNOTATION, "", SAFE_TO_EVICT, safe, condition="until it ends"
+                BlockerCode.POD_ANNOTATION, "", SAFE_TO_EVICT, safe_to_evict, condition="until it ends"
             )
         else:
             yield from self._unsafe_pod_blockers(pod)
 
     def _replica_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         reference = pod.metadata.controller
-        if reference is None or reference.kind not in self._kinds_read:
+        if reference is None or reference.kind not in self._loaded_controller_kinds:
             return
         subject, minimum = f"{reference.kind}/{reference.name}", self.flags.min_replica_count
-        match self._world.find(_CONTROLLERS[reference.kind], reference.name, pod.namespace):
-            case None if self._world.original.find(Pod, pod.name, pod.namespace):
+        match self._api_state.find(_CONTROLLERS[reference.kind], reference.name, pod.namespace):
+            case None if self._api_state.original.find(Pod, pod.name, pod.namespace):
                 yield ScaleDownBlocker(BlockerCode.MISSING_CONTROLLER, subject, "metadata.ownerReferences")
             case (ReplicaSet() | ReplicationController()) as owner if (
                 count := owner.spec.replicas
@@ -172,32 +185,36 @@ class ClusterAutoscalerRules:
                 )
 
     def _unsafe_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
-        owner, annotations, budgets = pod.metadata.controller, pod.metadata.annotations, self._budgets.of(pod)
+        owner, annotations, pdbs = pod.metadata.controller, pod.metadata.annotations, self._pdbs.of(pod)
         if owner is None:
             yield ScaleDownBlocker(BlockerCode.BARE_POD)
         elif owner.kind not in _CONTROLLERS and self.flags.skip_nodes_with_custom_controller_pods:
             flag = "--skip-nodes-with-custom-controller-pods"
             yield ScaleDownBlocker(BlockerCode.CUSTOM_CONTROLLER, f"{owner.kind}/{owner.name}", flag)
-        if pod.namespace == "kube-system" and not budgets and self.flags.skip_nodes_with_system_pods:
+        if pod.namespace == "kube-system" and not pdbs and self.flags.skip_nodes_with_system_pods:
             yield from self._system_pod_blockers(pod)
-            if self._facts.system_pods_time_out:
+            if self._version_facts.system_pods_time_out:
                 return  # after the timeout, upstream skips the remaining rules
         if annotations.get(SAFE_TO_EVICT) == "false":
             yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, field=SAFE_TO_EVICT, value="false")
-        safe = annotations.get(SAFE_LOCAL_VOLUMES, "").split(",")
-        local = [
-            volume.name for volume in pod.spec.volumes if volume.is_local_storage and volume.name not in safe
+        safe_volumes = annotations.get(SAFE_LOCAL_VOLUMES, "").split(",")
+        local_volumes = [
+            volume.name
+            for volume in pod.spec.volumes
+            if volume.is_local_storage and volume.name not in safe_volumes
         ]
-        if local and self.flags.skip_nodes_with_local_storage:
-            yield ScaleDownBlocker(BlockerCode.LOCAL_STORAGE, field="spec.volumes", value=",".join(local))
-        if len(budgets) != 1 or budgets[0].allowed < 1:
-            yield from pdb_blockers(budgets)
+        if local_volumes and self.flags.skip_nodes_with_local_storage:
+            yield ScaleDownBlocker(
+                BlockerCode.LOCAL_STORAGE, field="spec.volumes", value=",".join(local_volumes)
+            )
+        if len(pdbs) != 1 or pdbs[0].disruptions_allowed < 1:
+            yield from pdb_blockers(pdbs)
 
     def _system_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         timeout = self.flags.blocking_system_pod_distruption_timeout
-        condition = f"until it is {timeout} old" if self._facts.system_pods_time_out else ""
-        created = start_of(pod.metadata.creation_timestamp)
-        if not condition or created == NO_START or self._now <= created + parse_duration(timeout):
+        condition = f"until it is {timeout} old" if self._version_facts.system_pods_time_out else ""
+        created = parse_start_time(pod.metadata.creation_timestamp)
+        if not condition or created == NO_START_TIME or self._now <= created + parse_duration(timeout):
             yield ScaleDownBlocker(
                 BlockerCode.SYSTEM_POD, field="--skip-nodes-with-system-pods", condition=condition
             )
@@ -205,9 +222,9 @@ class ClusterAutoscalerRules:
     @cached_property
     def _now(self) -> int:
         """The snapshot time. A dump has none, but it is no older than its newest pod."""
-        stamps = (pod.metadata.creation_timestamp or "" for pod in self._world.original.all(Pod))
-        return self._cluster.looked_at or start_of(max(stamps, default=""))
+        creation_times = (pod.metadata.creation_timestamp or "" for pod in self._api_state.original.all(Pod))
+        return self._cluster.looked_at or parse_start_time(max(creation_times, default=""))
 
 
-def _percent(share: float) -> str:
+def _format_percent(share: float) -> str:
     return f"{round(100 * share, 1):g}%"

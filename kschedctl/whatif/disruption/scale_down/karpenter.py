@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Final
 
-from kschedctl.autoscaling.karpenter.batch import has_do_not_disrupt
+from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.framework.configuration.duration import parse_duration
-from kschedctl.objects.int_or_percent import scaled
+from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, DO_NOT_DISRUPT, NodePool, NodePoolBudget
 from kschedctl.objects.karpenter_labels import INITIALIZED, NODE_POOL
 from kschedctl.objects.node import Node
@@ -18,12 +18,12 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
-from kschedctl.simulation.world import World
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, ScaleDownBlocker, pdb_blockers
-from kschedctl.workloads.controllers import is_daemon, is_static
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
-_SCHEDULES: Final = {
+_CRON_ALIASES: Final = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
     "@midnight": "0 0 * * *",
@@ -39,14 +39,14 @@ class KarpenterRules:
 
     name = AutoscalerName.KARPENTER
 
-    def __init__(self, world: World, budgets: DisruptionBudgets, now: int | None) -> None:
-        self._world, self._budgets, self._now = world, budgets, now
-        self._pools = {pool.name: pool for pool in world.all(NodePool)}
-        nodes = [node for node in world.all(Node) if node.metadata.labels.get(INITIALIZED) == "true"]
-        self._sizes = Counter(map(self.pool_of, nodes))
-        self._disrupted = Counter(map(self.pool_of, filter(_is_disrupted, nodes)))
+    def __init__(self, api_state: ApiState, pdbs: DisruptionBudgets, now: int | None) -> None:
+        self._api_state, self._pdbs, self._now = api_state, pdbs, now
+        self._pools = {pool.name: pool for pool in api_state.all(NodePool)}
+        nodes = [node for node in api_state.all(Node) if node.metadata.labels.get(INITIALIZED) == "true"]
+        self._pool_sizes = Counter(map(self.node_pool_name, nodes))
+        self._disrupted_counts = Counter(map(self.node_pool_name, filter(_is_disrupted, nodes)))
 
-    def pool_of(self, node: Node) -> str | None:
+    def node_pool_name(self, node: Node) -> str | None:
         """Return a node's NodePool, unless the input shows that it was deleted."""
         name = node.metadata.labels.get(NODE_POOL)
         return name if name in self._pools or not self._pools else None
@@ -62,10 +62,11 @@ class KarpenterRules:
             yield ScaleDownBlocker(BlockerCode.NOT_INITIALIZED, field=INITIALIZED)
         if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true":
             yield ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=DO_NOT_DISRUPT, value="true")
-        if (pool := self._pools.get(self.pool_of(node) or "")) is None:
+        if (pool := self._pools.get(self.node_pool_name(node) or "")) is None:
             return
         is_empty = all(
-            is_daemon(p) or is_static(p) or p.is_terminating for p in self._world.pods_on([node.name])
+            is_daemon_set_pod(p) or is_static_pod(p) or p.is_terminating
+            for p in self._api_state.pods_on([node.name])
         )
         subject, disruption = f"NodePool {pool.name}", pool.spec.disruption
         if pool.spec.replicas is not None:
@@ -79,9 +80,13 @@ class KarpenterRules:
         yield from self._budget_blockers(pool, "Empty" if is_empty else "Underutilized")
 
     def _budget_blockers(self, pool: NodePool, reason: str) -> Iterator[ScaleDownBlocker]:
-        size, disrupted = max(self._sizes[pool.name], 1), self._disrupted[pool.name]
+        size, disrupted = max(self._pool_sizes[pool.name], 1), self._disrupted_counts[pool.name]
         for index, budget in enumerate(pool.spec.disruption.budgets):
-            allowed = int(budget.nodes) if budget.nodes.isdigit() else scaled(budget.nodes, size, up=True)
+            allowed = (
+                int(budget.nodes)
+                if budget.nodes.isdigit()
+                else scaled_value(budget.nodes, size, round_up=True)
+            )
             if allowed > disrupted or reason not in (budget.reasons or [reason]) or self._is_inactive(budget):
                 continue
             conditions = [f"with {plural(disrupted, 'node')} deleting or not ready"] if allowed else []
@@ -101,7 +106,7 @@ class KarpenterRules:
             return False
         from cronsim import CronSim, CronSimError
 
-        schedule = _SCHEDULES.get(budget.schedule, budget.schedule).replace("?", "*")
+        schedule = _CRON_ALIASES.get(budget.schedule, budget.schedule).replace("?", "*")
         try:
             since = datetime.fromtimestamp((self._now - parse_duration(budget.duration)) // 10**9, UTC)
             return next(CronSim(schedule, since)).timestamp() > self._now // 10**9
@@ -114,15 +119,15 @@ class KarpenterRules:
             value = pod.metadata.annotations[DO_NOT_DISRUPT]
             condition = "" if value == "true" else "counted from the pod's start"
             yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, "", DO_NOT_DISRUPT, value, condition=condition)
-        if is_static(pod) or any(
+        if is_static_pod(pod) or any(
             tolerates(toleration, DISRUPTED_TAINT) for toleration in pod.spec.tolerations
         ):
             return
-        if len(budgets := self._budgets.of(pod)) == 1:
-            always_allows = budgets[0].source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
-            if budgets[0].allowed > 0 or (always_allows and not is_healthy(pod)):
+        if len(pdbs := self._pdbs.of(pod)) == 1:
+            always_allows = pdbs[0].source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
+            if pdbs[0].disruptions_allowed > 0 or (always_allows and not is_healthy(pod)):
                 return
-        yield from pdb_blockers(budgets)
+        yield from pdb_blockers(pdbs)
 
 
 def _is_disrupted(node: Node) -> bool:

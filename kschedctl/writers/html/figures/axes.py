@@ -19,9 +19,9 @@ def ticks(
 ) -> Ticks:
     """Choose round values between `low` and `high` that are multiples of `unit`."""
     span = (high - low) or unit
-    rough = max(span / unit / _MAX_INTERVALS, 1)
-    magnitude = 10 ** math.floor(math.log10(rough))
-    step = unit * next(factor * magnitude for factor in (1, 2, 5, 10) if factor * magnitude >= rough)
+    raw_step = max(span / unit / _MAX_INTERVALS, 1)
+    magnitude = 10 ** math.floor(math.log10(raw_step))
+    step = unit * next(factor * magnitude for factor in (1, 2, 5, 10) if factor * magnitude >= raw_step)
     values = (index * step for index in range(math.ceil(low / step), math.floor(round(high / step, 9)) + 1))
     return [((value - low) / span, label(value)) for value in values]
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from kschedctl.reports.figures import Panel, Panels
+from kschedctl.reports.charts import Panel, PanelChart
 from kschedctl.writers.html.elements import Markup, element
 
 
-def panels(found: Panels) -> Markup:
+def panels(chart: PanelChart) -> Markup:
     """Render the cards side by side."""
-    cards = [_panel(panel) for panel in found.panels]
+    cards = [_panel(panel) for panel in chart.panels]
     return element(
-        "figure", element("figcaption", found.title), element("div", *cards, class_="panels"), class_="all"
+        "figure", element("figcaption", chart.title), element("div", *cards, class_="panels"), class_="all"
     )
 
 

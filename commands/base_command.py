@@ -1,0 +1,122 @@
+"""Base classes that give commands kubectl-style parsing and help."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any, Final
+
+import typer
+from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
+
+from kschedctl.errors import UsageError
+
+from .context_namespace import context_namespace
+from .kubectl_syntax import move_command_first, normalize_kubectl_options
+
+if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
+    from typer._click import Command, Context, HelpFormatter, Parameter
+
+PROGRAM: Final = "kschedctl"
+HELP_SETTINGS: Final = {"help_option_names": ["-h", "--help"]}
+_COMMON_FLAGS: Final = ("--cluster", "--context", "--namespace", "--filename", "--kustomize", "--output")
+_LAST_HEADINGS: Final = ("Cluster changes (applied in order)", "Scheduler options", "Profiling options")
+
+
+class KubectlStyleCommand(TyperCommand):
+    """A command. Its `epilog` holds one example per line."""
+
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        """Parse arguments, accepting kubectl's option syntax."""
+        return super().parse_args(ctx, self.normalize_args(args))
+
+    def invoke(self, ctx: Context) -> Any:
+        """Fill in the default for `-n`, which depends on other options, and run the command."""
+        if "namespace" in ctx.params:
+            ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)
+        return super().invoke(ctx)
+
+    def normalize_args(self, args: Sequence[str]) -> list[str]:
+        """Rewrite kubectl-style options for the parser."""
+        return normalize_kubectl_options(
+            args, [param for param in self.params if isinstance(param, TyperOption)]
+        )
+
+    def collect_usage_pieces(self, ctx: Context) -> list[str]:
+        """Return the parts of the usage line."""
+        arguments = [param for param in self.params if isinstance(param, TyperArgument)]
+        return ["[OPTIONS]", *(argument.make_metavar(ctx) for argument in arguments)]
+
+    def help_sections(self, ctx: Context) -> dict[str, list[tuple[str, str]]]:
+        """Return the help entries by heading, with common options first and advanced ones last."""
+        sections: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Common options": [], "Options": []}
+        for param in self.get_params(ctx):
+            if (record := param.get_help_record(ctx)) is not None:
+                sections.setdefault(_heading(param), []).append(record)
+        order = sorted(sections, key=lambda heading: heading in _LAST_HEADINGS)
+        return {heading: sections[heading] for heading in order if sections[heading]}
+
+    def format_help(self, ctx: Context, formatter: HelpFormatter) -> None:
+        """Print usage, description, examples and options. Examples are not wrapped, so they can be pasted."""
+        self.format_usage(ctx, formatter)
+        self.format_help_text(ctx, formatter)
+        if self.epilog:
+            program = ctx.find_root().command_path
+            with formatter.section("Examples"):
+                for line in self.epilog.strip().splitlines():
+                    formatter.write(f"  {line.strip().replace(PROGRAM, program, 1)}\n")
+        for heading, records in self.help_sections(ctx).items():
+            with formatter.section(heading):
+                formatter.write_dl(records, col_max=26)
+
+
+def _heading(param: Parameter) -> str:
+    if isinstance(param, TyperArgument):
+        return "Arguments"
+    if any(name in _COMMON_FLAGS for name in param.opts):
+        return "Common options"
+    return getattr(param, "rich_help_panel", None) or "Options"
+
+
+class KubectlStyleGroup(TyperGroup):
+    """A command with subcommands."""
+
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        """Print help if there are no arguments. Otherwise pass global options on to the subcommand."""
+        if not args and not ctx.resilient_parsing:
+            typer.echo(ctx.get_help())
+            raise typer.Exit
+        try:
+            args = move_command_first(args)
+        except UsageError:
+            if not ctx.resilient_parsing:
+                raise
+            args = []  # the shell is completing the command name
+        return super().parse_args(ctx, args)
+
+    def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
+        """Find a subcommand, suggesting similar names for an unknown one."""
+        name = args[0]
+        command_names = self.list_commands(ctx)
+        if name in command_names or name.startswith("-") or ctx.resilient_parsing:
+            return super().resolve_command(ctx, args)
+        raise UnknownCommand(name, command_names, ctx)
+
+    def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
+        """List the subcommands without truncating their summaries."""
+        with formatter.section("Commands"):
+            formatter.write_dl([(name, self.command_summary(ctx, name)) for name in self.list_commands(ctx)])
+
+    def command_summary(self, ctx: Context, name: str) -> str:
+        """Return the first paragraph of a subcommand's help."""
+        command = self.get_command(ctx, name)
+        return " ".join((command.help or "").split("\n\n")[0].split()) if command else ""
+
+
+class UnknownCommand(typer.TyperException):
+    """An unknown subcommand. `possibilities` lists similar names."""
+
+    def __init__(self, name: str, command_names: Sequence[str], ctx: Any) -> None:
+        super().__init__(f"unknown command {name!r}")
+        self.possibilities = get_close_matches(name, command_names, cutoff=0.5)
+        self.ctx = ctx

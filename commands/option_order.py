@@ -1,0 +1,45 @@
+"""Track the order of options on the command line."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import typer
+
+from .base_command import KubectlStyleCommand
+
+if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
+    from typer._click import Context
+
+_ORDER_KEY: Final = "kschedctl.order"
+
+V = TypeVar("V")
+
+
+class OrderedCommand(KubectlStyleCommand):
+    """A command that records the order of its options."""
+
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        """Record the option order, then parse."""
+        args = self.normalize_args(args)
+        _, _, order = self.make_parser(ctx).parse_args(args=list(args))
+        ctx.meta[_ORDER_KEY] = [parameter.name for parameter in order]
+        return super().parse_args(ctx, args)
+
+
+def option_order(context: typer.Context) -> list[str]:
+    """Return the option names in command-line order, once per occurrence."""
+    return list(context.meta.get(_ORDER_KEY, []))
+
+
+def interleave_values(values: Mapping[str, Sequence[V]], order: Sequence[str]) -> list[tuple[str, V]]:
+    """Interleave the values of repeatable options in the order returned by `option_order`."""
+    used: Counter[str] = Counter()
+    ordered: list[tuple[str, V]] = []
+    for name in order:
+        if name in values and used[name] < len(values[name]):
+            ordered.append((name, values[name][used[name]]))
+            used[name] += 1
+    return ordered

@@ -1,0 +1,34 @@
+"""Rejection by the API server, represented as a result rather than an exception."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class FieldProblem(Struct, frozen=True):
+    """One validation or admission error."""
+
+    path: str
+    """Field path, as the API server writes it: `spec.containers[0].name`; "" for the object as a whole."""
+    message: str
+    """The API server's message, without the field path."""
+    hint: str | None = None
+    """A suggested fix, if the message does not imply one."""
+
+    def __str__(self) -> str:
+        return f"{self.path}: {self.message}" if self.path else self.message
+
+
+class AdmissionRejection(Struct, frozen=True):
+    """All the reasons why the API server would reject a new pod."""
+
+    errors: tuple[FieldProblem, ...]
+
+    @property
+    def hint(self) -> str | None:
+        """The first hint among the errors, if any."""
+        return next((error.hint for error in self.errors if error.hint), None)
+
+    def __str__(self) -> str:
+        texts = [str(error) for error in self.errors]
+        return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"

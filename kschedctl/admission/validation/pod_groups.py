@@ -1,0 +1,262 @@
+"""Rules for PodGroup, CompositePodGroup and Workload objects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.validation.field import Field, Problems, validate_enum
+from kschedctl.admission.validation.labels import label_key_errors
+from kschedctl.admission.validation.syntax import validate_dns_subdomain
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.name_validation import dns_label_problems, dns_subdomain_problems
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
+
+_MAX_PRIORITY = 1_000_000_000
+_LENGTH_UNIT = "bytes"
+"""The unit in name length errors, except for the group's own name."""
+_PREEMPTION_POLICIES = ("Never", "PreemptLowerPriority")
+_DISRUPTION_MODES = ("Pod", "PodGroup")
+_MAX_CLAIMS = 4
+_MAX_TEMPLATES = 8
+_MAX_TEMPLATE_DEPTH = 4
+"""The maximum template nesting depth, including the PodGroup level."""
+_LEAF_TEMPLATES_FIELD, _COMPOSITE_TEMPLATES_FIELD = "podGroupTemplates", "compositePodGroupTemplates"
+
+
+def group_problems(group: PodGroup | CompositePodGroup | Workload, gates: AdmissionGates) -> Problems:
+    """Validate a new PodGroup, CompositePodGroup or Workload."""
+    yield from _validate_name(group)
+    spec = Field("spec", msgspec.to_builtins(group).get("spec"))
+    match group:
+        case Workload() if gates.facts.uses_workload_ref:
+            yield from _validate_embedded_groups(spec["podGroups"])
+        case Workload():
+            yield from _validate_workload(spec, gates)
+        case PodGroup():
+            if spec["parentCompositePodGroupName"].is_set and not spec["workloadRef"].is_set:
+                yield spec["workloadRef"].required("must be set when parentCompositePodGroupName is set")
+            yield from _validate_references(spec)
+            yield from _validate_group(spec, "minCount", gates)
+        case CompositePodGroup():
+            yield from _validate_references(spec, required=True)
+            yield from _validate_group(spec, "minGroupCount", gates)
+
+
+def _validate_name(obj: TopLevel) -> Problems:
+    name = Field("metadata.name", obj.name)
+    if name.text:
+        yield from validate_dns_subdomain(name)
+    elif not obj.metadata.generate_name:
+        yield name.required("name or generateName is required")
+
+
+def _validate_references(spec: Field, *, required: bool = False) -> Problems:
+    """Validate the references to the parent group and the Workload template."""
+    parent, workload = spec["parentCompositePodGroupName"], spec["workloadRef"]
+    if parent.is_set:
+        yield from _validate_dns_subdomain(parent)
+    if required and not workload.is_set:
+        yield workload.required()
+    if workload.is_set:
+        yield from _validate_required_name(workload["workloadName"], label=False)
+        yield from _validate_required_name(workload["templateName"])
+
+
+def _validate_group(group: Field, min_count_field: str, gates: AdmissionGates) -> Problems:
+    """Validate the fields that groups and templates share. `min_count_field` names the gang's minimum field."""
+    yield from _validate_union(group["schedulingPolicy"], ("basic", "gang"))
+    gang = group["schedulingPolicy"]["gang"]
+    if gang.is_set and not group["schedulingPolicy"]["basic"].is_set:
+        yield from _validate_minimum(gang[min_count_field])
+    yield from _validate_topology(group["schedulingConstraints"]["topology"], gates)
+    yield from _validate_claims(group["resourceClaims"])
+    yield from _validate_disruption_mode(group["disruptionMode"])
+    if group["priorityClassName"].text:
+        yield from _validate_dns_subdomain(group["priorityClassName"])
+    if group["priority"].number > _MAX_PRIORITY:
+        yield group["priority"].invalid(f"must be less than or equal to {_MAX_PRIORITY}")
+    yield from validate_enum(group["preemptionPolicy"], _PREEMPTION_POLICIES)
+
+
+def _validate_minimum(count: Field) -> Problems:
+    if count.number == 0:
+        yield count.required()
+    elif count.number < 0:
+        yield count.invalid("must be greater than or equal to 1")
+
+
+def _validate_topology(topology: Field, gates: AdmissionGates) -> Problems:
+    if len(topology.items) > 1:
+        yield FieldProblem(topology.path, f"Too many: {len(topology.items)}: must have at most 1 item")
+        return
+    for entry in topology.items:
+        if entry["key"].text:
+            yield from label_key_errors(entry["key"], gates)
+        else:
+            yield entry["key"].required()
+
+
+def _validate_claims(claims: Field) -> Problems:
+    if len(claims.items) > _MAX_CLAIMS:
+        yield claims.too_many(_MAX_CLAIMS)
+        return
+    yield from _validate_unique_names(claims)
+    for claim in claims.items:
+        yield from _validate_union(claim, ("resourceClaimName", "resourceClaimTemplateName"))
+        yield from _validate_required_name(claim["name"])
+        for name in (claim["resourceClaimName"], claim["resourceClaimTemplateName"]):
+            if name.is_set:
+                yield from _validate_dns_subdomain(name)
+
+
+def _validate_disruption_mode(mode: Field) -> Problems:
+    """Validate `disruptionMode`, which is a string in 1.36 and a union in later versions."""
+    if isinstance(mode.value, str):
+        yield from validate_enum(mode, _DISRUPTION_MODES)
+    elif mode.is_set:
+        yield from _validate_union(mode, ("single", "all"))
+
+
+def _validate_embedded_groups(groups: Field) -> Problems:
+    """Validate the groups embedded in a 1.35 Workload."""
+    if not groups.items:
+        yield groups.required("must have at least one item")
+    if len(groups.items) > _MAX_TEMPLATES:
+        yield groups.too_many(_MAX_TEMPLATES)
+        return
+    names: set[str] = set()
+    for group in groups.items:
+        name, policy = group["name"], group["policy"]
+        yield from name.invalid_each(dns_label_problems(name.text))
+        if name.text in names:
+            yield name.duplicate()
+        names.add(name.text)
+        yield from _validate_gang_policy(policy)
+
+
+def _validate_gang_policy(policy: Field) -> Problems:
+    set_members = [f"`{name}`" for name in ("basic", "gang") if policy[name].is_set]
+    choice = "exactly one of `basic`, `gang` is required"
+    if not set_members:
+        yield policy.required(choice)
+    elif len(set_members) > 1:
+        yield policy.invalid_value(f"{{{', '.join(set_members)}}}", f"{choice}, but multiple fields are set")
+    elif policy["gang"].is_set and policy["gang"]["minCount"].number <= 0:
+        yield policy["gang"]["minCount"].invalid("must be greater than zero")
+
+
+def _validate_workload(spec: Field, gates: AdmissionGates) -> Problems:
+    leaves, nested = spec[_LEAF_TEMPLATES_FIELD], spec[_COMPOSITE_TEMPLATES_FIELD]
+    yield from _validate_globally_unique_names(spec, {leaf["name"].text for leaf in leaves.items})
+    for template in nested.items:
+        if _template_depth(template) >= _MAX_TEMPLATE_DEPTH:
+            yield template.with_value_of(template[_COMPOSITE_TEMPLATES_FIELD]).invalid(
+                f"maximum template hierarchy depth is {_MAX_TEMPLATE_DEPTH}"
+            )
+    yield from _validate_priorities(spec)
+    for template in _walk_composite_templates(nested):
+        if not template[_LEAF_TEMPLATES_FIELD].items and not template[_COMPOSITE_TEMPLATES_FIELD].items:
+            detail = "must have at least one child PodGroupTemplate or CompositePodGroupTemplate"
+            yield template.invalid_value(template["name"].text, detail)
+    yield from _validate_union(spec, (_LEAF_TEMPLATES_FIELD, _COMPOSITE_TEMPLATES_FIELD))
+    yield from _validate_templates(leaves, nested, gates)
+
+
+def _validate_templates(leaves: Field, nested: Field, gates: AdmissionGates) -> Problems:
+    for templates, min_count_field in ((leaves, "minCount"), (nested, "minGroupCount")):
+        if len(templates.items) > _MAX_TEMPLATES:
+            yield templates.too_many(_MAX_TEMPLATES)
+            continue
+        yield from _validate_unique_names(templates)
+        for template in templates.items:
+            yield from _validate_required_name(template["name"])
+            yield from _validate_group(template, min_count_field, gates)
+            yield from _validate_templates(
+                template[_LEAF_TEMPLATES_FIELD], template[_COMPOSITE_TEMPLATES_FIELD], gates
+            )
+
+
+def _validate_globally_unique_names(parent: Field, names: set[str]) -> Problems:
+    """Report template names that are reused across lists. Duplicates within a list are checked separately."""
+    nested = parent[_COMPOSITE_TEMPLATES_FIELD].items
+    yield from _duplicate_name_errors(nested, names)
+    for template in nested:
+        yield from _duplicate_name_errors(template[_LEAF_TEMPLATES_FIELD].items, names)
+        yield from _validate_globally_unique_names(template, names)
+
+
+def _duplicate_name_errors(templates: Sequence[Field], names: set[str]) -> Problems:
+    for template in templates:
+        if template["name"].text in names:
+            yield template["name"].duplicate()
+    names.update(template["name"].text for template in templates)
+
+
+def _template_depth(template: Field) -> int:
+    return 1 + max(
+        (_template_depth(child) for child in template[_COMPOSITE_TEMPLATES_FIELD].items), default=0
+    )
+
+
+def _walk_composite_templates(templates: Field) -> Iterator[Field]:
+    for template in templates.items:
+        yield template
+        yield from _walk_composite_templates(template[_COMPOSITE_TEMPLATES_FIELD])
+
+
+def _validate_priorities(spec: Field) -> Problems:
+    """Check that all templates of a Workload have the same priority."""
+    priorities = [_priority(leaf) for leaf in spec[_LEAF_TEMPLATES_FIELD].items]
+    if len(set(priorities)) > 1:
+        yield FieldProblem("spec", "Invalid value: null: detected multiple priority configurations")
+        return
+    for template in _walk_composite_templates(spec[_COMPOSITE_TEMPLATES_FIELD]):
+        priorities += [
+            _priority(template),
+            *(_priority(leaf) for leaf in template[_LEAF_TEMPLATES_FIELD].items),
+        ]
+    if len(set(priorities)) > 1:
+        detail = "all priority and priorityClassName values must be identical, detected multiple values"
+        yield FieldProblem("spec", f"Invalid value: null: {detail}")
+
+
+def _priority(template: Field) -> tuple[str, object]:
+    return template["priorityClassName"].text, template["priority"].value
+
+
+def _validate_union(union: Field, members: Sequence[str]) -> Problems:
+    """Check that exactly one member of a union is set."""
+    set_members = [name for name in members if union[name].is_set and union[name].value != []]
+    choice = ", ".join(f"`{name}`" for name in members)
+    if not set_members:
+        yield union.invalid_value("", f"must specify one of: {choice}")
+    elif len(set_members) > 1:
+        yield union.invalid_value(f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {choice}")
+
+
+def _validate_required_name(name: Field, *, label: bool = True) -> Problems:
+    if not name.text:
+        yield name.required()
+    else:
+        yield from (_validate_dns_label if label else _validate_dns_subdomain)(name)
+
+
+def _validate_dns_label(name: Field) -> Problems:
+    yield from name.invalid_each(dns_label_problems(name.text, unit=_LENGTH_UNIT))
+
+
+def _validate_dns_subdomain(name: Field) -> Problems:
+    yield from name.invalid_each(dns_subdomain_problems(name.text, unit=_LENGTH_UNIT))
+
+
+def _validate_unique_names(entries: Field) -> Problems:
+    names: set[str] = set()
+    for entry in entries.items:
+        if entry["name"].text in names:
+            entry_json = msgspec.json.encode(entry.value).decode()
+            yield FieldProblem(entry.path, f"Duplicate value: {entry_json}")
+        names.add(entry["name"].text)

@@ -1,0 +1,110 @@
+"""Find the template that a generated PVC or ResourceClaim comes from."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_generators.pvc_helpers import volume_index
+from kschedctl.advice.fix_step import ControllerEffect, Edit, ObjectPatch, PodPatch, Reference
+from kschedctl.advice.json_patch import Operation, pointer
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.pod import PodResourceClaim
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.volumes.claims import ClaimUse
+from kschedctl.workloads.stateful_set import expand_stateful_set, pod_ordinal
+
+
+class ClaimSource(Struct, frozen=True):
+    """A PVC or ResourceClaim and its source.
+
+    Attributes:
+        claim: The object that the scheduler sees.
+        label: Its name in messages.
+        template: The object to patch. None means the claim itself, and an empty reference means the pod.
+        prefix: The JSON pointer to the claim within `template`.
+        note: The consequence of changing it.
+    """
+
+    claim: Reference
+    label: str
+    template: Reference | None = None
+    prefix: str = ""
+    note: str = ""
+
+    def edits(self, *operations: Operation) -> tuple[Edit, ...]:
+        """Translate operations on the claim into edits of its source."""
+        claim_patch = ObjectPatch(self.claim, operations)
+        if self.template is None:
+            return (claim_patch,)
+        template_operations = tuple(
+            {**operation, "path": self.prefix + operation["path"]} for operation in operations
+        )
+        patch = (
+            PodPatch(template_operations)
+            if self.template == _POD
+            else ObjectPatch(self.template, template_operations)
+        )
+        return patch, ControllerEffect(claim_patch)
+
+
+_POD = Reference("Pod", "", "")
+
+
+def volume_claim_source(
+    context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim
+) -> ClaimSource:
+    """Trace a PVC to itself, an ephemeral volume or a volumeClaimTemplate."""
+    reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
+    if claim_use.ephemeral:
+        prefix = pointer(
+            "spec", "volumes", volume_index(context, claim_use), "ephemeral", "volumeClaimTemplate"
+        )
+        return ClaimSource(reference, f"volume {claim_use.volume}", _POD, prefix)
+    exists = claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
+    stateful_set = None if exists else stateful_set_of(context)
+    for index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
+        if stateful_set is not None and claim.name == f"{template.name}-{context.pod.name}":
+            target = Reference("StatefulSet", stateful_set.namespace, stateful_set.name)
+            note = "an existing StatefulSet must be recreated"
+            label = f"volumeClaimTemplate {template.name}"
+            return ClaimSource(reference, label, target, pointer("spec", "volumeClaimTemplates", index), note)
+    return ClaimSource(reference, f"PVC {claim.name}")
+
+
+def resource_claim_source(context: FixContext, entry: PodResourceClaim, claim: ResourceClaim) -> ClaimSource:
+    """Trace a ResourceClaim to itself or its ResourceClaimTemplate."""
+    reference = Reference("ResourceClaim", claim.namespace, claim.name)
+    name = entry.resource_claim_template_name
+    if name is None or context.cluster.objects.find(ResourceClaimTemplate, name, claim.namespace) is None:
+        return ClaimSource(reference, f"ResourceClaim {claim.name}")
+    target = Reference("ResourceClaimTemplate", claim.namespace, name)
+    return ClaimSource(reference, f"ResourceClaimTemplate {name}", target, pointer("spec"))
+
+
+def is_stateful_set_claim(context: FixContext, claim: str) -> bool:
+    """Return whether a PVC comes from a volumeClaimTemplate of the pod's StatefulSet."""
+    owner = context.pod.metadata.controller
+    return owner is not None and owner.kind == "StatefulSet" and claim.endswith(f"-{context.pod.name}")
+
+
+def stateful_set_of(context: FixContext) -> StatefulSet | None:
+    """Return the pod's StatefulSet, if it is in the input."""
+    owner = context.pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet":
+        return None
+    return context.cluster.objects.find(StatefulSet, owner.name, context.record.namespace)
+
+
+def claim_from_stateful_set(context: FixContext, claim: str) -> PersistentVolumeClaim | None:
+    """Build a PVC from its volumeClaimTemplate, if that is in the input."""
+    stateful_set = stateful_set_of(context)
+    claims = (
+        expand_stateful_set(stateful_set, [pod_ordinal(context.pod.name)]).others
+        if stateful_set is not None
+        else ()
+    )
+    return next(
+        (other for other in claims if isinstance(other, PersistentVolumeClaim) and other.name == claim), None
+    )

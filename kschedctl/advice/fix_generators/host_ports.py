@@ -1,0 +1,52 @@
+"""Fixes for host port conflicts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_step import FixStep, PodPatch
+from kschedctl.advice.json_patch import Operation, remove_op
+from kschedctl.cluster.host_ports import HostPort
+
+_MAX_SETS: Final = 4
+
+
+def host_port_fixes(context: FixContext, rows: Ints) -> Iterator[FixStep]:
+    """Remove each set of ports that conflicts on some node."""
+    conflicts = {port: context.rows.port_conflicts(port)[rows] for port in context.record.pod_class.ports}
+    if not conflicts:
+        return
+    conflict_sets = dict.fromkeys(
+        tuple(port for port, in_use in conflicts.items() if in_use[index]) for index in range(len(rows))
+    )
+    for ports in sorted(conflict_sets, key=len)[:_MAX_SETS]:
+        yield _remove_ports_step(context, set(ports))
+
+
+def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
+    """Remove hostPorts, or hostNetwork if it implies them."""
+    operations: list[Operation] = []
+    needs_host_network = False
+    for key, container_index, port_index in _port_locations(context, ports):
+        has_host_port = "hostPort" in context.document["spec"][key][container_index]["ports"][port_index]
+        needs_host_network |= not has_host_port
+        if has_host_port:
+            operations.append(remove_op("spec", key, container_index, "ports", port_index, "hostPort"))
+    if needs_host_network:
+        operations.append(remove_op("spec", "hostNetwork"))
+    numbers = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
+    text = f"Remove hostNetwork (port {numbers})" if needs_host_network else f"Remove hostPort {numbers}"
+    return FixStep("host-port", text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
+
+
+def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:
+    """Yield the container list, container index and port index of each host port."""
+    spec = context.spec
+    for key, group in (("containers", spec.containers), ("initContainers", spec.init_containers)):
+        for container_index, container in enumerate(group):
+            for port_index, port in enumerate(container.ports):
+                host_port = (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)
+                if port.host_port and host_port in ports:
+                    yield key, container_index, port_index

@@ -1,0 +1,271 @@
+"""Fixes that add copies of existing nodes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from functools import partial
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from kschedctl.advice.fix_context import FixContext, Ints, Mask
+from kschedctl.advice.fix_generators.taints import untolerated_taints
+from kschedctl.advice.fix_step import FixStep, ObjectCreation
+from kschedctl.advice.risk import Risk
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.dra import ResourceSlice
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.well_known import HOSTNAME, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
+from kschedctl.plugins.node_affinity import required_node_mask
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.nodes import add_nodes
+from kschedctl.volumes.claims import claim_uses
+from kschedctl.volumes.cluster_storage import ClusterStorage
+from kschedctl.volumes.topology import affinity_terms
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, POOL_KEYS
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+_MAX_NODE_TYPES: Final = 4
+_STORAGE_PLUGINS: Final = ("VolumeBinding", "VolumeZone")
+_ACCELERATOR: Final = re.compile(r"gpu|\btpu|nvidia\.com/mig|neuron|gaudi")
+
+
+def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[FixStep]:
+    """Add one node of each suitable type. Verification raises the count to cover all replicas.
+
+    None is added in a zone that is being evacuated: it has all the `closed_nodes` nodes, and no other suitable one.
+    """
+    if is_daemon_set_pod(context.record.pod):
+        return
+    nodes, spec = context.cluster.nodes.objects, context.spec
+    rows = _suitable_rows(context, np.arange(len(nodes)))
+    closed_zones = {_zone(node) for node in nodes if node.name in closed_nodes}
+    open_zones = {_zone(nodes[row]) for row in rows if nodes[row].name not in closed_nodes}
+    evacuated = (
+        closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed_nodes) else set()
+    )
+    type_rows = _distinct_node_types(context, [row for row in rows if _zone(nodes[row]) not in evacuated])
+    topology, volume_conflict = _volume_topology(context), _rejected_mask(context, *_STORAGE_PLUGINS)
+    spreads_over_zones = _spreads_over_zones(context)
+    is_zonal = (
+        spreads_over_zones or bool(topology or evacuated) or ZONE in str((spec.node_selector, spec.affinity))
+    )
+    for row in type_rows[:_MAX_NODE_TYPES]:
+        source_node, needs_other_zone = nodes[row], volume_conflict[row] and topology
+        template = _with_topology(source_node, topology) if needs_other_zone else source_node
+        templates = {_zone(template): (template, source_node)}
+        for node in (nodes[other] for other in type_rows if spreads_over_zones and not needs_other_zone):
+            if len({(_node_pool(n), n.status.allocatable.get("cpu")) for n in (node, source_node)}) == 1:
+                templates.setdefault(_zone(node), (node, node))
+        if _zone(template) not in evacuated:
+            yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
+
+
+def _zone(node: Node) -> str | None:
+    return node.metadata.labels.get(ZONE)
+
+
+def _spreads_over_zones(context: FixContext) -> bool:
+    """Return whether the replicas may need new nodes in several zones."""
+    spec, owner = context.spec, context.pod.metadata.controller
+    anti = spec.affinity.pod_anti_affinity if spec.affinity else None
+    keys = [
+        c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"
+    ]
+    keys += [term.topology_key for term in (anti.required if anti else ())]
+    return ZONE in keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
+
+
+def _node_pool(node: Node) -> str | None:
+    keys = [key for key in POOL_KEYS if not key.endswith("instance-type")]
+    return node.metadata.first_label([*keys, "pool", "nodepool", "node-pool"])
+
+
+def _add_nodes_text(source_node: Node, count: int) -> str:
+    pool, instance_type = (
+        _node_pool(source_node),
+        source_node.metadata.labels.get("node.kubernetes.io/instance-type"),
+    )
+    if pool is None:
+        return f"Add {plural(count, 'node')} like {source_node.name}"
+    nodes = plural(count, f"{instance_type} node" if instance_type else "node")
+    if node_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
+        return f"Check that the limits and requirements of NodePool {node_pool} let Karpenter add {nodes}"
+    return f"Add {nodes} to pool {pool}"
+
+
+def _add_nodes_step(
+    context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, count: int
+) -> FixStep:
+    """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
+    edits, locations = [], []
+    for index, (template, source_node) in enumerate(templates[:count]):
+        node_count, labels = len(range(index, count, len(templates))), template.metadata.labels
+        edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
+        changed_labels = {
+            key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value
+        }
+        if (
+            location := labels.get(ZONE)
+            if ZONE in changed_labels or not changed_labels
+            else _labels_text(changed_labels)
+        ):
+            locations.append(location if node_count == count else f"{location} ({node_count})")
+    text = _add_nodes_text(templates[0][1], count) + (
+        f" in {', '.join(locations)}" if is_zonal and locations else ""
+    )
+    step = FixStep(
+        "new-node",
+        text,
+        tuple(edits),
+        dedup_key="shape",
+        with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
+    )
+    nodes = (context.cluster.nodes.objects[row] for row in np.flatnonzero(context.cluster.present.mask))
+    healthy_zones = {
+        _zone(node) for node in nodes if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)
+    }
+    if failed_zones := [
+        zone for template, _ in templates[:count] if (zone := _zone(template)) and zone not in healthy_zones
+    ]:
+        return replace(
+            step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {failed_zones[0]} is available"
+        )
+    if _needs_devices(context):
+        return replace(
+            step, cost_factor=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive"
+        )
+    if locations and _volume_topology(context):
+        return replace(step, note="adds cost; the pod's volumes require that location")
+    return step
+
+
+def _needs_devices(context: FixContext) -> bool:
+    return bool(context.spec.resource_claims) or any(map(_ACCELERATOR.search, context.requests))
+
+
+def add_nodes_like(context: FixContext, rows: Ints, count: int, suffix: str) -> FixStep | None:
+    """Add nodes of the smallest suitable type among `rows`. `suffix` is appended to the text."""
+    type_rows = _distinct_node_types(context, _suitable_rows(context, rows))
+    if not type_rows:
+        return None
+    source_node = context.cluster.nodes.objects[type_rows[0]]
+    added = ObjectCreation(_new_node_objects(context, source_node, source_node, count))
+    return FixStep(
+        "new-node",
+        _add_nodes_text(source_node, count) + suffix,
+        (added,),
+        cost_factor=count,
+        dedup_key="shape",
+    )
+
+
+def _suitable_rows(context: FixContext, rows: Ints) -> list[int]:
+    """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
+    cluster, nodes = context.cluster, context.cluster.nodes.objects
+    possible = required_node_mask(context.spec, cluster) & cluster.present.mask
+    for name, need in context.requests.items():
+        possible &= context.allocatable(name) >= need
+    if not _needs_devices(context):
+        for name in filter(_ACCELERATOR.search, {name for node in nodes for name in node.status.allocatable}):
+            possible &= context.allocatable(name) == 0
+        slices = (s.spec for s in cluster.objects.all(ResourceSlice).values())
+        with_gpus = {spec.node_name for spec in slices if _ACCELERATOR.search(spec.driver)}
+        possible &= np.array([node.name not in with_gpus for node in nodes], bool)
+    constraints = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
+    rows, distance = rows[possible[rows]], sum(constraints) + context.shortfall() / 2
+    return [
+        row
+        for row in rows[distance[rows].argsort(kind="stable")].tolist()
+        if all(t.key.startswith("node.kubernetes.io/") for t in untolerated_taints(context, nodes[row]))
+        and CONTROL_PLANE_ROLES.isdisjoint(nodes[row].metadata.labels)
+    ]
+
+
+def _distinct_node_types(context: FixContext, rows: list[int]) -> list[int]:
+    """Return one row per node type: first those in a suitable location, then the smallest."""
+    volume_conflict, affinity_mismatch = (
+        _rejected_mask(context, *_STORAGE_PLUGINS),
+        _rejected_mask(context, "NodeAffinity"),
+    )
+    spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
+    zonal, type_rows = _spreads_over_zones(context), dict[object, int]()
+    for row in rows:
+        node = context.cluster.nodes.objects[row]
+        amounts = tuple(sorted(node.status.allocatable.items(), key=str))
+        type_rows.setdefault(
+            (
+                amounts,
+                zonal and _zone(node),
+                affinity_mismatch[row],
+                volume_conflict[row],
+                spread_conflict[row],
+            ),
+            row,
+        )
+    cpu = context.allocatable("cpu")
+    ordered = sorted(
+        type_rows.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], cpu[row])
+    )
+    # DaemonSet pods may leave too little on the small types, so the largest is always among those tried.
+    largest = sorted(ordered, key=lambda row: -cpu[row])[:1]
+    return list(dict.fromkeys([*ordered[: _MAX_NODE_TYPES - 1], *largest, *ordered]))
+
+
+def _rejected_mask(context: FixContext, *plugins: str) -> Mask:
+    """Return the mask of nodes that any of the plugins rejects."""
+    nowhere = np.zeros(context.cluster.nodes.count, bool)
+    return np.asarray(np.any([context.rejected_by_plugin.get(name, nowhere) for name in plugins], axis=0))
+
+
+def _volume_topology(context: FixContext) -> Mapping[str, str]:
+    """Return the node labels that the pod's bound volumes require, if a new node can have them."""
+    catalog = ClusterStorage.of(context.cluster).catalog
+    labels: dict[str, str] = {}
+    for claim_use in claim_uses(context.pod):
+        claim = catalog.claims.get(claim_use.key)
+        volume = catalog.volumes.get(claim.spec.volume_name) if claim is not None else None
+        affinity = volume.spec.node_affinity if volume is not None else None
+        terms = affinity_terms(affinity.required) if affinity is not None else ()
+        for requirement in terms[0] if terms else ():
+            if requirement.operator != "In" or requirement.key == HOSTNAME:
+                return {}
+            if labels.setdefault(requirement.key, requirement.values[0]) not in requirement.values:
+                return {}
+    return labels
+
+
+def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
+    """Copy a node to another location, keeping its zone and region consistent with the driver's labels."""
+    old = node.metadata.labels
+    renamed = {old[key]: value for key, value in topology.items() if key in old}
+    labels = {
+        key: renamed.get(value, value) if key in TOPOLOGY_LABELS else value for key, value in old.items()
+    }
+    return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
+
+
+def _labels_text(labels: Mapping[str, str]) -> str:
+    return " and ".join(f"{key}={value}" for key, value in labels.items())
+
+
+def _new_node_objects(
+    context: FixContext, template: Node, source_node: Node, count: int
+) -> tuple[Node | Pod | CsiNode | ResourceSlice, ...]:
+    """Build new nodes with the DaemonSet pods, CSI drivers and devices of `source_node`."""
+    cluster = context.cluster
+    row = cluster.nodes.row_of[source_node.name]
+    node_pods = [cluster.pods.records[p].pod.source for p in cluster.usage.pods[row]]
+    nodes = list(cluster.nodes.objects)
+    related_objects = [*cluster.objects.all(DaemonSet).values(), *cluster.objects.all(ResourceSlice).values()]
+    csi_node = cluster.objects.find(CsiNode, source_node.name)
+    api_state = ApiState([*nodes, *filter(None, node_pods), *related_objects, *filter(None, [csi_node])])
+    existing_ids = {id(obj) for obj in api_state.objects}
+    add_nodes(api_state, template, count, source_node)
+    return tuple(obj for obj in api_state.objects if id(obj) not in existing_ids)  # type: ignore[misc]

@@ -1,0 +1,71 @@
+"""Fixes for the pod's own inter-pod affinity and anti-affinity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import combinations, islice
+from typing import Final
+
+from kschedctl.advice.costs import COSTS, cheapest_first
+from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
+from kschedctl.advice.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.objects.constraints import PodAffinityTerm
+from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
+from kschedctl.plugins.explanations.formatting import selector_text
+
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+_KINDS: Final = (("podAffinity", "pod affinity"), ("podAntiAffinity", "pod anti-affinity"))
+_MAX_COMBINATIONS: Final = 12
+
+
+def pod_affinity_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+    """Make required terms preferred or change their topology key, fewest terms first."""
+    term_fixes = list(_fixes_per_term(context))
+    for count in range(1, len(term_fixes) + 1):
+        for chosen in combinations(term_fixes, count):
+            yield from islice(cheapest_first(chosen, COSTS), _MAX_COMBINATIONS)
+
+
+def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
+    """Yield the candidates for each required term."""
+    affinity = context.spec.affinity
+    if affinity is None:
+        return
+    for (key, rule_name), rules in zip(
+        _KINDS, (affinity.pod_affinity, affinity.pod_anti_affinity), strict=True
+    ):
+        for index, term in enumerate(rules.required if rules else ()):
+            path = ("spec", "affinity", key, _REQUIRED, index)
+            rule_text, current_key = f"{rule_name} {_selector_phrase(term)}", term.topology_key
+            text = f"Make the {rule_text} over {current_key} preferred"
+            preferred_term = {
+                "weight": 100,
+                "podAffinityTerm": context.document["spec"]["affinity"][key][_REQUIRED][index],
+            }
+            add_preferred = add_with_parents(context.document, preferred_term, *path[:3], _PREFERRED, "-")
+            make_preferred = FixStep("affinity-drop", text, (PodPatch((remove_op(*path), add_preferred)),))
+            term_fixes: list[FixSteps] = [(make_preferred,)]
+            for other_key in _other_topology_keys(term.topology_key, wider=key == "podAffinity"):
+                patch = PodPatch((add_op(other_key, *path, "topologyKey"),))
+                text = f"Change the {rule_text} from {current_key} to {other_key}"
+                term_fixes.append((FixStep("affinity-relax", text, (patch,)),))
+            yield term_fixes
+
+
+def _other_topology_keys(key: str, *, wider: bool) -> tuple[str, ...]:
+    """Return wider topology keys for affinity, or narrower ones for anti-affinity."""
+    order = (HOSTNAME, ZONE, REGION)
+    if key not in order:
+        return ()
+    index = order.index(key)
+    return order[index + 1 :] if wider else order[:index][::-1]
+
+
+def _selector_phrase(term: PodAffinityTerm) -> str:
+    try:
+        return f"to {selector_text(parse_label_selector(term.label_selector))}"
+    except SelectorError:
+        return "with a bad selector"

@@ -1,0 +1,112 @@
+"""Fixes that are not tied to one filter: classes, profiles, gates and preferences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from kschedctl.advice import kubectl
+from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
+from kschedctl.advice.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.advice.risk import Risk
+from kschedctl.advice.typos import closest_name
+from kschedctl.cluster.state import ClusterState
+from kschedctl.objects.core import PriorityClass, RuntimeClass
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import HOSTNAME
+
+_MAX_CLASSES = 4
+_MAX_USER_PRIORITY = 1_000_000_000
+
+
+def priority_fixes(context: FixContext) -> Iterator[FixStep]:
+    """Use a higher PriorityClass, lowest first. System classes are never suggested."""
+    floor = (
+        context.record.priority - 1
+        if context.record.pod.preemption_policy == "Never"
+        else context.record.priority
+    )
+    classes = context.cluster.objects.all(PriorityClass).values()
+    higher = [c for c in classes if floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"]
+    for priority_class in sorted(higher, key=lambda c: (c.value, c.name))[:_MAX_CLASSES]:
+        operations = [add_with_parents(context.document, priority_class.name, "spec", "priorityClassName")]
+        operations += [
+            remove_op("spec", key)
+            for key in ("priority", "preemptionPolicy")
+            if key in context.document["spec"]
+        ]
+        text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
+        yield FixStep("priority", text, (PodPatch(tuple(operations)),), dedup_key="class")
+
+
+def profile_fixes(context: FixContext) -> Iterator[FixStep]:
+    """Use another profile of the same scheduler."""
+    for name in context.session.scheduler.frameworks:
+        if name != context.record.pod.spec.scheduler_name:
+            operation = add_with_parents(context.document, name, "spec", "schedulerName")
+            yield FixStep("profile", f"Set schedulerName: {name}", (PodPatch((operation,)),))
+
+
+def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
+    """Remove the pod's scheduling gates."""
+    scheduling_gates = context.spec.scheduling_gates
+    if scheduling_gates:
+        text = (
+            "Wait for a controller to remove scheduling gate "
+            f"{' and '.join(gate.name for gate in scheduling_gates)}"
+        )
+        domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in scheduling_gates))
+        note = (
+            "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
+            f"controller for {domains}; do not remove the gate by hand"
+        )
+        yield FixStep("gate", text, (PodPatch((remove_op("spec", "schedulingGates"),)),), note=note)
+
+
+def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[FixSteps]:
+    """Yield changes that might make a feasible node score highest."""
+    preferred_path = (
+        "spec",
+        "affinity",
+        "nodeAffinity",
+        "preferredDuringSchedulingIgnoredDuringExecution",
+        "-",
+    )
+    hostname = node.metadata.labels.get(HOSTNAME)
+    if hostname is not None:
+        term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [hostname]}]}
+        operation = add_with_parents(document, {"weight": 100, "preference": term}, *preferred_path)
+        text = f"Add a preferred node affinity for {node.name} (weight 100)"
+        edits = (PodPatch((operation,)),)
+        yield (FixStep("affinity-relax", text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),)
+    if competing_nodes:
+        yield tuple(
+            FixStep(
+                "cordon",
+                f"Cordon {competitor.name}",
+                (
+                    ObjectPatch(
+                        Reference("Node", "", competitor.name), (add_op(True, "spec", "unschedulable"),)
+                    ),
+                ),
+                command=kubectl.kubectl("cordon", competitor.name),
+            )
+            for competitor in competing_nodes
+        )
+
+
+def class_typo_fixes(pod: Pod, cluster: ClusterState) -> Iterator[FixStep]:
+    """Correct a misspelled PriorityClass or RuntimeClass, for which the API server rejects a pod."""
+    for field, name, classes in (
+        ("priorityClassName", pod.spec.priority_class_name, cluster.objects.all(PriorityClass)),
+        ("runtimeClassName", pod.spec.runtime_class_name, cluster.objects.all(RuntimeClass)),
+    ):
+        class_names = [c.name for c in classes.values() if not c.name.startswith("system-")]
+        if name and (corrected := closest_name(name, class_names)):
+            yield FixStep(
+                "typo",
+                f"Change {field} from {name} to {corrected}",
+                (PodPatch((add_op(corrected, "spec", field),)),),
+            )

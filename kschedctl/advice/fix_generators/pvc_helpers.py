@@ -1,0 +1,126 @@
+"""Objects and commands that the PVC fixes share."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice import kubectl
+from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, PodPatch, Reference
+from kschedctl.advice.json_patch import add_op, apply_patch, remove_op, to_document
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.storage import (
+    PersistentVolumeClaim,
+    PersistentVolumeClaimSpec,
+    PersistentVolumeClaimStatus,
+    StorageClass,
+    VolumeResourceRequirements,
+)
+from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION, sync_unbound_claim
+from kschedctl.simulation.store import Store
+from kschedctl.volumes.catalog import StorageCatalog
+from kschedctl.volumes.claims import ClaimUse
+from kschedctl.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
+from kschedctl.volumes.provisioning import NO_PROVISIONER
+
+_MAX_CLASSES: Final = 3
+
+
+def provisioning_classes(catalog: StorageCatalog, preferred: str = "") -> list[StorageClass]:
+    """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred`, then the default."""
+    classes = [c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER]
+    return sorted(
+        classes,
+        key=lambda c: (
+            c.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER,
+            c.name != preferred,
+            c.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) != "true",
+            c.name,
+        ),
+    )[:_MAX_CLASSES]
+
+
+def volume_index(context: FixContext, claim_use: ClaimUse) -> int:
+    """Return the index of a volume in the pod as written; the admitted spec omits irrelevant volumes."""
+    return next(
+        index for index, volume in enumerate(context.pod.spec.volumes) if volume.name == claim_use.volume
+    )
+
+
+def new_claim(
+    namespace: str, name: str, class_name: str, source_claim: PersistentVolumeClaim | None
+) -> PersistentVolumeClaim:
+    """Build an unbound PVC from `source_claim`, or else a 1Gi ReadWriteOnce one."""
+    spec = (
+        source_claim.spec
+        if source_claim
+        else PersistentVolumeClaimSpec(
+            access_modes=("ReadWriteOnce",), resources=VolumeResourceRequirements(requests={"storage": "1Gi"})
+        )
+    )
+    owners = source_claim.metadata.owner_references if source_claim and source_claim.name == name else ()
+    return PersistentVolumeClaim(
+        api_version="v1",
+        kind="PersistentVolumeClaim",
+        metadata=ObjectMeta(name=name, namespace=namespace, owner_references=owners),
+        spec=replace(spec, volume_name="", selector=None, storage_class_name=class_name),
+        status=PersistentVolumeClaimStatus(phase="Pending"),
+    )
+
+
+def delete_claim_command(claim: PersistentVolumeClaim) -> str:
+    """Return the command that saves a PVC's manifest and deletes the PVC."""
+    target = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
+    return kubectl.after_backup(target, kubectl.kubectl("delete", target))
+
+
+def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
+    """Point a volume at another PVC."""
+    return PodPatch(
+        (
+            add_op(
+                claim,
+                "spec",
+                "volumes",
+                volume_index(context, claim_use),
+                "persistentVolumeClaim",
+                "claimName",
+            ),
+        )
+    )
+
+
+def create_claim_command(claim: PersistentVolumeClaim) -> str:
+    """Return the command that creates a PVC."""
+    return kubectl.with_stdin(apply_patch(to_document(claim), [remove_op("status")]), "create")
+
+
+def create_storage_class_step(name: str, catalog: StorageCatalog) -> FixStep:
+    """Create a StorageClass. Only the user knows its provisioner, so there is no command."""
+    provisioner = next((c.provisioner for c in provisioning_classes(catalog)), "csi.example.com")
+    storage_class = StorageClass(
+        api_version="storage.k8s.io/v1",
+        kind="StorageClass",
+        metadata=ObjectMeta(name=name),
+        provisioner=provisioner,
+        volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
+    )
+    note = "assumes a working provisioner and WaitForFirstConsumer"
+    return FixStep(
+        "new-volume",
+        f"Create StorageClass {name}",
+        (ObjectCreation((storage_class,)),),
+        cost_factor=0.5,
+        note=note,
+    )
+
+
+def provisioning_effects(
+    claim: PersistentVolumeClaim, storage_class: StorageClass
+) -> tuple[ControllerEffect, ...]:
+    """Return the volume and binding that a new PVC gets at once if its class has volumeBindingMode Immediate."""
+    claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
+    bound, volume = sync_unbound_claim(Store([storage_class]), claim)
+    return () if volume is None else (ControllerEffect(ObjectCreation((bound, volume))),)

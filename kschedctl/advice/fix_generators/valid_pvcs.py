@@ -1,0 +1,103 @@
+"""Fixes for valid PVCs that cannot be bound or reached."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice import kubectl
+from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_generators.claim_sources import (
+    ClaimSource,
+    claim_from_stateful_set,
+    is_stateful_set_claim,
+    volume_claim_source,
+)
+from kschedctl.advice.fix_generators.matching_volumes import volume_match_fixes
+from kschedctl.advice.fix_generators.pvc_helpers import (
+    claim_name_patch,
+    create_claim_command,
+    create_storage_class_step,
+    delete_claim_command,
+    new_claim,
+    provisioning_classes,
+    provisioning_effects,
+)
+from kschedctl.advice.fix_step import FixStep, ObjectCreation, ObjectReplacement, Reference
+from kschedctl.advice.json_patch import add_with_parents, to_document
+from kschedctl.advice.typos import closest_name
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
+from kschedctl.volumes.catalog import StorageCatalog
+from kschedctl.volumes.claims import ClaimUse, claim_class_name
+from kschedctl.volumes.cluster_storage import ClusterStorage
+
+_CLASS_NOTE: Final = "recreates the unbound PVC on different storage"
+
+
+def valid_claim_fixes(
+    context: FixContext,
+    claim_use: ClaimUse,
+    claim: PersistentVolumeClaim,
+    rows: Ints,
+    catalog: StorageCatalog,
+) -> Iterator[FixStep]:
+    """Change a PVC's class or size, provide a volume for it, or replace it."""
+    claim_source = volume_claim_source(context, claim_use, claim)
+    if not claim.spec.volume_name:
+        name = claim_class_name(claim)
+        if corrected := closest_name(name, catalog.classes):
+            yield replace(_change_class(claim, claim_source, catalog.classes[corrected]), kind="typo")
+        elif name and name not in catalog.classes:
+            yield create_storage_class_step(name, catalog)
+        yield from volume_match_fixes(context, claim, claim_source, rows)
+        for storage_class in provisioning_classes(catalog):
+            if storage_class.name != name:
+                yield _change_class(claim, claim_source, storage_class)
+    elif claim_source.template is None and not is_stateful_set_claim(context, claim.name):
+        for storage_class in provisioning_classes(catalog):
+            empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
+            text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
+            edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
+            yield FixStep("new-claim", text, edits, command=create_claim_command(empty_claim))
+    elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
+        yield delete_claim_and_data(context, claim)
+
+
+def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
+    users = ClusterStorage.of(context.cluster).volume_users.pods_using(claim_use.key)
+    return any(context.cluster.pods.records[user].full_name != context.record.full_name for user in users)
+
+
+def _change_class(
+    claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass
+) -> FixStep:
+    operation = add_with_parents(to_document(claim), storage_class.name, "spec", "storageClassName")
+    return FixStep(
+        "storage-class",
+        f"Use StorageClass {storage_class.name} for {claim_source.label}",
+        (*claim_source.edits(operation), *provisioning_effects(claim, storage_class)),
+        note=claim_source.note if claim_source.template else _CLASS_NOTE,
+        dedup_key=f"class of {claim_source.label}",
+    )
+
+
+def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> FixStep:
+    """Delete a bound PVC and its pending pod, so that the StatefulSet recreates both."""
+    pod = Reference("Pod", claim.namespace, context.pod.name)
+    recreated = claim_from_stateful_set(context, claim.name) or replace(
+        claim,
+        metadata=ObjectMeta(name=claim.name, namespace=claim.namespace, labels=claim.metadata.labels),
+        spec=replace(claim.spec, volume_name=""),
+        status=PersistentVolumeClaimStatus(phase="Pending"),
+    )
+    return FixStep(
+        "data-loss",
+        f"Delete PVC {claim.name} and its data",
+        (ObjectReplacement(recreated),),
+        command=f"{delete_claim_command(claim)} --wait=false && {kubectl.delete_pending(pod)}",
+        note=f"the replica starts empty, and {claim.spec.volume_name} is deleted unless its reclaim policy is Retain",
+        dedup_key=f"claim {claim.name}",
+    )

@@ -1,0 +1,82 @@
+"""Combine patches that were each written against the original objects."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.fix_step import (
+    ControllerEffect,
+    Edit,
+    FixStep,
+    FixSteps,
+    ObjectPatch,
+    PodPatch,
+    Reference,
+)
+from kschedctl.advice.json_patch import Operation, apply_operation, merge_add, removed_index
+
+DocumentGetter = Callable[[Reference | None], Any]
+"""Returns a mutable JSON copy of an object. None stands for the pod."""
+
+
+class ComposedPatches(Struct, frozen=True):
+    """The `changes` with patches that apply in sequence, and the patched `documents`. None is the pod's key."""
+
+    changes: FixSteps
+    documents: dict[Reference | None, Any]
+
+
+def compose_patches(steps: Iterable[FixStep], get_document: DocumentGetter) -> ComposedPatches:
+    """Adjust patches so that they apply in sequence. Raise LookupError if a path does not exist."""
+    documents: dict[Reference | None, _PatchedDocument] = {}
+
+    def patch(target: Reference | None, operations: Sequence[Operation]) -> tuple[Operation, ...]:
+        if target not in documents:
+            documents[target] = _PatchedDocument(get_document(target))
+        return tuple(item for operation in operations for item in documents[target].apply(operation))
+
+    def adjust_edit(edit: Edit) -> Edit:
+        match edit:
+            case PodPatch(operations):
+                return PodPatch(patch(None, operations))
+            case ObjectPatch(target, operations):
+                return ObjectPatch(target, patch(target, operations))
+            case ControllerEffect(ObjectPatch(target, operations)):
+                return ControllerEffect(ObjectPatch(target, patch(target, operations)))
+        return edit
+
+    adjusted_steps = tuple(replace(step, edits=tuple(map(adjust_edit, step.edits))) for step in steps)
+    return ComposedPatches(adjusted_steps, {target: item.data for target, item in documents.items()})
+
+
+class _PatchedDocument:
+    """A document that tracks removed list entries, so that later indexes can be adjusted."""
+
+    def __init__(self, data: Any) -> None:
+        self.data = data
+        self._removed: dict[str, set[int]] = defaultdict(set)
+
+    def apply(self, operation: Operation) -> Iterator[Operation]:
+        """Apply an operation and yield its adjusted form."""
+        path = self._adjusted_path(operation["path"])
+        for adjusted in merge_add(self.data, {**operation, "path": path}):
+            apply_operation(self.data, adjusted)
+            yield adjusted
+        if (place := removed_index(operation)) >= 0:
+            self._removed[operation["path"].rpartition("/")[0]].add(place)
+
+    def _adjusted_path(self, path: str) -> str:
+        """Adjust a path for the list entries removed so far."""
+        original_path = adjusted_path = ""
+        for token in path.split("/")[1:]:
+            removed_indexes = self._removed.get(original_path)
+            original_path += f"/{token}"
+            if removed_indexes and token.isdecimal():
+                token = str(int(token) - sum(index < int(token) for index in removed_indexes))
+            adjusted_path += f"/{token}"
+        return adjusted_path

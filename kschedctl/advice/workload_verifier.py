@@ -1,0 +1,294 @@
+"""Verify a fix for the whole workload: all replicas, the rollout that it starts, and quotas."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import cache, cached_property
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice import kubectl
+from kschedctl.advice.evictions import bound_pods
+from kschedctl.advice.fix_context import as_unbound_pod
+from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodEviction, Reference, pod_patches
+from kschedctl.advice.json_patch import add_op, apply_patch, to_document
+from kschedctl.advice.risk import Risk
+from kschedctl.advice.rollout_surge import pod_revision
+from kschedctl.advice.template_patches import template_document, translate_patches
+from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.errors import KschedError
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
+from kschedctl.simulation.apply import apply_object
+from kschedctl.simulation.controllers.deployment import resolve_fenceposts
+from kschedctl.simulation.controllers.workloads import WorkloadController
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.workloads import Ownership, Workload, replica_count, workload_key
+from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
+from kschedctl.workloads.replica_sets import with_changed_template
+
+_MIN_RUNS: Final = 8
+_NODES_PER_POD: Final = 4
+"""Setting up this many nodes counts as much work as scheduling one pod."""
+
+
+class WorkloadProgress(Struct, frozen=True):
+    """What a simulation knows about a workload beyond the scheduler's cache.
+
+    Attributes:
+        pending: The pending pods, or None for those of the input.
+        is_rolling_out: Whether a rollout is unfinished, or None to infer that from the pods' revisions.
+        draining_nodes: The nodes that the workload still has to leave.
+    """
+
+    pending: Sequence[PodRecord] | None = None
+    is_rolling_out: bool | None = None
+    draining_nodes: Collection[str] = ()
+
+
+class WorkloadVerifier:
+    """Simulates fixes that already schedule one pod.
+
+    `max_scheduled_pods` limits the pods scheduled over all simulations.
+    """
+
+    def __init__(
+        self, verifier: FixVerifier, ownership: Ownership, progress: WorkloadProgress, max_scheduled_pods: int
+    ) -> None:
+        self._verifier, self._progress, self._ownership = verifier, progress, ownership
+        session, chain = verifier.session, ownership.owner_chain(verifier.pod)
+        owners = [w for w in map(ownership.workload, chain) if w and not isinstance(w, CronJob)]
+        self._key = workload_key(owners[-1]) if owners else chain[-1]
+        self._workload = owners[-1] if owners and embedded_template_path(owners[-1]) is None else None
+        pending = session.pending() if progress.pending is None else progress.pending
+        self._pending = [r for r in pending if r.pod.source and self._owns(r.pod.source)]
+        nodes = session.cluster.nodes.count
+        self._replicas = max(len(self._pending), (replica_count(owners[-1]) or 1) if owners else 1)
+        runs = max_scheduled_pods // (
+            (nodes if self._key.kind == "DaemonSet" else self._replicas) + nodes // _NODES_PER_POD
+        )
+        self._runs_left = (
+            runs if runs >= _MIN_RUNS and (self._workload or self._pending or self._key.kind == "Pod") else 0
+        )
+
+    def _owns(self, pod: Pod) -> bool:
+        return (
+            pod.namespace == self._key.namespace
+            and not pod.is_terminating
+            and self._key in self._ownership.owner_chain(pod)
+        )
+
+    @cached_property
+    def _namespace_pods(self) -> list[Pod]:
+        return bound_pods(self._verifier.session.cluster, {self._key.namespace})
+
+    @cached_property
+    def _running(self) -> list[Pod]:
+        return list(filter(self._owns, self._namespace_pods))
+
+    @cached_property
+    def _is_rolling_out(self) -> bool:
+        if not isinstance(self._workload, ROLLOUT_KINDS):
+            return False
+        if self._progress.is_rolling_out is not None:
+            return self._progress.is_rolling_out
+        return any(pod_revision(pod) != pod_revision(self._verifier.pod) for pod in self._running)
+
+    def verify(self, steps: FixSteps, verification: Verification) -> tuple[FixSteps, Verification] | None:
+        """Return the fix, with more nodes or another rollout strategy if it needs them.
+
+        Return None if it restarts or evicts pods and still leaves a replica unscheduled.
+        """
+        new_claims = any(step.kind == "devices" for step in steps)  # a pod keeps its generated claims
+        if not self._replaces_pending_pods() if pod_patches(steps) else new_claims:
+            verification = replace(verification, stale_pods=tuple(record.name for record in self._pending))
+        if pod_patches(steps) and steps[0].kind != "gate" and self._change_stops_all_pods():
+            steps = (
+                replace(steps[0], risk=Risk.DISRUPTIVE, note="stops all running pods at once"),
+                *steps[1:],
+            )
+        is_single_pod = self._key.kind == "Pod" and not self._verifier.session.quotas.quotas_in(
+            self._key.namespace
+        )
+        # A replacement pod can take the freed capacity while the evicted pod is still terminating.
+        is_single_pod &= not any(move.target_node for move in verification.evicted_pods)
+        if is_single_pod or steps[0].kind == "gate":
+            return steps, replace(verification, unscheduled_replicas=0 if is_single_pod else None)
+        result = self._simulate(steps, verification) if self._runs_left > 0 else verification
+        evicts = any(step.kind in ("move", "evict", "scale-down") for step in steps)
+        if evicts and result.unscheduled_replicas is None and self._replicas > 1:
+            return None
+        if not result.unscheduled_replicas:
+            return steps, result
+        if len(steps) == 1 and steps[0].with_node_count is not None:
+            return self._find_node_count(steps[0].with_node_count, verification, result)
+        for strategy in self._rollout_strategies() if self._running and pod_patches(steps) else ():
+            if (retried := self._simulate((*steps, strategy), verification)).unscheduled_replicas == 0:
+                return (*steps, strategy), retried
+        return None if evicts or pod_patches(steps) else (steps, result)
+
+    def rollout_fixes(self) -> Iterator[tuple[FixSteps, Verification]]:
+        """Yield a strategy that completes a stuck rollout without any other change."""
+        for strategy in self._rollout_strategies() if self._runs_left > 0 and self._is_rolling_out else ():
+            verification = self._simulate((strategy,), Verification("", ()))
+            if (
+                verification.unscheduled_replicas == 0
+                and verification.node
+                and self._simulate((), verification).unscheduled_replicas
+            ):
+                yield (strategy,), verification
+
+    def _rollout_strategies(self) -> Iterator[FixStep]:
+        workload = self._workload
+        if isinstance(workload, Deployment) and not resolve_fenceposts(workload, self._replicas)[1]:
+            target = Reference("Deployment", workload.namespace, workload.name)
+            limits = {"maxSurge": 0, "maxUnavailable": 1}
+            operations = (add_op({"type": "RollingUpdate", "rollingUpdate": limits}, "spec", "strategy"),)
+            yield FixStep(
+                "rollout",
+                "Set maxSurge: 0 and maxUnavailable: 1",
+                (ObjectPatch(target, operations),),
+                command=kubectl.patch(target, operations),
+                note="its only replica is down during rollouts, which causes an outage"
+                if self._replicas == 1
+                else f"1 of {self._replicas} replicas is down during rollouts",
+            )
+
+    def _change_stops_all_pods(self) -> bool:
+        workload = self._workload
+        strategy = workload.spec.strategy if isinstance(workload, Deployment) else None
+        recreates = isinstance(workload, Job) or (strategy is not None and strategy.type == "Recreate")
+        return recreates and bool(self._running)
+
+    def _replaces_pending_pods(self) -> bool:
+        workload = self._workload
+        return isinstance(workload, Deployment) or (
+            isinstance(workload, DaemonSet) and not uses_on_delete_strategy(workload)
+        )
+
+    def _find_node_count(
+        self,
+        with_node_count: Callable[[int], FixStep],
+        verification: Verification,
+        single_node_result: Verification,
+    ) -> tuple[FixSteps, Verification]:
+        """Double the node count while that helps, then bisect for the smallest count with the same result."""
+        result = cache(
+            lambda count: (
+                single_node_result if count == 1 else self._simulate((with_node_count(count),), verification)
+            )
+        )
+        high = 1
+        while (
+            result(high).unscheduled_replicas
+            and high < self._replicas
+            and (high < 4 or result(high) != result(high // 4))
+        ):
+            high *= 2
+        count = bisect_left(
+            range(high),
+            True,
+            1,
+            key=lambda n: result(n).unscheduled_replicas == result(high).unscheduled_replicas,
+        )
+        return (with_node_count(count),), result(count)
+
+    def _simulate(self, steps: FixSteps, verification: Verification) -> Verification:
+        """Apply a fix as its commands would, let the controllers converge, and count the replicas left over."""
+        self._runs_left -= 1
+        verifier, cluster = self._verifier, self._verifier.session.cluster
+        other_namespaces = {move.pod.partition("/")[0] for move in verification.evicted_pods} - {
+            self._key.namespace
+        }
+        if verification.victims:  # other replicas may preempt in any namespace
+            other_namespaces = {record.namespace for record in cluster.pods.records} - {self._key.namespace}
+        pods = [
+            *self._namespace_pods,
+            *bound_pods(cluster, other_namespaces),
+            *map(as_unbound_pod, self._pending),
+        ]
+        api_state = ApiState([*cluster.nodes_by_addition(), *cluster.objects, *pods])
+        with Simulator(
+            api_state, verifier.session_view(allow_preemption=bool(verification.victims))
+        ).fork() as fork:
+            try:
+                self._apply_fix(
+                    fork,
+                    verifier.compose_steps(steps),
+                    verifier.apply(fork, steps),
+                    replace_pending=self._is_rolling_out or bool(verification.stale_pods),
+                )
+                fork.settle()
+                for pod in filter(self._owns, fork.api_state.pods_on(self._progress.draining_nodes)):
+                    fork.api_state.evict_pod(pod)
+                fork.settle()
+            except KschedError:  # past a limit of the simulation, so verified for one pod only
+                return verification
+            rollouts = [
+                r.result() for c in fork.controllers if isinstance(c, WorkloadController) for r in c.rollouts
+            ]
+            moved = {move.pod for move in verification.evicted_pods if move.target_node}
+            own_pods = [tracked_pod for tracked_pod in fork.tasks if self._owns(tracked_pod.pod)]
+            unplaced = [
+                tracked_pod
+                for tracked_pod in fork.tasks
+                if not tracked_pod.placed and (self._owns(tracked_pod.pod) or tracked_pod.name in moved)
+            ]
+            violations = sum(eviction.violates_pdb for eviction in fork.api_state.evictions)
+            nodes = verification.nodes or tuple(
+                dict.fromkeys(tracked_pod.node for tracked_pod in own_pods if tracked_pod.node)
+            )
+            return replace(
+                verification,
+                node=verification.node or next(iter(nodes), ""),
+                nodes=nodes,
+                victims=tuple(eviction.victim for eviction in fork.api_state.evictions)
+                or verification.victims,
+                unscheduled_replicas=max(len(unplaced), violations, *(r.old for r in rollouts if r.stuck)),
+                waits_for=unplaced[0].waits_for if unplaced else "",
+                restarts=len(self._running)
+                if pod_patches(steps) and any(not r.kept_reason for r in rollouts)
+                else 0,
+            )
+
+    def _apply_fix(self, fork: Simulator, steps: FixSteps, edited: Pod, *, replace_pending: bool) -> None:
+        api_state = fork.api_state
+        pending = [api_state.enqueue(as_unbound_pod(record), record).pod for record in self._pending]
+        recreated = replace_pending or any(step.kind in ("devices", "storage-class") for step in steps)
+        for pod in pending if recreated else ():
+            api_state.delete_pod(pod)
+        for edit in (edit for step in steps for edit in step.edits if isinstance(edit, PodEviction)):
+            self._verifier.evict(
+                fork, edit, ShutdownMode.GRACEFUL if edit.is_recreated else ShutdownMode.IMMEDIATE
+            )
+        if self._workload is not None:
+            apply_object(
+                api_state,
+                self._patched_workload(api_state.ownership.workload(self._key) or self._workload, steps),
+            )
+        elif not pending:
+            api_state.create_pod(edited)
+        elif recreated:
+            for pod in pending:
+                api_state.create_pod(replace(pod, spec=edited.spec))
+
+    def _patched_workload(self, workload: Workload, steps: FixSteps) -> Workload:
+        assert not isinstance(workload, CronJob)
+        document = template_document(workload)
+        if patches := translate_patches(pod_patches(steps), to_document(self._verifier.pod), document):
+            pod = msgspec.convert(apply_patch(document, (op for patch in patches for op in patch)), Pod)
+            template = replace(workload.spec.template, spec=pod.spec)
+            workload = replace(workload, spec=replace(workload.spec, template=template))
+        return (
+            with_changed_template(workload)
+            if self._is_rolling_out and isinstance(workload, ROLLOUT_KINDS)
+            else workload
+        )

@@ -1,0 +1,118 @@
+"""The autoscaler's model of the cluster (upstream ClusterSnapshot): the scheduler's cache and its filters."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+import numpy as np
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
+from kschedctl.autoscaling.results import NewNode
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.state import ClusterState
+from kschedctl.framework.runtime import Framework
+from kschedctl.framework.status import Status
+from kschedctl.framework.verdicts import Mask
+from kschedctl.scheduling.apply_decision import assume_and_reserve
+from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduling.evaluation import Evaluation, evaluate_filters
+from kschedctl.scheduling.evaluation_cache import EvaluationCache
+
+NodeLauncher = Callable[[Sequence[NewNode], bool], tuple[list[str], list[PodRecord]]]
+"""Adds nodes to the scheduler's cache. Returns their names and, if requested, their pending DaemonSet pods."""
+
+_CACHE_AFTER_REPEATS: Final = 4
+"""Building a cache entry costs several evaluations, so it waits for this many equivalent pods in a row."""
+
+
+class ClusterSnapshot:
+    """Adds nodes and pods on trial. It never scores or preempts."""
+
+    def __init__(self, cluster: ClusterState, framework: Framework, launch: NodeLauncher) -> None:
+        self.cluster, self._framework, self._launch = cluster, framework, launch
+        self._cache, self._last_template, self._repeats = EvaluationCache(), -1, 0
+        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
+
+    @contextmanager
+    def fork(self) -> Iterator[None]:
+        """Undo the changes of the block."""
+        mark = self.cluster.mark()
+        try:
+            yield
+        finally:
+            self.cluster.undo_to(mark)
+
+    def add_nodes(self, templates: Sequence[NewNode]) -> list[str]:
+        """Add nodes with their DaemonSet pods, and return their names."""
+        cluster, keys = self.cluster, [(template.pool, template.zone) for template in templates]
+        is_new = any(key not in self._daemon_pods for key in keys)
+        names, pending = self._launch(templates, is_new)
+        for pod in sorted(pending, key=lambda pod: -pod.priority):
+            self.place_anywhere(pod)
+        # Admitting and filtering DaemonSet pods would dominate an estimate, so later nodes reuse the first one's.
+        for key, name in zip(keys, names, strict=True):
+            row = cluster.nodes.row_of[name]
+            if not is_new:
+                for admitted in self._daemon_pods[key]:
+                    cluster.assume(cluster.add_pod(admitted).id, row)
+            elif not any(pod.pod_class.has_own_claims for pod in pending):
+                self._daemon_pods[key] = [pod.pod for pod in pending if cluster.pods.node[pod.id] == row]
+        self._repeats = 0
+        return names
+
+    def evaluate(self, pod: PodRecord) -> Evaluation:
+        """Run PreFilter and Filter on all nodes."""
+        self._repeats = self._repeats + 1 if pod.pod_class.template == self._last_template else 0
+        self._last_template = pod.pod_class.template
+        if self._repeats >= _CACHE_AFTER_REPEATS and (
+            cached := self._cache.evaluate(self._framework, pod, self.cluster)
+        ):
+            return cached
+        return evaluate_filters(self._framework, pod, self.cluster, None)
+
+    def feasible_nodes(self, evaluation: Evaluation) -> Mask:
+        """Return the nodes that passed and are not cordoned, bool (N,)."""
+        mask = np.zeros(self.cluster.nodes.count, bool)
+        mask[evaluation.search_order] = evaluation.feasible_mask[evaluation.search_order]
+        mask[self.cluster.nodes.unschedulable] = False
+        return mask
+
+    def filter_statuses(self, pod: PodRecord, nodes: Sequence[str]) -> list[Status | None]:
+        """Return the first failing filter's status for each node, or None if the pod fits."""
+        evaluation = evaluate_filters(self._framework, pod, self.cluster, None)
+        if (filters := evaluation.filters) is None:
+            return [evaluation.phase.status] * len(nodes)
+        rows = [self.cluster.nodes.row_of[name] for name in nodes]
+        return [
+            filters.row_status(row) if filters.evaluated[row] else evaluation.absent_nodes_status
+            for row in rows
+        ]
+
+    def place(self, pod: PodRecord, row: int, evaluation: Evaluation) -> None:
+        """Put a pod on a node that passed, and reserve its volumes and devices."""
+        assume_and_reserve(
+            Decision(pod, self.cluster, Outcome.SCHEDULED, "", self._framework, evaluation, selected=row)
+        )
+
+    def place_anywhere(self, pod: PodRecord) -> bool:
+        """Put a pod on the first node that passes, and return whether there is one."""
+        if not self.cluster.present.count:
+            return False
+        evaluation = self.evaluate(pod)
+        rows = np.flatnonzero(self.feasible_nodes(evaluation))
+        if len(rows):
+            self.place(pod, int(rows[0]), evaluation)
+        return bool(len(rows))
+
+    def free_resources(self, node: str) -> dict[str, int]:
+        """Return the resources that a node's pods leave free."""
+        cluster = self.cluster
+        row = cluster.nodes.row_of[node]
+        free = node_allocatable(cluster.nodes.objects[row])
+        for pod in cluster.usage.pods[row]:
+            requests = cluster.pods.records[pod].pod_class.requests
+            free = {name: amount - requests.get(name, 0) for name, amount in free.items()}
+        return free

@@ -1,0 +1,114 @@
+"""Build the nodes that a group would add, from its members or from `--node-groups`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable, node_zone
+from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import GroupEntry, GroupTemplate
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.results import AutoscalerName, NewNode
+from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
+from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, POOL_LABELS
+from kschedctl.objects.well_known import HOSTNAME
+
+_CONDITION_TAINT_NAMES: Final = (
+    *("not-ready", "unreachable", "unschedulable", "network-unavailable"),
+    *("memory-pressure", "disk-pressure", "pid-pressure"),
+)
+_TRANSIENT_TAINTS: Final = (
+    "ToBeDeletedByClusterAutoscaler",
+    "DeletionCandidateOfClusterAutoscaler",
+    *(f"node.kubernetes.io/{name}" for name in _CONDITION_TAINT_NAMES),
+    "node.cloudprovider.kubernetes.io/uninitialized",
+    "node.cloudprovider.kubernetes.io/shutdown",
+    "cloud.google.com/impending-node-termination",
+    "NodeWithImpairedVolumes",
+)
+_TRANSIENT_PREFIXES: Final = tuple(
+    f"{name}-taint.cluster-autoscaler.kubernetes.io/" for name in ("ignore", "startup", "status")
+)
+_CAPACITY_TYPES: Final = {
+    ("eks.amazonaws.com/capacityType", "ON_DEMAND"): "on-demand",
+    ("eks.amazonaws.com/capacityType", "SPOT"): "spot",
+    ("cloud.google.com/gke-spot", "true"): "spot",
+    ("kubernetes.azure.com/scalesetpriority", "spot"): "spot",
+}
+_DEFAULT_NODE: Final = Node(
+    metadata=ObjectMeta(labels={"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}),
+    status=NodeStatus(allocatable={"pods": "110"}),
+)
+_MAX_NAME_LENGTH: Final = 50
+
+
+def group_templates(
+    entry: GroupEntry, sample_nodes: Sequence[Node], flags: AutoscalerFlags, labels: ClusterLabels
+) -> tuple[NewNode, ...]:
+    """Return a new node for each zone of a group, or none if there are no `sample_nodes` to copy and no resources."""
+    if not sample_nodes and not {"cpu", "memory"} <= {*entry.template.allocatable, *entry.template.capacity}:
+        return ()
+    by_zone: dict[str, Node] = {}
+    for node in sorted(
+        [n for n in sample_nodes if not is_unready(n)] or sample_nodes or [_DEFAULT_NODE],
+        key=_sample_sort_key,
+    ):
+        by_zone.setdefault(node_zone(node), node)
+    templates = {}
+    for zone in entry.zones or sorted(by_zone):
+        sample = by_zone.get(zone) or next(iter(by_zone.values()))
+        zone_labels = (
+            sample.metadata.labels if zone in by_zone else labels.labels_in_zone(sample.metadata.labels, zone)
+        )
+        node = _new_node(entry, sample, zone_labels | entry.template.labels, flags)
+        label_items = node.metadata.labels.items()
+        templates[node_zone(node)] = NewNode(
+            autoscaler=AutoscalerName.CLUSTER_AUTOSCALER,
+            pool=entry.name,
+            node=node,
+            pods=(),
+            instance_type=node.metadata.labels.get("node.kubernetes.io/instance-type", ""),
+            zone=node_zone(node),
+            capacity_type=next((name for label, name in _CAPACITY_TYPES.items() if label in label_items), ""),
+            price=entry.price_per_hour,
+            like_node=sample.name,
+        )
+    return tuple(templates.values())
+
+
+def _sample_sort_key(node: Node) -> tuple[int, int, int, int, int, str]:
+    """Upstream copies an arbitrary member. Prefer a small one without manually added taints or labels."""
+    allocatable, spec = node_allocatable(node), node.spec
+    size = allocatable.get("cpu", 0), round(allocatable.get("memory", 0) / 2**30)
+    return spec.unschedulable, len(spec.taints), *size, len(node.metadata.labels), node.name
+
+
+def _new_node(entry: GroupEntry, sample: Node, labels: dict[str, str], flags: AutoscalerFlags) -> Node:
+    pool = next((labels[key] for key in POOL_LABELS if key in labels and not entry.like), entry.name)
+    name = re.sub("[^a-z0-9]+", "-", pool.rpartition("/")[2].lower())[:_MAX_NAME_LENGTH].strip("-") or "node"
+    taints = sample.spec.taints if entry.template.taints is None else entry.template.taints
+    return Node(
+        api_version="v1",
+        kind="Node",
+        metadata=ObjectMeta(
+            name=name, labels=labels | {HOSTNAME: name}, annotations={NODE_GROUP_ANNOTATION: entry.name}
+        ),
+        spec=NodeSpec(taints=tuple(taint for taint in taints if not _is_transient(taint, flags))),
+        status=_template_status(sample.status, entry.template),
+    )
+
+
+def _template_status(sample: NodeStatus, template: GroupTemplate) -> NodeStatus:
+    allocatable = (sample.allocatable or sample.capacity) | template.capacity | template.allocatable
+    capacity = sample.allocatable | sample.capacity | template.allocatable | template.capacity
+    return replace(sample, allocatable=allocatable, capacity=capacity, images=(), conditions=())
+
+
+def _is_transient(taint: Taint, flags: AutoscalerFlags) -> bool:
+    keys = _TRANSIENT_TAINTS + flags.startup_taint + flags.status_taint + flags.ignore_taint
+    return taint.key in keys or taint.key.startswith(_TRANSIENT_PREFIXES + flags.startup_taint_prefix)

@@ -1,0 +1,64 @@
+"""Select the pending pods that need a new node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.pod import Pod
+
+_FITS_EXISTING_MESSAGE: Final = (
+    "fits an existing node in its model, which ignores gangs, custom profiles and expendable pods"
+)
+
+
+class PodSelection(Struct, frozen=True):
+    """Classes of equivalent pods that need a node, and why each other pod triggers no scale-up."""
+
+    equivalence_groups: list[list[PodRecord]]
+    ignored: list[tuple[PodRecord, str]]
+
+
+def is_expendable(pod: Pod | AdmittedPod, flags: AutoscalerFlags) -> bool:
+    """Return whether the autoscaler neither adds nor keeps a node for a pod."""
+    priority = pod.spec.priority
+    return priority is not None and priority < flags.expendable_pods_priority_cutoff
+
+
+def remove_expendable_pods(snapshot: ClusterSnapshot, flags: AutoscalerFlags) -> None:
+    """Free the resources of the running pods that are expendable."""
+    pods = snapshot.cluster.pods
+    is_below_cutoff = pods.classes.priority[pods.pod_class] < flags.expendable_pods_priority_cutoff
+    for index in np.flatnonzero(is_below_cutoff & (pods.node >= 0)).tolist():
+        if is_expendable(pods.records[index].pod, flags):
+            snapshot.cluster.remove(index)
+
+
+def select_unschedulable_pods(
+    snapshot: ClusterSnapshot, pods: Sequence[PodRecord], flags: AutoscalerFlags
+) -> PodSelection:
+    """Put the pods that fit existing nodes into the trial, highest priority first, and group the others."""
+    remove_expendable_pods(snapshot, flags)
+    classes: dict[tuple[int, int], list[PodRecord]] = {}
+    ignored, allowed_schedulers = [], flags.allowed_scheduler_names
+    for pod in sorted(pods, key=lambda pod: -pod.priority):
+        key = pod.pod_class.index, pod.id if pod.pod_class.has_own_claims else -1
+        if is_expendable(pod.pod, flags):
+            cutoff = flags.expendable_pods_priority_cutoff
+            ignored.append(
+                (pod, f"priority {pod.priority} is below --expendable-pods-priority-cutoff={cutoff}")
+            )
+        elif allowed_schedulers and pod.pod.spec.scheduler_name not in allowed_schedulers:
+            ignored.append((pod, "its scheduler is not in --allowed-scheduler-names"))
+        elif snapshot.cluster.pods.node[pod.id] >= 0 or (key not in classes and snapshot.place_anywhere(pod)):
+            ignored.append((pod, _FITS_EXISTING_MESSAGE))
+        else:
+            classes.setdefault(key, []).append(pod)
+    return PodSelection(list(classes.values()), ignored)

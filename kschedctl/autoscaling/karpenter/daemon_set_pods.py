@@ -1,0 +1,108 @@
+"""The DaemonSet pods that Karpenter expects on a node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
+from kschedctl.autoscaling.karpenter.constraints import (
+    PREFER_NO_SCHEDULE_TOLERATION,
+    PodConstraints,
+    first_untolerated_taint,
+)
+from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
+from kschedctl.autoscaling.karpenter.pod_batch import uses_dra
+from kschedctl.autoscaling.karpenter.requirements import Requirements, conflicting_key
+from kschedctl.autoscaling.karpenter.resources import host_ports, pod_request_amounts
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.containers import Container
+from kschedctl.objects.karpenter_labels import is_well_known
+from kschedctl.objects.node import Taint
+from kschedctl.objects.pod import Pod
+
+
+class ExpectedDaemonPod:
+    """The pod that stands for one DaemonSet during a pass."""
+
+    def __init__(self, pod: Pod) -> None:
+        self.requests, self.ports = pod_request_amounts(pod), host_ports(pod.spec)
+        self._tolerations = pod.spec.tolerations
+        self._alternatives = PodConstraints.from_spec(pod.spec).node_term_alternatives()
+
+    def match_types(
+        self, taints: Iterable[Taint], requirements: Requirements, table: InstanceTypeTable, types: int
+    ) -> int:
+        """Return the instance types of a NodePool that would run this pod.
+
+        As upstream, this relaxes the pod for the rest of the pass: it gains a toleration, and a node affinity term
+        that fails for one type is not tried again for later types, NodePools or nodes.
+        """
+        self._tolerations = (*self._tolerations, PREFER_NO_SCHEDULE_TOLERATION)
+        if first_untolerated_taint(self._tolerations, taints):
+            return 0
+        matched = 0
+        while True:
+            terms = self._alternatives[0]
+            passing = (
+                table.compatible_types(terms)
+                if conflicting_key(requirements, terms, is_well_known) is None
+                else 0
+            )
+            failing = types & ~passing
+            if not failing or len(self._alternatives) == 1:
+                return matched | (types & passing)
+            before_first_failure = (failing & -failing) - 1
+            matched |= types & before_first_failure
+            types &= ~before_first_failure
+            del self._alternatives[0]
+
+    def runs_on(self, taints: Iterable[Taint], labels: Requirements) -> bool:
+        """Return whether an existing node should run this pod."""
+        return (
+            not first_untolerated_taint(self._tolerations, taints)
+            and conflicting_key(labels, self._alternatives[0]) is None
+        )
+
+
+def daemon_pods(api: ApiReader, examples: Iterable[Pod] = ()) -> list[Pod]:
+    """Return the newest pod of each DaemonSet, which shows the effect of webhooks, or else its template.
+
+    `examples` are pods that stand in for DaemonSets that are missing from the input.
+    """
+    daemon_sets = api.all(DaemonSet)
+    newest: dict[tuple[str, str], Pod] = {}
+    for pod in api.all(Pod) if daemon_sets else ():
+        for owner in pod.metadata.owner_references:
+            if owner.kind == "DaemonSet" and owner.controller:
+                key = pod.namespace, owner.name
+                if _creation_time(pod) > _creation_time(newest.setdefault(key, pod)):
+                    newest[key] = pod
+    pods = {(p.namespace, p.metadata.controller.name): p for p in examples if p.metadata.controller}
+    for daemon_set in daemon_sets:
+        key = daemon_set.namespace, daemon_set.name
+        pods[key] = _representative_pod(daemon_set, newest.get(key))
+    return [pod for pod in pods.values() if not uses_dra(pod)]
+
+
+def _creation_time(pod: Pod) -> str:
+    """Return a sortable creation time. A pod without one was created by the simulation, so it is the newest."""
+    return pod.metadata.creation_timestamp or "9999"
+
+
+def _representative_pod(daemon_set: DaemonSet, pod: Pod | None) -> Pod:
+    template = daemon_set.spec.template.spec
+    pod = pod or Pod(spec=template)
+    spec = replace(
+        pod.spec,
+        affinity=template.affinity if PodConstraints.from_spec(template).node_terms else pod.spec.affinity,
+        containers=tuple(map(_with_default_requests, pod.spec.containers)),
+        init_containers=tuple(map(_with_default_requests, pod.spec.init_containers)),
+    )
+    return replace(pod, spec=spec)
+
+
+def _with_default_requests(container: Container) -> Container:
+    resources = container.resources
+    return replace(container, resources=replace(resources, requests=resources.limits | resources.requests))

@@ -1,0 +1,209 @@
+"""Test one pod, at one stage of relaxation, on existing nodes and NodeClaims."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from enum import StrEnum
+from itertools import filterfalse, islice, product
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from kschedctl.autoscaling.karpenter.constraints import PodConstraints, first_untolerated_taint
+from kschedctl.autoscaling.karpenter.hosts import PlannedClaim, PlannedHost
+from kschedctl.autoscaling.karpenter.pod_batch import PodData
+from kschedctl.autoscaling.karpenter.requirements import (
+    ANY_VALUE,
+    PossibleLabels,
+    RequirementTerms,
+    ValueSet,
+    intersect,
+)
+from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
+from kschedctl.autoscaling.karpenter.topology_group import TopologyKind, TopologyRule
+from kschedctl.objects.karpenter_labels import is_well_known
+from kschedctl.objects.well_known import HOSTNAME
+
+_MAX_TIE_COMBINATIONS: Final = 256
+
+
+class ClaimStep(StrEnum):
+    """The tests that a pod must pass to get a NodeClaim, in order."""
+
+    DRA = "dra"
+    NO_TEMPLATE = "no-template"
+    LIMITS = "limits"
+    TAINT = "taint"
+    VOLUME_LIMIT = "volume-limit"
+    REQUIREMENTS = "requirements"
+    VOLUME_REQUIREMENTS = "volume-requirements"
+    TOPOLOGY = "topology"
+    INSTANCE_TYPES = "instance-types"
+    MIN_VALUES = "min-values"
+
+
+class ClaimFailure(Struct, frozen=True):
+    """A failed test.
+
+    Attributes:
+        step: The test.
+        taint_or_key: The taint or label key at fault.
+        terms: The requirements that could not be added.
+        kind: The kind of topology constraint at fault.
+        labels: The requirements that left no instance type.
+    """
+
+    step: ClaimStep
+    taint_or_key: str = ""
+    terms: RequirementTerms = ()
+    kind: TopologyKind | None = None
+    labels: PossibleLabels | None = None
+
+
+HostFit: TypeAlias = tuple[PlannedHost, PossibleLabels, int]
+"""A host that takes the pod, with the requirements and options that it would have."""
+
+
+class PodAttempt:
+    """Equivalent pods with one set of constraints.
+
+    Most failures are permanent within a pass, because hosts only fill up. Such hosts are recorded in `rejected_hosts`,
+    which pods share even if they differ in labels or volumes, and are not tested again.
+    """
+
+    def __init__(
+        self,
+        pod_data: PodData,
+        constraints: PodConstraints,
+        rules: Sequence[TopologyRule],
+        settings: KarpenterSettings,
+        rejected_hosts: dict[Hashable, set[PlannedHost]],
+    ) -> None:
+        self.constraints = constraints
+        self._pod_data, self._settings, self._terms = pod_data, settings, constraints.active_terms()
+        self._host_rules = tuple(rule for rule in rules if rule.group.key == HOSTNAME)
+        self._domain_rules = [rule for rule in rules if rule.group.key != HOSTNAME]
+        key = (
+            tuple(pod_data.requests.items()),
+            pod_data.ports,
+            constraints.tolerations,
+            self._terms,
+            self._host_rules,
+        )
+        self._rejected_hosts = rejected_hosts.setdefault(key, set())
+        self._adds_requirements = bool(self._domain_rules) or any(pod_data.volume_alternatives)
+
+    def first_fit(self, hosts: Iterable[PlannedHost]) -> HostFit | None:
+        """Return the first host that takes the pod. The tests run cheapest first, since no reason is reported."""
+        pod_data, rejected = self._pod_data, self._rejected_hosts
+        narrowings: dict[PossibleLabels, list[PossibleLabels]] = {}
+        hosts = filterfalse(rejected.__contains__, hosts)
+        for domain_rule in self._domain_rules:
+            hosts = _hosts_in_allowed_domains(hosts, domain_rule)
+        for host in hosts:
+            if self._host_rules and (rule := self._violated_host_rule(host)):
+                if rule.group.kind is not TopologyKind.AFFINITY:
+                    rejected.add(host)
+                continue
+            if first_untolerated_taint(self.constraints.tolerations, host.taints) or not (
+                options := host.options_fitting(pod_data)
+            ):
+                rejected.add(host)
+                continue
+            labels = host.labels.narrow(self._terms)
+            if isinstance(labels, str) or not (options := _remaining_instance_types(host, labels, options)):
+                rejected.add(host)
+                host.rejection_sets.append(rejected)
+                continue
+            if not self._adds_requirements and not pod_data.volumes:
+                return host, labels, options
+            if labels not in narrowings:
+                narrowings[labels] = [
+                    n for n in self._narrowed_requirements(labels) if isinstance(n, PossibleLabels)
+                ]
+            for narrowed in narrowings[labels]:
+                attaching = host.options_attaching(pod_data.volumes) if pod_data.volumes else options
+                if remaining := _remaining_instance_types(host, narrowed, options & attaching):
+                    return host, narrowed, remaining
+        return None
+
+    def try_new_claim(self, claim: PlannedClaim) -> Iterator[HostFit | ClaimFailure]:
+        """Test an empty NodeClaim in upstream's order, and yield the outcome of each alternative."""
+        if taint := first_untolerated_taint(self.constraints.tolerations, claim.taints):
+            yield ClaimFailure(ClaimStep.TAINT, str(taint))
+        elif not (options := claim.options_attaching(self._pod_data.volumes)) and claim.options:
+            yield ClaimFailure(ClaimStep.VOLUME_LIMIT)
+        elif isinstance(labels := claim.labels.narrow(self._terms), str):
+            yield ClaimFailure(ClaimStep.REQUIREMENTS, labels, self._terms)
+        else:
+            options &= claim.options_fitting(self._pod_data)
+            for narrowed in self._narrowed_requirements(labels, self._violated_host_rule(claim)):
+                yield (
+                    narrowed
+                    if isinstance(narrowed, ClaimFailure)
+                    else self._filter_instance_types(claim, narrowed, options)
+                )
+
+    def _filter_instance_types(
+        self, claim: PlannedClaim, labels: PossibleLabels, options: int
+    ) -> HostFit | ClaimFailure:
+        options &= claim.template.launchable(labels)
+        if not options:
+            return ClaimFailure(ClaimStep.INSTANCE_TYPES, labels=labels)
+        if unmet := claim.template.unmet_min_values(labels, options):
+            if not self._settings.relax_min_values:
+                return ClaimFailure(ClaimStep.MIN_VALUES, min(unmet))
+            labels = PossibleLabels({**labels.requirements, **unmet}, is_well_known)
+        return claim, labels, options
+
+    def _violated_host_rule(self, host: PlannedHost) -> TopologyRule | None:
+        for rule in self._host_rules:
+            if not rule.allows_host(host.hostname):
+                return rule
+        return None
+
+    def _narrowed_requirements(
+        self, labels: PossibleLabels, violated: TopologyRule | None = None
+    ) -> Iterator[PossibleLabels | ClaimFailure]:
+        """Add each volume alternative, and then the topology domains."""
+        for terms in self._pod_data.volume_alternatives:
+            if isinstance(narrowed := labels.narrow(terms), str):
+                yield ClaimFailure(ClaimStep.VOLUME_REQUIREMENTS, narrowed, terms)
+            elif violated:
+                yield ClaimFailure(ClaimStep.TOPOLOGY, HOSTNAME, kind=violated.group.kind)
+            else:
+                yield from self._add_topology_domains(narrowed)
+
+    def _add_topology_domains(self, labels: PossibleLabels) -> Iterator[PossibleLabels | ClaimFailure]:
+        possible, choices = {}, []
+        for rule in self._domain_rules:
+            key = rule.group.key
+            possible[key] = labels.requirements.get(key, ANY_VALUE)
+            choices.append([(key, choice) for choice in rule.next_domain_choices(possible[key])])
+            if not choices[-1]:
+                yield ClaimFailure(ClaimStep.TOPOLOGY, key, kind=rule.group.kind)
+                return
+        for chosen in islice(product(*choices), _MAX_TIE_COMBINATIONS if self._settings.try_all_ties else 1):
+            narrowed = labels.narrow(tuple(intersect(possible, chosen).items()))
+            yield ClaimFailure(ClaimStep.TOPOLOGY, narrowed) if isinstance(narrowed, str) else narrowed
+
+
+def _hosts_in_allowed_domains(hosts: Iterable[PlannedHost], rule: TopologyRule) -> Iterator[PlannedHost]:
+    """Skip the hosts whose domains a rule excludes, evaluating it once per domain."""
+    key = rule.group.key
+    is_allowed: dict[ValueSet, bool] = {}
+    for host in hosts:
+        domains = host.labels.requirements.get(key, ANY_VALUE)
+        if domains not in is_allowed:
+            is_allowed[domains] = bool(rule.next_domain_choices(domains))
+        if is_allowed[domains]:
+            yield host
+
+
+def _remaining_instance_types(host: PlannedHost, labels: PossibleLabels, options: int) -> int:
+    """Return the options that satisfy the requirements, or 0 if they are too few for `minValues`."""
+    if type(host) is not PlannedClaim:
+        return options
+    template = host.template
+    options &= template.launchable(labels)
+    return 0 if template.min_values_keys and template.unmet_min_values(labels, options) else options

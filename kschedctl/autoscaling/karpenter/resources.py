@@ -1,0 +1,66 @@
+"""Resource amounts and host ports, as Karpenter counts them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final, TypeAlias
+
+from kschedctl.objects.meta import ResourceList
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod_requests import CPU, PODS, ResizeRules, pod_requests_with_status
+from kschedctl.objects.quantity import parse_quantity
+
+Amounts: TypeAlias = dict[str, int]
+"""Exact resource amounts in billionths of a unit."""
+NANOS_PER_UNIT: Final = 10**9
+NODES: Final = "nodes"
+
+Ports: TypeAlias = tuple[tuple[int, str, str], ...]
+"""Port, protocol and address. An empty address stands for all."""
+
+_RESIZE_RULES: Final = ResizeRules(resizes_pod_level=False)
+
+
+def parse_amounts(resources: ResourceList) -> Amounts:
+    """Parse a resource list."""
+    return {name: parse_quantity(raw).nano for name, raw in resources.items()}
+
+
+def scheduler_unit(resource: str) -> int:
+    """Return the amount that kube-scheduler counts as 1: a millicore, a byte or an item."""
+    return NANOS_PER_UNIT // 1000 if resource == CPU else NANOS_PER_UNIT
+
+
+def in_scheduler_units(resource: str, amount: int) -> int:
+    """Convert an amount, rounding up."""
+    return -(-amount // scheduler_unit(resource))
+
+
+def pod_request_amounts(pod: Pod) -> Amounts:
+    """Return a pod's non-zero requests, including one of the node's pod slots."""
+    requests = pod_requests_with_status(pod.spec, pod.status, _RESIZE_RULES)
+    return {name: amount.nano for name, amount in requests.items() if amount.nano} | {PODS: NANOS_PER_UNIT}
+
+
+def sum_amounts(parts: Iterable[Mapping[str, int]]) -> Amounts:
+    """Sum amounts by resource."""
+    result: Amounts = {}
+    for part in parts:
+        for name, amount in part.items():
+            result[name] = result.get(name, 0) + amount
+    return result
+
+
+def host_ports(spec: PodSpec) -> Ports:
+    """Return a pod's host ports. Unlike kube-scheduler, Karpenter ignores those of sidecars."""
+    return tuple(
+        (port.host_port, port.protocol or "TCP", "" if port.host_ip in ("0.0.0.0", "::") else port.host_ip)
+        for container in spec.containers
+        for port in container.ports
+        if port.host_port
+    )
+
+
+def ports_conflict(requested: Ports, used: Ports) -> bool:
+    """Return whether any wanted host port is taken."""
+    return any(a[:2] == b[:2] and (a[2] == b[2] or not a[2] or not b[2]) for a in requested for b in used)

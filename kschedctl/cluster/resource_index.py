@@ -1,0 +1,79 @@
+"""The mapping from resource names to column indices."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import numpy as np
+import numpy.typing as npt
+
+from kschedctl.objects.go_semantics import wrap_int64
+from kschedctl.objects.pod_requests import is_scalar_resource, to_resource_units, to_saturated_units
+from kschedctl.objects.quantity import Quantity
+
+CPU, MEMORY, EPHEMERAL_STORAGE = 0, 1, 2
+_FIXED_COLUMNS = ("cpu", "memory", "ephemeral-storage")
+_MAX_SAFE_AMOUNT = 2**49
+"""Below this amount, neither a score nor the sum over 16,000 pods on a node overflows int64."""
+
+
+class ResourceIndex:
+    """An append-only mapping from resource name to column.
+
+    Columns hold millicores for cpu and whole units otherwise. Apart from cpu, memory and ephemeral-storage,
+    the scheduler tracks only scalar resources (`is_scalar_resource`), so other names get no column.
+
+    Attributes:
+        saturates: Whether amounts and their sums stop at the int64 limits instead of wrapping around.
+        may_saturate: Whether, in addition, an extreme amount has been seen. Sums and scores then need exact
+            arithmetic, which is slower.
+    """
+
+    __slots__ = ("_columns", "may_saturate", "names", "saturates")
+
+    def __init__(self, *, saturates: bool = False) -> None:
+        self.saturates, self.may_saturate = saturates, False
+        self.names: list[str] = list(_FIXED_COLUMNS)
+        self._columns: dict[str, int] = {name: i for i, name in enumerate(_FIXED_COLUMNS)}
+
+    def __len__(self) -> int:
+        return len(self.names)
+
+    def find(self, name: str) -> int | None:
+        """Return the column of a resource that some node or pod has named, else None."""
+        return self._columns.get(name)
+
+    def column(self, name: str) -> int | None:
+        """Return a resource's column, creating it if needed, or None if the scheduler ignores the resource."""
+        index = self._columns.get(name)
+        if index is None and is_scalar_resource(name):
+            index = self._columns[name] = len(self.names)
+            self.names.append(name)
+        return index
+
+    def units(self, name: str, quantity: Quantity) -> int:
+        """Convert a quantity to the int64 units of its column."""
+        return to_saturated_units(name, quantity) if self.saturates else to_resource_units(name, quantity)
+
+    def to_stored_amount(self, amount: int) -> int:
+        """Return an amount as it is stored in a column, and note whether it is extreme."""
+        if 0 <= amount < _MAX_SAFE_AMOUNT:
+            return amount
+        self.may_saturate = self.saturates
+        return wrap_int64(amount)
+
+    def vector(self, amounts: Mapping[str, int]) -> npt.NDArray[np.int64]:
+        """Convert amounts by name to an int64 (len(self),) vector, dropping ignored resources."""
+        column_amounts = [
+            (c, amount) for name, amount in amounts.items() if (c := self.column(name)) is not None
+        ]
+        row = np.zeros(len(self), np.int64)
+        for c, amount in column_amounts:
+            row[c] = self.to_stored_amount(amount)
+        return row
+
+
+def pad_columns(table: npt.NDArray[np.int64], columns: int) -> npt.NDArray[np.int64]:
+    """Return the table, int64 (rows, c), with zero columns added up to `columns`."""
+    missing = columns - table.shape[1]
+    return table if missing <= 0 else np.pad(table, ((0, 0), (0, missing)))

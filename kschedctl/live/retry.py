@@ -1,0 +1,160 @@
+"""Retry requests with exponential backoff, within an overall deadline."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Mapping
+from math import inf
+from typing import Final
+
+from kschedctl.errors import ClusterError
+from kschedctl.live.connection import Connection, Response
+from kschedctl.live.errors import (
+    IncompleteResponse,
+    NoConnection,
+    Unavailable,
+    decode_status,
+    error_message,
+    impersonation_error,
+    unauthorized_error,
+    unreachable_error,
+)
+from kschedctl.observer import SILENT, Observer
+
+_TOO_MANY_REQUESTS: Final = 429
+_SERVER_ERRORS: Final = frozenset({500, 502, 503, 504})
+_INITIAL_BACKOFF: Final = 0.5
+_MAX_BACKOFF: Final = 8.0
+_REQUIRED_RETRY_SECONDS: Final = 30.0
+"""How long to retry server errors for a required request. The server may be starting."""
+_OPTIONAL_RETRY_SECONDS: Final = 8.0
+"""How long to retry an optional request."""
+
+
+class Stopped(Exception):
+    """The read was canceled by another thread."""
+
+
+class RetryingReader:
+    """Sends requests and retries transient failures.
+
+    Args:
+        connection: The API server.
+        seconds: The time limit for all requests together.
+        request_seconds: The time limit for one request.
+        clock: Returns monotonic seconds.
+        observer: Receives a warning for each distinct failure that is retried.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        seconds: float,
+        request_seconds: float = 30.0,
+        clock: Callable[[], float] = time.monotonic,
+        observer: Observer = SILENT,
+    ) -> None:
+        self.connection = connection
+        self._timeout = seconds
+        self._request_seconds = request_seconds
+        self._clock = clock
+        self._observer = observer
+        self._deadline = clock() + seconds
+        self._stop = threading.Event()
+        self._has_connected = False
+        self._warned: set[str] = set()
+        self._failing_groups: set[str] = set()
+
+    def stop(self) -> None:
+        """Cancel all reads at their next request or pause."""
+        self._stop.set()
+
+    def get(self, path: str, query: Mapping[str, str] | None = None, *, optional: bool = False) -> Response:
+        """Return the first response that is not retryable. Optional requests give up sooner.
+
+        Raises:
+            Unavailable: This request keeps failing, although others may succeed.
+            ClusterError: The server is unreachable, rejects the credentials, or misses the deadline.
+            Stopped: `stop` was called.
+        """
+        backoff, started = _INITIAL_BACKOFF, self._clock()
+        while True:
+            retry_after = 0.0
+            try:
+                response = self._get_once(path, query or {})
+            except NoConnection as error:
+                failure, retry_seconds = str(error), inf
+            except IncompleteResponse as error:
+                failure, retry_seconds = str(error), _OPTIONAL_RETRY_SECONDS if optional else inf
+            else:
+                if response.status != _TOO_MANY_REQUESTS and response.status not in _SERVER_ERRORS:
+                    return response
+                failure = f"{response.status} {error_message(response.body)}".rstrip()
+                retry_after = _retry_after(response.headers)
+                retry_seconds = _OPTIONAL_RETRY_SECONDS if optional else _REQUIRED_RETRY_SECONDS
+                retry_seconds = inf if response.status == _TOO_MANY_REQUESTS else retry_seconds
+            wait = max(backoff, retry_after)
+            if self._clock() + wait >= started + (
+                0 if optional and self._is_failing(path) else retry_seconds
+            ):
+                self._failing_groups.add(_api_group_path(path))
+                raise Unavailable(f"{self.connection}: GET {path} keeps failing: {failure}")
+            self._wait(wait, path, failure)
+            backoff = min(2 * backoff, _MAX_BACKOFF)
+
+    def _get_once(self, path: str, query: Mapping[str, str]) -> Response:
+        try:
+            response = self.connection.get(path, query, self._request_timeout(path))
+        except NoConnection as error:
+            if self._has_connected:
+                raise
+            raise unreachable_error(str(self.connection), str(error)) from None
+        self._has_connected = True
+        if response.status == 401:
+            raise unauthorized_error(str(self.connection))
+        if response.status == 403 and self.connection.impersonated:
+            message = decode_status(response.body).message
+            if "impersonate" in message:
+                raise impersonation_error(str(self.connection), self.connection.impersonated, message)
+        return response
+
+    def _is_failing(self, path: str) -> bool:
+        """Return whether retries already failed for this API group, which one backend serves."""
+        return _api_group_path(path) in self._failing_groups
+
+    def _request_timeout(self, path: str) -> float:
+        if self._stop.is_set():
+            raise Stopped
+        remaining = self._deadline - self._clock()
+        if remaining <= 0:
+            raise self._timeout_error(path, "request not sent")
+        return min(remaining, self._request_seconds)
+
+    def _wait(self, backoff: float, path: str, failure: str) -> None:
+        remaining = self._deadline - self._clock()
+        if backoff >= remaining:
+            raise self._timeout_error(path, failure)
+        if failure not in self._warned:
+            self._warned.add(failure)
+            limit = "" if remaining == inf else f" for up to {remaining:.0f}s"
+            self._observer.warning(f"{self.connection}: GET {path}: {failure}; retrying{limit}")
+        if self._stop.wait(backoff):
+            raise Stopped
+
+    def _timeout_error(self, path: str, failure: str) -> ClusterError:
+        return ClusterError(
+            f"{self.connection}: GET {path} timed out after {self._timeout:g}s: {failure}",
+            hint="check that the cluster is reachable, or increase --timeout",
+        )
+
+
+def _api_group_path(path: str) -> str:
+    """Return the API group prefix of a path, such as `/apis/policy`."""
+    return "/".join(path.split("/")[:3])
+
+
+def _retry_after(headers: Mapping[str, str]) -> float:
+    """Return the Retry-After delay in seconds. The date form is ignored."""
+    text = headers.get("Retry-After", "")
+    return min(float(text), 4 * _MAX_BACKOFF) if text.isdecimal() else 0.0

@@ -1,0 +1,233 @@
+"""Take a snapshot of a live cluster, listing several kinds concurrently."""
+
+from __future__ import annotations
+
+import threading
+from datetime import UTC, datetime
+from functools import partial
+
+from msgspec import Struct
+
+from kschedctl._version import __version__
+from kschedctl.errors import ClusterError
+from kschedctl.live.cluster_autoscaler import get_config_maps
+from kschedctl.live.connection import Connection
+from kschedctl.live.discovery import is_group_missing, server_version, unsupported_versions
+from kschedctl.live.errors import Unavailable
+from kschedctl.live.errors import forbidden as forbidden_error
+from kschedctl.live.listing import Forbidden, Listing, NotServed, list_kind
+from kschedctl.live.parallel import run_all
+from kschedctl.live.retry import RetryingReader
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KIND_BY_TYPE, KINDS, STORED_KINDS, Kind
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.sources import missing_kinds
+from kschedctl.sources.content import paused_gc
+from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
+
+_REQUIRED_KINDS = (Node, Pod)
+_MAX_NAMES = 3
+
+
+class TakeOptions(Struct, frozen=True):
+    """Options for reading a live cluster.
+
+    Attributes:
+        chunk_size: Objects per request; 0 disables paging.
+        timeout: The overall time limit in seconds.
+        workers: The number of kinds to list concurrently.
+        namespace: The namespace to list if cluster-wide listing is forbidden.
+        given: Kinds to skip because files supply them.
+        keep_annotations: Patterns for extra annotations to keep.
+    """
+
+    chunk_size: int = 500
+    timeout: float = 120.0
+    workers: int = 4
+    namespace: str = ""
+    given: frozenset[type[TopLevel]] = frozenset()
+    keep_annotations: tuple[str, ...] = ()
+
+
+def take_snapshot(
+    connection: Connection,
+    now: datetime,
+    options: TakeOptions | None = None,
+    observer: Observer = SILENT,
+) -> Snapshot:
+    """Read all objects that affect scheduling, using only GET requests.
+
+    Optional kinds that are forbidden, unavailable or not served are omitted and recorded in the header. `now`
+    is the snapshot's timestamp.
+
+    Raises:
+        ClusterError: The cluster is unreachable, rejects the credentials, or forbids listing nodes or pods.
+    """
+    options = options or TakeOptions()
+    observer = _LockedObserver(observer)
+    reader = RetryingReader(connection, options.timeout, observer=observer)
+    with paused_gc():
+        version = server_version(reader)
+        kinds = [kind for kind in _kinds_pods_first() if kind.type not in options.given]
+        jobs = [partial(_list_or_record_missing, reader, kind, options, observer) for kind in kinds]
+        results = run_all(jobs, options.workers, reader.stop)
+        listings = {kind.type: listing for kind, listing in results if isinstance(listing, Listing)}
+        relist_notes = _relist_new_nodes(
+            listings, partial(_list_or_record_missing, reader, KIND_BY_TYPE[Node], options, observer)
+        )
+    missing = {
+        kind.type: entry
+        for kind, entry in results
+        if isinstance(entry, MissingKind) and (entry.weakens or not kind.is_add_on)
+    }
+    for kind, listing in results:
+        if kind.auxiliary and isinstance(listing, Listing) and listing.namespace:
+            missing[kind.type] = missing_kinds.forbidden(
+                kind, f"only namespace {listing.namespace} could be read"
+            )
+    if (config_maps := AUTOSCALER_CONFIG_MAPS.type) not in options.given:
+        listings[config_maps], missing_config_map = get_config_maps(
+            reader, listings.get(Deployment, Listing()).objects
+        )
+        missing |= {config_maps: missing_config_map} if missing_config_map else {}
+    listed_kinds = [kind for kind in STORED_KINDS if kind.type in listings]
+    header = Header(
+        taken_at=now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        taken_by=f"kschedctl {__version__}",
+        origin=RecordedOrigin(server=connection.server, context=connection.context),
+        kubernetes_version=version,
+        missing=tuple(missing[kind.type] for kind in STORED_KINDS if kind.type in missing),
+        notes=(
+            *(note for kind in listed_kinds for note in listings[kind.type].notes),
+            *_namespace_only_notes(listings),
+            *relist_notes,
+        ),
+        resource_versions={k.resource: listings[k.type].resource_version for k in listed_kinds if k in KINDS},
+        kept_annotations=options.keep_annotations,
+    )
+    return Snapshot(header, [obj for kind in listed_kinds for obj in listings[kind.type].objects])
+
+
+def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]:
+    """Return a note if some kinds could be listed in only one namespace."""
+    restricted_kinds = [kind for kind in KINDS if kind.type in listings and listings[kind.type].namespace]
+    restricted_kinds = [kind for kind in restricted_kinds if not kind.auxiliary]
+    if not restricted_kinds:
+        return []
+    names = format_names([kind.plural for kind in restricted_kinds], _MAX_NAMES)
+    namespace = listings[restricted_kinds[0].type].namespace
+    text = f"only namespace {namespace} could be read for {names}; usage by other namespaces is not counted"
+    return [Note(code=NAMESPACE_ONLY, text=text)]
+
+
+def _kinds_pods_first() -> list[Kind]:
+    """Order the kinds so that pods, which take longest, start first."""
+    return sorted(KINDS, key=lambda kind: kind.type is not Pod)
+
+
+def _list_or_record_missing(
+    reader: RetryingReader, kind: Kind, options: TakeOptions, observer: Observer
+) -> tuple[Kind, Listing | MissingKind]:
+    optional = kind.type not in _REQUIRED_KINDS
+    progress = partial(observer.progress, kind.plural)
+    list_objects = partial(
+        list_kind,
+        reader,
+        kind,
+        options.chunk_size,
+        progress,
+        optional=optional,
+        keep_annotations=options.keep_annotations,
+    )
+    try:
+        try:
+            return kind, list_objects()
+        except Forbidden:
+            if not kind.namespaced or not options.namespace:
+                raise
+            return kind, list_objects(namespace=options.namespace)
+    except Forbidden as error:
+        if not optional:
+            raise forbidden_error(str(reader.connection), kind, str(error)) from None
+        if kind.is_add_on and is_group_missing(
+            reader, kind
+        ):  # authorization also denies resources that do not exist
+            return kind, missing_kinds.not_served(kind)
+        return kind, missing_kinds.forbidden(kind, str(error))
+    except NotServed:
+        if not optional:
+            message = f"{reader.connection} does not serve {kind.plural}: is it an API server?"
+            raise ClusterError(message) from None
+        return kind, _unserved_kind(reader, kind)
+    except Unavailable as error:
+        if not optional:
+            raise
+        return kind, missing_kinds.unavailable(kind, str(error))
+
+
+def _unserved_kind(reader: RetryingReader, kind: Kind) -> MissingKind:
+    """Describe a kind that is served only in unsupported versions, or not at all."""
+    try:
+        versions = unsupported_versions(reader, kind)
+    except Unavailable as error:
+        return missing_kinds.unavailable(kind, str(error))
+    return missing_kinds.unsupported_version(kind, versions) if versions else missing_kinds.not_served(kind)
+
+
+def _relist_new_nodes(
+    listings: dict[type[TopLevel], Listing], list_nodes: partial[tuple[Kind, Listing | MissingKind]]
+) -> list[Note]:
+    """List the nodes again if pods are bound to unknown nodes, and return notes about it.
+
+    Lists are not atomic: a node can join and receive pods after the nodes were listed.
+    """
+    unknown = _unknown_nodes(listings) if Node in listings else set()
+    if not unknown:
+        return []
+    _, relisted = list_nodes()
+    if not isinstance(relisted, Listing):
+        return []
+    listings[Node] = relisted
+    still_unknown = _unknown_nodes(listings)
+    appeared = sorted(unknown - still_unknown)
+    notes = []
+    if appeared:
+        names = format_names(appeared, _MAX_NAMES)
+        text = f"listed nodes again because pods were bound to nodes that had just joined: {names}"
+        notes.append(Note(code="nodes-listed-again", text=text))
+    if still_unknown:
+        text = f"pods are on nodes that no longer exist: {format_names(sorted(still_unknown), _MAX_NAMES)}"
+        notes.append(Note(code="nodes-gone", text=text))
+    return notes
+
+
+def _unknown_nodes(listings: dict[type[TopLevel], Listing]) -> set[str]:
+    known = {node.name for node in listings[Node].objects}
+    used = {
+        pod.spec.node_name for pod in listings[Pod].objects if isinstance(pod, Pod) and not pod.is_terminal
+    }
+    return used - known - {""}
+
+
+class _LockedObserver:
+    """A thread-safe wrapper for an observer."""
+
+    def __init__(self, observer: Observer) -> None:
+        self._observer = observer
+        self._lock = threading.Lock()
+
+    def progress(self, what: str, done: int, total: int | None) -> None:
+        with self._lock:
+            self._observer.progress(what, done, total)
+
+    def warning(self, text: str) -> None:
+        with self._lock:
+            self._observer.warning(text)
+
+    def note(self, text: str) -> None:
+        with self._lock:
+            self._observer.note(text)

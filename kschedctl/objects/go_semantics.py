@@ -1,0 +1,83 @@
+"""Go's arithmetic and formatting. Use these helpers wherever Python's behavior differs."""
+
+from __future__ import annotations
+
+import math
+import re
+
+INT64_MAX = 2**63 - 1
+INT64_MIN = -(2**63)
+
+_DECIMAL = re.compile(r"[+-]?[0-9]+")
+_MAX_DIGITS = len(str(INT64_MAX))
+_ESCAPES = {
+    "\a": "\\a",
+    "\b": "\\b",
+    "\f": "\\f",
+    "\n": "\\n",
+    "\r": "\\r",
+    "\t": "\\t",
+    "\v": "\\v",
+    '"': '\\"',
+    "\\": "\\\\",
+}
+
+
+def truncating_div(a: int, b: int) -> int:
+    """Divide integers, truncating toward zero.
+
+    Raises:
+        ZeroDivisionError: `b` is 0.
+    """
+    quotient = abs(a) // abs(b)
+    return quotient if (a < 0) == (b < 0) else -quotient
+
+
+def round_half_away(x: float) -> int:
+    """Return the nearest integer; a half goes away from zero (`math.Round`)."""
+    whole = math.trunc(x)
+    if abs(x - whole) >= 0.5:
+        whole += 1 if x > 0 else -1
+    return whole
+
+
+def wrap_int64(x: int) -> int:
+    """Wrap an integer to int64, as two's complement overflow does."""
+    return (x + 2**63) % 2**64 - 2**63
+
+
+def clamp_int64(x: int) -> int:
+    """Limit an integer to the int64 range."""
+    return min(max(x, INT64_MIN), INT64_MAX)
+
+
+def float_to_int64(x: float) -> int:
+    """Return a float as int64, truncated; one that does not fit gives the smallest int64, as on amd64."""
+    whole = math.trunc(x)
+    return whole if INT64_MIN <= whole <= INT64_MAX else INT64_MIN
+
+
+def parse_int(text: str, bits: int = 64) -> int | None:
+    """Parse a decimal integer like `strconv.ParseInt`. Return None if it is malformed or out of range.
+
+    Input of any length is safe.
+    """
+    if not _DECIMAL.fullmatch(text):
+        return None
+    digits = text.lstrip("+-").lstrip("0")
+    if len(digits) > _MAX_DIGITS:
+        return None
+    number = int(digits or "0") * (-1 if text[0] == "-" else 1)
+    return number if -(1 << bits - 1) <= number < 1 << bits - 1 else None
+
+
+def quote(text: str) -> str:
+    """Quote a string like Go's `%q`."""
+    return '"' + "".join(_ESCAPES.get(c) or (c if c.isprintable() else _escaped(c)) for c in text) + '"'
+
+
+def _escaped(char: str) -> str:
+    code = ord(char)
+    if code < 0x80:
+        return f"\\x{code:02x}"
+    return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"

@@ -1,0 +1,107 @@
+"""Well-known sidecar injectors: when each applies, and which containers it adds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.pod import Pod
+
+_ISTIO: Final = "sidecar.istio.io/inject"
+_ISTIO_NAMESPACE: Final = "istio-injection"
+_ISTIO_REVISION: Final = "istio.io/rev"
+_LINKERD: Final = "linkerd.io/inject"
+_VAULT: Final = "vault.hashicorp.com/agent-inject"
+_VAULT_INIT_ONLY: Final = "vault.hashicorp.com/agent-pre-populate-only"
+_VAULT_INIT: Final = "vault.hashicorp.com/agent-pre-populate"
+_DAPR: Final = "dapr.io/enabled"
+
+
+class Injector(Struct, frozen=True, eq=False):
+    """A mutating webhook that adds containers.
+
+    Attributes:
+        name: The product name.
+        containers: The containers that it may add, the main one first.
+        applies: Given a pod and its namespace's metadata, returns True if it opts in, False if it opts out, or None.
+        request_annotations: The annotation that overrides the main container's request, by resource.
+    """
+
+    name: str
+    containers: tuple[str, ...]
+    applies: Callable[[Pod, ObjectMeta], bool | None]
+    request_annotations: Mapping[str, str]
+
+
+def _parse_toggle(values: Mapping[str, str], key: str) -> bool | None:
+    value = values.get(key)
+    return value.lower() in ("true", "t", "1", "y", "yes", "on", "enabled", "ingress") if value else None
+
+
+def _istio_applies(pod: Pod, namespace: ObjectMeta) -> bool | None:
+    labels, namespace_setting = pod.metadata.labels, _parse_toggle(namespace.labels, _ISTIO_NAMESPACE)
+    pod_setting = _parse_toggle(labels if _ISTIO in labels else pod.metadata.annotations, _ISTIO)
+    if pod.spec.host_network or pod_setting is False or namespace_setting is False:
+        return False
+    # The webhook selects by label, so the deprecated annotation can only opt out.
+    has_revision = _ISTIO_REVISION in labels or _ISTIO_REVISION in namespace.labels
+    return namespace_setting or has_revision or _parse_toggle(labels, _ISTIO)
+
+
+def _linkerd_applies(pod: Pod, namespace: ObjectMeta) -> bool | None:
+    annotations = pod.metadata.annotations
+    return not pod.spec.host_network and _parse_toggle(
+        annotations if _LINKERD in annotations else namespace.annotations, _LINKERD
+    )
+
+
+def _vault_applies(pod: Pod, _: ObjectMeta) -> bool | None:
+    annotations = pod.metadata.annotations
+    return not _parse_toggle(annotations, _VAULT_INIT_ONLY) and _parse_toggle(annotations, _VAULT)
+
+
+def _vault_init_applies(pod: Pod, _: ObjectMeta) -> bool | None:
+    annotations = pod.metadata.annotations
+    return _parse_toggle(annotations, _VAULT_INIT) is not False and _parse_toggle(annotations, _VAULT)
+
+
+def _dapr_applies(pod: Pod, _: ObjectMeta) -> bool | None:
+    return _parse_toggle(pod.metadata.annotations, _DAPR)
+
+
+_VAULT_REQUESTS: Final = {
+    "cpu": "vault.hashicorp.com/agent-requests-cpu",
+    "memory": "vault.hashicorp.com/agent-requests-mem",
+}
+INJECTORS: Final = (
+    Injector(
+        "Istio",
+        ("istio-proxy", "istio-init", "istio-validation"),
+        _istio_applies,
+        {"cpu": "sidecar.istio.io/proxyCPU", "memory": "sidecar.istio.io/proxyMemory"},
+    ),
+    Injector(
+        "Linkerd",
+        ("linkerd-proxy", "linkerd-init", "linkerd-network-validator"),
+        _linkerd_applies,
+        {"cpu": "config.linkerd.io/proxy-cpu-request", "memory": "config.linkerd.io/proxy-memory-request"},
+    ),
+    Injector("Vault", ("vault-agent",), _vault_applies, _VAULT_REQUESTS),
+    Injector("Vault", ("vault-agent-init",), _vault_init_applies, _VAULT_REQUESTS),
+    Injector(
+        "Dapr",
+        ("daprd",),
+        _dapr_applies,
+        {"cpu": "dapr.io/sidecar-cpu-request", "memory": "dapr.io/sidecar-memory-request"},
+    ),
+)
+INJECTED_CONTAINERS: Final = frozenset(name for injector in INJECTORS for name in injector.containers)
+INJECTION_LABELS: Final = (_ISTIO, _ISTIO_NAMESPACE)
+"""The labels whose values matter."""
+INJECTION_ANNOTATIONS: Final = (
+    *(_ISTIO, _LINKERD, _VAULT, _VAULT_INIT, _VAULT_INIT_ONLY, _DAPR),
+    *(key for injector in INJECTORS for key in injector.request_annotations.values()),
+)

@@ -1,0 +1,107 @@
+"""Run a job on a Dask cluster."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Sequence
+from concurrent.futures import CancelledError
+from contextlib import ExitStack, suppress
+from copy import copy
+from itertools import islice
+from queue import Empty, SimpleQueue
+from time import monotonic
+from typing import Any, Final
+
+import dask
+import distributed
+
+from kschedctl.errors import KschedError
+from kschedctl.parallel.job import (
+    CONNECT_TIMEOUT,
+    INSTALL_HINT,
+    PickledJob,
+    WorkerError,
+    host_and_port,
+    worker_exited_error,
+)
+
+_POLL_INTERVAL: Final = 2.0
+_MAX_WAIT_FOR_WORKERS: Final = 300.0
+"""Seconds. An adaptive cluster starts its workers only once it has tasks."""
+
+
+def run_on_dask(
+    job: PickledJob, items: Sequence[object], address: str, processes: int, max_in_flight: int
+) -> Iterator[Any]:
+    """Yield the results as they arrive. Without an address, start a cluster of `processes` workers on loopback."""
+    with ExitStack() as stack:
+        stack.enter_context(dask.config.set({"distributed.admin.large-graph-warning-threshold": "1TB"}))
+        client = stack.enter_context(_connect(address or stack.enter_context(_local_cluster(processes))))
+        try:
+            yield from _stream_results(client, job, items, max_in_flight)
+        except distributed.KilledWorker as error:
+            raise worker_exited_error() from error
+        except KschedError:
+            raise
+        except Exception as error:  # the exception for a closed client differs between Dask versions
+            if client.status != "running" or isinstance(error, CancelledError | OSError):
+                hint = "Use --results and --resume to continue an interrupted sweep."
+                raise WorkerError("lost the connection to the Dask scheduler", hint=hint) from error
+            message = f"the Dask cluster cannot run the tasks: {error.__cause__ or error}"
+            raise WorkerError(message, hint=INSTALL_HINT) from error
+
+
+def _local_cluster(processes: int) -> Any:
+    return distributed.LocalCluster(
+        n_workers=processes,
+        threads_per_worker=1,
+        host="127.0.0.1",
+        dashboard_address=None,
+        scheduler_kwargs={"dashboard_address": "127.0.0.1:0"},  # its health endpoint would take port 8787
+        silence_logs=logging.CRITICAL,
+    )
+
+
+def _connect(cluster: Any) -> Any:
+    try:
+        # A client outside the cluster can usually reach only the scheduler.
+        return distributed.Client(
+            cluster, timeout=CONNECT_TIMEOUT, set_as_default=False, direct_to_workers=False
+        )
+    except (OSError, ValueError, TypeError) as error:
+        raise WorkerError(
+            f"cannot connect to the Dask scheduler at {host_and_port(getattr(cluster, 'scheduler_address', cluster))}",
+            hint="Check DASK_SCHEDULER_ADDRESS (tcp://HOST:PORT), or unset it to run on this machine.",
+        ) from error
+
+
+def _stream_results(
+    client: Any, job: PickledJob, items: Sequence[object], max_in_flight: int
+) -> Iterator[Any]:
+    # Scattered data is lost with its workers. The result of a task is computed again from the scheduler's copy.
+    remote_job = client.submit(copy, job, key=job.key)
+    waiting, running, done = iter(items), set[Any](), SimpleQueue[Any]()
+    last_active = monotonic()
+    while True:
+        for item in islice(waiting, max_in_flight - len(running)):
+            future = client.submit(PickledJob.run, remote_job, item, pure=False)
+            future.add_done_callback(done.put)
+            running.add(future)
+        if not running:
+            return
+        with suppress(Empty):
+            future = done.get(timeout=_POLL_INTERVAL)
+            if future.done():
+                yield future.result()
+                running.remove(future)
+            else:  # the result was lost with its worker, and is being computed again
+                future.add_done_callback(done.put)
+            last_active = monotonic()
+            continue
+        if client.status != "running":
+            raise ConnectionError
+        if client.nthreads():
+            last_active = monotonic()
+        elif monotonic() - last_active > _MAX_WAIT_FOR_WORKERS:
+            message = f"the Dask cluster has had no workers for {_MAX_WAIT_FOR_WORKERS:g}s"
+            raise WorkerError(message, hint="Start workers with: dask worker ADDRESS")

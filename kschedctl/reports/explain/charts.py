@@ -1,0 +1,171 @@
+"""Charts for an `explain` report."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.framework.registry import Registry
+from kschedctl.objects.phrases import plural
+from kschedctl.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.reports.charts import (
+    Bar,
+    BarChart,
+    Chart,
+    Curve,
+    CurveChart,
+    NodeColoring,
+    NodeGroup,
+    StackedBars,
+)
+from kschedctl.reports.explain.model import Explanation, NodeReport
+from kschedctl.reports.explain.pod_group_charts import group_panels
+from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.sentences import ranked_nodes
+from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
+from kschedctl.reports.free_capacity.node_grid import capacity_grid
+from kschedctl.reports.tone import Tone
+
+_MAX_SCORED_NODES: Final = 12
+_MAX_DOMAINS: Final = 40
+_MIN_NODES: Final = 2
+"""The fewest nodes for which a curve is worth drawing."""
+
+
+def build_charts(report: Explanation, registry: Registry, group: GroupReport | None) -> list[Chart]:
+    """Build the charts. Pass `group` only if the pod's group is shown with this report."""
+    charts: list[Chart] = [*_free_capacity_curves(report)]
+    if report.nodes:
+        grid = capacity_grid(
+            "Nodes by filter result", list(_node_groups(report)), "main reason", report.rooms
+        )
+        charts.append(replace(grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)]))
+    if report.scored:
+        best = ranked_nodes(report)[:_MAX_SCORED_NODES]
+        plugins = list(best[0].scores)
+        bars = [(node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in best]
+        charts.append(
+            StackedBars("Score by plugin", [registry.score_title(plugin) for plugin in plugins], bars)
+        )
+    if (comparison := report.comparison) is not None and comparison.gaps:
+        gaps = [
+            Bar(
+                registry.score_title(gap.plugin),
+                gap.points,
+                gap.why,
+                Tone.YES if gap.points > 0 else Tone.NO,
+            )
+            for gap in comparison.gaps
+        ]
+        charts.append(BarChart(f"Score of {comparison.selected} minus score of {comparison.runner_up}", gaps))
+    panels = [] if group is None else group_panels(group)
+    return [*charts, *_spread_domain_charts(report), *panels]
+
+
+def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
+    """Chart each scarce resource's free amount against the request, on the nodes that the pod could use."""
+    eligible = eligible_nodes(report.reasons) | {node.name for node in report.nodes if node.feasible}
+    node_capacities = [node_capacity for node_capacity in report.rooms if node_capacity.name in eligible]
+    for shortage in report.room:
+        free = sorted(
+            (node_capacity.free(shortage.resource) for node_capacity in node_capacities), reverse=True
+        )
+        if len(free) < _MIN_NODES or free[-1] >= shortage.needs:
+            continue
+        points = [
+            (float(index), float(amount))
+            for index, amount in enumerate(free)
+            if not index or free[index - 1] != amount
+        ]
+        curves = [Curve("free", points), Curve("pod request", [(0.0, float(shortage.needs))])]
+        title = f"Free {shortage.resource} on the {len(free)} otherwise eligible nodes"
+        yield CurveChart(title, "nodes, most free first", len(free), curves, resource=shortage.resource)
+
+
+def _spread_domain_charts(report: Explanation) -> Iterator[BarChart]:
+    """Chart the pods per domain of each topology spread constraint."""
+    for table in report.background:
+        if table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(table.columns):
+            continue
+        bars = [
+            Bar(
+                str(row[table.columns[0]]),
+                int(row["pods"] or 0),
+                f"{'fits' if row['fits'] else 'does not fit'}: skew would be {row['skew']}",
+                Tone.YES if row["fits"] else Tone.NO,
+            )
+            for row in table.rows[:_MAX_DOMAINS]
+        ]
+        omitted_count = len(table.rows) - len(bars)
+        yield BarChart(
+            f"{table.title}; {plural(omitted_count, 'more domain')} not shown"
+            if omitted_count
+            else table.title,
+            bars,
+        )
+
+
+def _color_by_verdict(report: Explanation) -> NodeColoring:
+    kinds = [("selected", True), ("feasible", True), ("rejected", False), ("not evaluated", False)]
+
+    def kind(node: NodeReport) -> int:
+        if node.feasible:
+            return 0 if node.name == report.selected_node else 1
+        return 2 if node.examined else 3
+
+    return NodeColoring("verdict", kinds, {node.name: kind(node) for node in report.nodes})
+
+
+def _color_by_first_reason(report: Explanation) -> NodeColoring:
+    """Color nodes by the reason that kube-scheduler reports."""
+    reasons = {node.name: ", ".join(node.status.reasons) for node in report.nodes if node.status is not None}
+    kinds = [reason for reason, _ in Counter(reasons.values()).most_common()]
+    index_by_reason = {reason: index for index, reason in enumerate(kinds)}
+    return NodeColoring(
+        "first reason",
+        [(reason or "no reason", False) for reason in kinds],
+        {name: index_by_reason[reason] for name, reason in reasons.items()},
+    )
+
+
+def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
+    """Put each node in one group: selected, feasible, or its main reason.
+
+    Insufficient resources come last, since freeing them does not help on a node that fails another filter.
+    """
+    remaining = {node.name: node for node in report.nodes}
+    feasible = [node for node in report.nodes if node.feasible]
+    chosen = [node for node in feasible if node.name == report.selected_node]
+    others = [node for node in feasible if node.name != report.selected_node]
+    for label, nodes in (("selected", chosen), ("feasible", others)):
+        if nodes:
+            yield NodeGroup(label, True, [(node.name, _score_text(node)) for node in nodes])
+    for node in feasible:
+        del remaining[node.name]
+    for reason in sorted(report.reasons, key=lambda reason: reason.plugin == NodeResourcesFit.spec.name):
+        nodes = [remaining.pop(name) for name in reason.nodes if name in remaining]
+        if nodes:
+            # The amounts in the full text may come from nodes that are now in another group.
+            is_partial = reason.needs is not None and len(nodes) < len(reason.nodes)
+            yield NodeGroup(
+                reason.reason if is_partial else reason.text,
+                False,
+                [(node.name, _failures_text(node)) for node in nodes],
+            )
+    if remaining:
+        yield NodeGroup("not evaluated", False, [(name, "") for name in remaining], is_neutral=True)
+
+
+def _score_text(node: NodeReport) -> str:
+    return f"score {node.total}" if node.total is not None else ""
+
+
+def _failures_text(node: NodeReport) -> str:
+    return "; ".join(
+        text
+        for failure in node.all_failures
+        for text in ([detail.text for detail in failure.details] or failure.reasons)
+    )

@@ -1,0 +1,156 @@
+"""Group nodes with identical rejections, so large clusters build each failure only once."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Mapping, Sequence
+from itertools import chain, repeat
+
+from msgspec import Struct
+
+from kschedctl.framework.rejection_cause import Cause
+from kschedctl.framework.status import Detail, Status
+from kschedctl.reports.explain.model import Failure, FailureDetail, NodeVerdict
+from kschedctl.reports.model import rejection_code
+from kschedctl.reports.sentences import join_names
+from kschedctl.scheduling.decision import Decision, Outcome
+
+_Details = Mapping[str, Mapping[int, tuple[Detail, ...]]]
+"""Details by plugin and row. Equal details are the same object."""
+
+
+class RejectedNode(Struct, frozen=True):
+    """The first rejection (`status`) and all `failures` shared by the nodes at `rows`."""
+
+    status: NodeVerdict | None
+    failures: list[Failure]
+    rows: list[int]
+
+
+def group_node_rejections(decision: Decision) -> list[RejectedNode]:
+    """Group the infeasible nodes, in order of first appearance."""
+    if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE):
+        return []
+    feasible = set() if decision.feasible is None else set(decision.feasible.tolist())
+    details: _Details = {}
+    if (
+        decision.filters is not None
+        and decision.pre_filter_phase is not None
+        and decision.examined is not None
+    ):
+        details = decision.filters.details_by_plugin(decision.examined, decision.pre_filter_phase.states)
+    result_keys, rows_by_key = _filter_result_keys(decision, details), defaultdict[Hashable, list[int]](list)
+    for row, result_key in enumerate(result_keys):
+        if row not in feasible:
+            by_extender = decision.extender_result and decision.extender_rejection(row)
+            rows_by_key[by_extender or result_key].append(row)
+    return [
+        RejectedNode(*_rejection_for_row(decision, details, rows[0]), rows) for rows in rows_by_key.values()
+    ]
+
+
+def examined_rows(decision: Decision) -> list[bool]:
+    """Return, for each row, whether filters ran on it."""
+    is_examined = [False] * len(decision.node_names)
+    if decision.examined is not None:
+        is_examined[: len(decision.examined)] = decision.examined.tolist()
+    return is_examined
+
+
+def _filter_result_keys(decision: Decision, details: _Details) -> list[Hashable]:
+    """Return a key per row that is equal for equal filter results, or None if filters did not run."""
+    columns: list[Sequence[Hashable]] = []
+    if details:
+        assert decision.filters is not None
+        columns.append(decision.filters.equivalence_keys())
+    columns += [list(map(id, map(by_row.get, range(len(columns[0]))))) for by_row in details.values()]
+    keys = chain(zip(*columns, strict=True), repeat(()))
+    return [key if examined else None for examined, key in zip(examined_rows(decision), keys, strict=False)]
+
+
+def _rejection_for_row(
+    decision: Decision, details: _Details, row: int
+) -> tuple[NodeVerdict | None, list[Failure]]:
+    status = decision.row_status(row)
+    by_extender = decision.extender_rejection(row)
+    if by_extender is not None:
+        failures = [_failure_report(by_extender, ())]
+    elif decision.examined is None or not decision.examined[row]:
+        failures = _failures_without_filtering(decision, row)
+    else:
+        row_details = [detail for by_row in details.values() for detail in by_row.get(row, ())]
+        if not any(row in by_row for by_row in details.values()):
+            row_details = list(decision.row_details(row))  # rejected only because of nominated pods
+        failures = [_failure_report(failure, row_details) for failure in decision.row_failures(row)]
+    return None if status is None else _node_verdict(status), failures
+
+
+def _failures_without_filtering(decision: Decision, row: int) -> list[Failure]:
+    """Return the failures of a node on which filters did not run."""
+    if decision.absent_nodes_status is not None:
+        return [_pre_filter_exclusion(decision, decision.absent_nodes_status)]
+    status = decision.pre_filter
+    if status is not None and (cause := _pre_filter_cause(decision, status.plugin)).code:
+        return [
+            _failure_report(
+                status, [Detail(status.plugin, text, text, text, cause=cause) for text in status.reasons]
+            )
+        ]
+    return [_failure_report(failure, decision.row_details(row)) for failure in decision.row_failures(row)]
+
+
+def _pre_filter_cause(decision: Decision, plugin: str) -> Cause:
+    if decision.framework is None or not decision.framework.has_plugin(plugin):
+        return Cause()
+    return decision.framework.plugin(plugin).pre_filter_cause(decision.pod, decision.cluster)
+
+
+def _node_verdict(status: Status) -> NodeVerdict:
+    return NodeVerdict(plugin=status.plugin, code=rejection_code(status.code), reasons=list(status.reasons))
+
+
+def _failure_report(failure: Status, details: Sequence[Detail]) -> Failure:
+    return Failure(
+        plugin=failure.plugin,
+        code=rejection_code(failure.code),
+        reasons=list(failure.reasons),
+        details=[failure_detail(detail) for detail in details if detail.plugin == failure.plugin],
+    )
+
+
+def _pre_filter_exclusion(decision: Decision, status: Status) -> Failure:
+    """Describe a node that PreFilter excluded."""
+    phase = decision.pre_filter_phase
+    assert phase is not None
+    row_of = decision.cluster.nodes.row_of
+    allowed_nodes = [
+        n if n in row_of else f"{n}, which is not in the cluster" for n in sorted(phase.nodes or ())
+    ]
+    phrases = [_narrowing_phrase(decision, plugin) for plugin in sorted(phase.narrowed_by)]
+    text = f"{' and '.join(phrases)} {join_names(allowed_nodes)}"
+    cause = _pre_filter_cause(decision, min(phase.narrowed_by, default=""))
+    detail = failure_detail(Detail(status.plugin, status.message, text, text, cause=cause))
+    return Failure(
+        plugin=status.plugin,
+        code=rejection_code(status.code),
+        reasons=list(status.reasons),
+        details=[detail],
+    )
+
+
+def _narrowing_phrase(decision: Decision, plugin: str) -> str:
+    assert decision.framework is not None
+    return decision.framework.plugin(plugin).spec.narrows_to or f"{plugin} only allows"
+
+
+def failure_detail(detail: Detail) -> FailureDetail:
+    """Convert a plugin's detail to the report model."""
+    return FailureDetail(
+        reason=detail.reason,
+        subject=detail.subject,
+        text=detail.text,
+        needs=detail.needs,
+        free=detail.free,
+        total=detail.total,
+        cause=detail.cause,
+    )

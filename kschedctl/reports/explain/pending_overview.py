@@ -1,0 +1,182 @@
+"""The overview printed above the reports on several pending pods."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.reports.document import Headline, ReportDocument
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.output_media import SHORT_ROW_LIMITS
+from kschedctl.reports.preempt.model import OutcomeName
+from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import with_findings
+from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduling.unknown_nodes import fail_if_unknown_node
+
+
+class PodOutcome(Struct, frozen=True):
+    """The outcome for a set of equivalent pods.
+
+    `pod` names the first and `pods` counts them. `main_reason` is the most common reason, or empty if they fit.
+    """
+
+    pod: str
+    pods: int
+    outcome: OutcomeName
+    main_reason: str
+
+    @property
+    def pods_text(self) -> str:
+        """The first pod and the count of others: `default/web-1 +41`."""
+        return self.pod if self.pods == 1 else f"{self.pod} +{self.pods - 1}"
+
+
+class MainReason(Struct, frozen=True):
+    """Pods that are unschedulable for the same main reason."""
+
+    text: str
+    pod_outcomes: tuple[PodOutcome, ...]
+
+    @property
+    def pods(self) -> int:
+        """The number of pods."""
+        return sum(pod_outcome.pods for pod_outcome in self.pod_outcomes)
+
+    @property
+    def pods_text(self) -> str:
+        """The first pod and the count of others."""
+        first = self.pod_outcomes[0]
+        return PodOutcome(first.pod, self.pods, first.outcome, first.main_reason).pods_text
+
+
+class PendingOverview(Struct, frozen=True):
+    """The outcomes for all pending pods."""
+
+    pod_outcomes: tuple[PodOutcome, ...]
+
+    @property
+    def pods(self) -> int:
+        """The number of pods."""
+        return sum(pod_outcome.pods for pod_outcome in self.pod_outcomes)
+
+    def count(self, *outcomes: str) -> int:
+        """Count the pods with any of these outcomes."""
+        return sum(pod_outcome.pods for pod_outcome in self.pod_outcomes if pod_outcome.outcome in outcomes)
+
+    @property
+    def reasons(self) -> list[MainReason]:
+        """The main reasons, most common first."""
+        by_reason: dict[str, list[PodOutcome]] = {}
+        for pod_outcome in self.pod_outcomes:
+            if pod_outcome.main_reason:
+                by_reason.setdefault(pod_outcome.main_reason, []).append(pod_outcome)
+        reasons = [MainReason(text, tuple(pod_outcomes)) for text, pod_outcomes in by_reason.items()]
+        return sorted(reasons, key=lambda reason: -reason.pods)
+
+
+HeadlineBuilder = Callable[[PendingOverview], str]
+"""Builds an overview's headline."""
+
+_EVALUATED_ALONE_NOTE: Final = "Each pod was evaluated alone. To schedule them together: "
+
+_REASON_COLUMN_TITLE: Final = "main reason"
+
+
+def overview_document(overview: PendingOverview, headline: str, cluster: ClusterSummary) -> ReportDocument:
+    """Build the overview document."""
+    reasons = overview.reasons
+    columns = [Column(_REASON_COLUMN_TITLE), Column("count", CellKind.NUMBER), Column("pods")]
+    rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in reasons]
+    layout = ReportDocument(
+        Headline(Tone.NO if reasons else Tone.YES, headline),
+        lead_lines=[_EVALUATED_ALONE_NOTE, follow_up_command("simulate", cluster)],
+        blocks=[Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)] if reasons else [],
+        is_summary=True,
+    )
+    return with_findings(layout, cluster.caveats)
+
+
+def explain_headline(overview: PendingOverview) -> str:
+    """Return the headline for `explain`."""
+    return (
+        _schedulable_text(overview)
+        if overview.count("Unschedulable") == overview.pods
+        else preempt_headline(overview)
+    )
+
+
+def preempt_headline(overview: PendingOverview) -> str:
+    """Return the headline for `preempt`."""
+    preempting_count = overview.count("Preempts")
+    preemption_phrases = [f"{preempting_count} more with preemption"] if preempting_count else []
+    return ", ".join(
+        (_schedulable_text(overview), *preemption_phrases, *_unscheduled_phrases(overview, "Unschedulable"))
+    )
+
+
+def _schedulable_text(overview: PendingOverview) -> str:
+    placed, pods = overview.count("Scheduled"), overview.pods
+    if placed == pods:
+        return f"All {pods} pending pods are schedulable"
+    return f"{placed} of {pods} pending pods are schedulable"
+
+
+def _unscheduled_phrases(overview: PendingOverview, *outcomes: str) -> list[str]:
+    unschedulable_count, unevaluated_count = overview.count(*outcomes), overview.count(*_UNEVALUATED_REASONS)
+    phrases = [f"{unschedulable_count} unschedulable"] if unschedulable_count else []
+    return phrases + ([f"{unevaluated_count} not evaluated"] if unevaluated_count else [])
+
+
+_UNEVALUATED_REASONS: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        "Gated": "gated",
+        "NotCreated": "not created",
+        "NoProfile": "uses another scheduler",
+        "Terminating": "being deleted",
+        "Error": "plugin error",
+        "Invalid": "rejected by the API server",
+    }
+)
+
+
+def summarize_decision(decision: Decision, pod: str, pod_count: int) -> PodOutcome:
+    """Summarize a decision. Call this before the cluster changes."""
+    decision = fail_if_unknown_node(decision)
+    outcome: OutcomeName = "Preempts" if decision.nominated_by_preemption else decision.outcome.value
+    return PodOutcome(pod, pod_count, outcome, _main_reason(decision))
+
+
+def summarize_invalid_pod(pod: str, pod_count: int) -> PodOutcome:
+    """Summarize a pod that the API server would reject."""
+    return PodOutcome(pod, pod_count, "Invalid", _UNEVALUATED_REASONS["Invalid"])
+
+
+def _main_reason(decision: Decision) -> str:
+    """Return kube-scheduler's most common reason, or why the pod was not evaluated."""
+    if decision.outcome is Outcome.SCHEDULED:
+        return ""
+    if decision.outcome is not Outcome.UNSCHEDULABLE:
+        return _UNEVALUATED_REASONS[decision.outcome.value]
+    if decision.pre_filter is not None:
+        return decision.pre_filter.message
+    if decision.filters is None or decision.examined is None:
+        return decision.event
+    by_extender = {} if decision.extender_result is None else decision.extender_result.statuses
+    extender_rows = [row for row in map(decision.cluster.row_of, by_extender) if row is not None]
+    examined = decision.examined.copy()
+    examined[extender_rows] = False
+    counts = decision.filters.reason_counts(examined)
+    for status in by_extender.values():
+        counts[status.message] = counts.get(status.message, 0) + 1
+    unexamined_count = int((~decision.examined).sum())
+    if decision.absent_nodes_status is not None and unexamined_count:
+        counts[decision.absent_nodes_status.message] = (
+            counts.get(decision.absent_nodes_status.message, 0) + unexamined_count
+        )
+    return max(counts, key=lambda reason: counts[reason], default=decision.event)

@@ -1,0 +1,58 @@
+"""Charts for a pod group."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.charts import Panel, PanelChart
+from kschedctl.reports.explain.pod_group_report import GroupMember, GroupPlacement, GroupReport
+from kschedctl.reports.explain.pod_group_sentences import group_headline, short_name, unscheduled_reason
+from kschedctl.reports.tone import Tone
+
+
+def group_panels(group: GroupReport) -> list[PanelChart]:
+    """Build one panel per placement, listing the members by node in the chosen one."""
+    if not group.members:
+        return []
+    members_by_node = _members_by_node(member for member in group.members if member.node is not None)
+    unscheduled = [member for member in group.members if member.node is None]
+    group_fits = group.outcome in ("Scheduled", "WaitingForPreemption")
+    if group.topology_key is not None and group.placements:
+        panels = [_placement_panel(placement, group, members_by_node) for placement in group.placements]
+    else:
+        description = f"{plural(len(group.members) - len(unscheduled), 'member')} of {len(group.members)} fit"
+        panels = [
+            Panel(
+                "on nodes", description, Tone.YES if group_fits else Tone.MIXED, members_by_node, group_fits
+            )
+        ]
+    if unscheduled:
+        members_by_reason: dict[str, list[str]] = {}
+        for member in unscheduled:
+            members_by_reason.setdefault(unscheduled_reason(member, group), []).append(short_name(member.pod))
+        panels.append(Panel("unschedulable", "", Tone.NO, list(members_by_reason.items())))
+    return [PanelChart(group_headline(group), panels)]
+
+
+def _placement_panel(
+    placement: GroupPlacement, group: GroupReport, members_by_node: list[tuple[str, list[str]]]
+) -> Panel:
+    is_chosen = placement.name == (group.placement or "")
+    score_text = f"score {placement.total}" if placement.total is not None else ""
+    title = f"{group.topology_key}={placement.name}" if placement.name else "all nodes"
+    description = "; ".join(text for text in (score_text, placement.message) if text)
+    return Panel(
+        title,
+        description,
+        Tone.YES if placement.feasible else Tone.NO,
+        members_by_node if is_chosen else [],
+        is_chosen,
+    )
+
+
+def _members_by_node(members: Iterable[GroupMember]) -> list[tuple[str, list[str]]]:
+    names_by_node: dict[str, list[str]] = {}
+    for member in members:
+        names_by_node.setdefault(member.node or "", []).append(short_name(member.pod))
+    return sorted(names_by_node.items())

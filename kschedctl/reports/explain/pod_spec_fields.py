@@ -1,0 +1,93 @@
+"""Map the cause of a rejection to the pod field that is responsible for it.
+
+Plugins cannot do this themselves: their results are shared by pods whose specs are laid out differently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from types import MappingProxyType
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.framework.rejection_cause import Cause, CauseCode
+from kschedctl.objects.containers import Container
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.volumes.claims import claim_uses
+
+_FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
+    {
+        CauseCode.CORDONED: ("tolerations",),
+        CauseCode.UNTOLERATED_TAINT: ("tolerations",),
+        CauseCode.NODE_NAME: ("nodeName",),
+        CauseCode.NODE_AFFINITY: ("affinity", "nodeAffinity"),
+        CauseCode.POD_AFFINITY: ("affinity", "podAffinity"),
+        CauseCode.POD_ANTI_AFFINITY: ("affinity", "podAntiAffinity"),
+        CauseCode.VOLUME_IN_USE: ("volumes",),
+        CauseCode.VOLUME_TOPOLOGY: ("volumes",),
+        CauseCode.VOLUME_ATTACH_LIMIT: ("volumes",),
+        CauseCode.DEVICES: ("resourceClaims",),
+    }
+)
+
+
+def with_field_paths(reasons: Iterable[ReasonGroup], pod: AdmittedPod) -> list[ReasonGroup]:
+    """Return the reasons with their field paths in the pod as it was written, before admission."""
+    paths = ((reason, responsible_spec_field(reason.cause, pod.source or pod)) for reason in reasons)
+    return [replace(reason, field_path=["spec", *path]) if path else reason for reason, path in paths]
+
+
+def responsible_spec_field(cause: Cause, pod: Pod | AdmittedPod) -> FieldPath:
+    """Return the path below `spec`, or an empty path if no field of the pod is responsible."""
+    return next(_matching_fields(cause, pod), _FIXED_FIELDS.get(cause.code, ()))
+
+
+def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath]:
+    spec = pod.spec
+    match cause.code:
+        case CauseCode.INSUFFICIENT_RESOURCE:
+            yield _largest_request_path(spec, cause.key)
+        case CauseCode.NODE_SELECTOR:
+            yield ("nodeSelector", cause.key)
+        case CauseCode.SPREAD_SKEW | CauseCode.SPREAD_MIN_DOMAINS | CauseCode.SPREAD_LABEL:
+            for index, constraint in enumerate(spec.topology_spread_constraints):
+                if (constraint.topology_key, constraint.when_unsatisfiable) == (cause.key, DO_NOT_SCHEDULE):
+                    yield ("topologySpreadConstraints", index)
+        case CauseCode.HOST_PORT:
+            yield from _host_port_paths(spec, cause.key)
+        case _ if cause.kind == "PersistentVolumeClaim":
+            names = {use.volume for use in claim_uses(pod) if use.key.name == cause.name}
+            yield from (("volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in names)
+
+
+def _containers_with_paths(spec: PodSpec) -> Iterator[tuple[FieldPath, Container]]:
+    for field, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
+        for index, container in enumerate(containers):
+            yield (field, index), container
+
+
+def _largest_request_path(spec: PodSpec, resource: str) -> FieldPath:
+    """Find the largest request for a resource. A limit stands in for a missing request."""
+    if spec.resources is not None and resource in spec.resources.requests:
+        return ("resources", "requests", resource)
+    amounts = {}
+    for path, container in _containers_with_paths(spec):
+        requests, limits = container.resources.requests, container.resources.limits
+        field, values = ("requests", requests) if resource in requests else ("limits", limits)
+        if resource in values:
+            amounts[(*path, "resources", field, resource)] = parse_quantities(values)[resource]
+    return max(amounts, key=amounts.__getitem__) if amounts else ()
+
+
+def _host_port_paths(spec: PodSpec, key: str) -> Iterator[FieldPath]:
+    for path, container in _containers_with_paths(spec):
+        for index, port in enumerate(container.ports):
+            number = port.host_port or (port.container_port if spec.host_network else 0)
+            if f"{number}/{port.protocol or 'TCP'}" == key:
+                yield (*path, "ports", index, "hostPort" if port.host_port else "containerPort")

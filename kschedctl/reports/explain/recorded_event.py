@@ -1,0 +1,65 @@
+"""Compare the simulated FailedScheduling message with the one that kube-scheduler recorded.
+
+The PodScheduled condition holds the full message. The event holds at most 1,024 bytes of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from kschedctl.framework.recorded_message import ParsedMessage, parse_message
+from kschedctl.reports.explain.events import NOTE_LIMIT
+from kschedctl.reports.explain.model import EventComparison, ReasonDifference
+
+_TRUNCATION_SUFFIX: Final = " ..."
+
+
+def compare_with_recorded(recorded: str, simulated: str, other_pods: Sequence[str] = ()) -> EventComparison:
+    """Compare a recorded message with the simulated one.
+
+    Args:
+        recorded: The recorded message, possibly truncated.
+        simulated: The full simulated message. Empty if the pod is scheduled.
+        other_pods: Equivalent pods that have a different recorded message.
+    """
+    parsed_recorded, parsed_simulated = parse_message(recorded), parse_message(simulated)
+    return EventComparison(
+        written=recorded,
+        ours=simulated,
+        same=_messages_match(recorded, simulated),
+        nodes=_node_count_difference(parsed_recorded, parsed_simulated),
+        reasons=_reason_differences(parsed_recorded, parsed_simulated),
+        preemption_differs=parsed_recorded.preemption != parsed_simulated.preemption,
+        others=list(other_pods),
+    )
+
+
+def _messages_match(recorded: str, simulated: str) -> bool:
+    if len(recorded.encode()) >= NOTE_LIMIT and recorded.endswith(_TRUNCATION_SUFFIX):
+        return simulated.startswith(recorded.removesuffix(_TRUNCATION_SUFFIX))
+    return recorded == simulated
+
+
+def _node_count_difference(
+    parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage
+) -> ReasonDifference | None:
+    if (
+        parsed_recorded.nodes == parsed_simulated.nodes or not parsed_simulated.nodes
+    ):  # a scheduled pod has no message to count nodes in
+        return None
+    return ReasonDifference(reason="nodes", written=parsed_recorded.nodes, ours=parsed_simulated.nodes)
+
+
+def _reason_differences(
+    parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage
+) -> list[ReasonDifference]:
+    return [
+        ReasonDifference(
+            reason=reason,
+            written=parsed_recorded.reasons.get(reason, 0),
+            ours=parsed_simulated.reasons.get(reason, 0),
+        )
+        for reason in sorted({*parsed_recorded.reasons, *parsed_simulated.reasons})
+        if parsed_recorded.reasons.get(reason, 0) != parsed_simulated.reasons.get(reason, 0)
+    ]

@@ -1,0 +1,94 @@
+"""Build per-node capacity data from a cluster's utilization."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from kschedctl.cluster.state import ClusterState
+from kschedctl.objects.node import Node
+from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.whatif.changes.largest_pods import largest_pods
+from kschedctl.whatif.changes.utilization import (
+    POOL_KEYS,
+    RACK_KEYS,
+    ZONE_KEYS,
+    Utilization,
+    unschedulable_reason,
+)
+
+_MAX_LARGEST_PODS: Final = 3
+
+
+def current_node_capacities(cluster: ClusterState) -> list[NodeRoom]:
+    """Return each node's capacity in an unchanged cluster."""
+    return _build_node_capacities(
+        None, Utilization.from_cluster(cluster), largest_pods(cluster, _MAX_LARGEST_PODS)
+    )
+
+
+def node_capacities_before_after(
+    before: Utilization, after: Utilization, cluster: ClusterState
+) -> list[NodeRoom]:
+    """Return each node's capacity before and after, removed nodes last. `cluster` is the final state."""
+    return _build_node_capacities(before, after, largest_pods(cluster, _MAX_LARGEST_PODS))
+
+
+def _build_node_capacities(
+    before: Utilization | None, after: Utilization, largest_pod_names: Sequence[list[str]]
+) -> list[NodeRoom]:
+    usage_before = (
+        {}
+        if before is None
+        else dict(zip((n.name for n in before.nodes), _usage_per_node(before), strict=True))
+    )
+    node_capacities = [
+        _build_node_capacity(node, allocatable, usage_before.pop(node.name, (None, None))[1], requested, pods)
+        for node, (allocatable, requested), pods in zip(
+            after.nodes, _usage_per_node(after), largest_pod_names, strict=True
+        )
+    ]
+    removed_nodes = [node for node in (() if before is None else before.nodes) if node.name in usage_before]
+    return node_capacities + [
+        _build_node_capacity(node, usage_before[node.name][0], usage_before[node.name][1], None, [])
+        for node in removed_nodes
+    ]
+
+
+def _usage_per_node(utilization: Utilization) -> list[tuple[dict[str, int], dict[str, int]]]:
+    """Collect each node's allocatable and requests, for the resources that it has."""
+    usages = []
+    for allocatable, requested in zip(
+        utilization.allocatable.tolist(), utilization.requested.tolist(), strict=True
+    ):
+        present_columns = [i for i, amount in enumerate(allocatable) if amount]
+        names = [utilization.resources[i] for i in present_columns]
+        usages.append(
+            (
+                dict(zip(names, (allocatable[i] for i in present_columns), strict=True)),
+                dict(zip(names, (requested[i] for i in present_columns), strict=True)),
+            )
+        )
+    return usages
+
+
+def _build_node_capacity(
+    node: Node,
+    allocatable: Mapping[str, int],
+    before: dict[str, int] | None,
+    after: dict[str, int] | None,
+    largest_pod_names: list[str],
+) -> NodeRoom:
+    zone, pool, rack = (node.metadata.first_label(keys) for keys in (ZONE_KEYS, POOL_KEYS, RACK_KEYS))
+    reason = unschedulable_reason(node)
+    return NodeRoom(
+        name=node.name,
+        zone=zone,
+        pool=pool,
+        rack=rack,
+        closed=None if reason is None else reason.value,
+        allocatable=dict(allocatable),
+        before=before,
+        after=after,
+        largest=largest_pod_names,
+    )

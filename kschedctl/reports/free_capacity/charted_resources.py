@@ -1,0 +1,24 @@
+"""Select the resources that capacity charts show."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from kschedctl.reports.free_capacity.model import NodeRoom
+
+_ALWAYS_SHOWN: Final = ("cpu", "memory")
+_MAX_RESOURCES: Final = 6
+
+
+def charted_resources(node_capacities: Sequence[NodeRoom]) -> list[str]:
+    """Return cpu, memory, any other requested resources, and then `pods`."""
+    names = dict.fromkeys(name for node_capacity in node_capacities for name in node_capacity.allocatable)
+    requested = {
+        name
+        for node_capacity in node_capacities
+        for name, amount in (node_capacity.after or {}).items()
+        if amount
+    }
+    selected = [name for name in names if name in _ALWAYS_SHOWN or (name in requested and name != "pods")]
+    return [*selected[:_MAX_RESOURCES], *(["pods"] if "pods" in names else [])]

@@ -1,0 +1,133 @@
+"""Node grids annotated with free capacity and topology."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+
+from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, NodePartition, NodeShading
+from kschedctl.reports.explain.rejection_reasons import natural_key
+from kschedctl.reports.free_capacity.charted_resources import charted_resources
+from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.reports.free_capacity.utilization_charts import utilization_strips
+
+
+def capacity_grid(
+    title: str, groups: Sequence[NodeGroup], grouped_by: str, node_capacities: Sequence[NodeRoom]
+) -> NodeGrid:
+    """Build a node grid and add each node's capacity to its description."""
+    descriptions = {
+        node_capacity.name: node_capacity_text(node_capacity) for node_capacity in node_capacities
+    }
+    return NodeGrid(
+        title,
+        [
+            NodeGroup(
+                group.label,
+                group.is_desirable,
+                [
+                    (name, _join_texts(text or group.label, descriptions.get(name, "")))
+                    for name, text in group.nodes
+                ],
+                group.is_neutral,
+            )
+            for group in groups
+        ],
+        grouped_by,
+        shadings=[
+            _free_capacity_shading(resource, node_capacities)
+            for resource in charted_resources(node_capacities)
+        ],
+        partitions=list(_partitions(node_capacities)),
+    )
+
+
+def node_capacity_text(node_capacity: NodeRoom) -> str:
+    """Describe a node's location, free capacity and largest pods."""
+    facts = [
+        label
+        for label in (node_capacity.zone, node_capacity.pool, node_capacity.rack, node_capacity.closed)
+        if label
+    ]
+    if node_capacity.after is None:
+        return ", ".join([*facts, "removed"])
+    for resource in charted_resources([node_capacity]):
+        free, allocatable = format_distinct_amounts(
+            resource, (node_capacity.free(resource), node_capacity.allocatable[resource])
+        )
+        facts.append(f"{resource} {free} of {allocatable} free")
+    if node_capacity.largest:
+        facts.append(f"largest pods: {', '.join(node_capacity.largest)}")
+    return ", ".join(facts)
+
+
+def _join_texts(*texts: str) -> str:
+    return "; ".join(text for text in texts if text)
+
+
+def _free_capacity_shading(resource: str, node_capacities: Sequence[NodeRoom]) -> NodeShading:
+    shares = ((node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities)
+    return NodeShading(
+        f"free {resource}",
+        {name: min(max(0.0, 1 - share), 1.0) for name, share in shares if share is not None},
+    )
+
+
+def _partitions(node_capacities: Sequence[NodeRoom]) -> list[NodePartition]:
+    """Group nodes by zone, pool and rack, skipping labels that have only one value."""
+    kinds: list[tuple[str, Callable[[NodeRoom], str | None]]] = [
+        ("zone", lambda node_capacity: node_capacity.zone),
+        ("pool", lambda node_capacity: node_capacity.pool),
+        ("rack", lambda node_capacity: node_capacity.rack),
+    ]
+    partitions = []
+    for label, group_key in kinds:
+        labeled = [(node_capacity.name, group_key(node_capacity)) for node_capacity in node_capacities]
+        group_by_node = {name: value for name, value in labeled if value is not None}
+        if len(set(group_by_node.values())) > 1:
+            partitions.append(NodePartition(label, group_by_node))
+    return partitions
+
+
+def capacity_charts(
+    title: str,
+    groups: Sequence[tuple[str, Mapping[str, str]]],
+    node_capacities: Sequence[NodeRoom],
+    bad_labels: Collection[str] = (),
+    *,
+    default_label: str = "other nodes",
+    grouped_by: str = "result",
+    eligible: Collection[str] | None = None,
+) -> list[Chart]:
+    """Chart the nodes by result and by utilization.
+
+    Args:
+        title: The title of the node grid.
+        groups: (label, description by node name). Other nodes are grouped by their state.
+        node_capacities: The capacity of every node.
+        bad_labels: The labels of undesirable results.
+        default_label: The label for schedulable nodes that are in no group.
+        grouped_by: The name of the grouping criterion.
+        eligible: Limits the utilization chart to these nodes.
+    """
+    ungrouped = {node_capacity.name: node_capacity for node_capacity in node_capacities}
+    node_groups: list[NodeGroup] = []
+    for label, nodes in groups:
+        entries = [(name, nodes[name]) for name in sorted(nodes, key=natural_key)]
+        node_groups.append(NodeGroup(label, label not in bad_labels, entries))
+        for name, _ in entries:
+            ungrouped.pop(name, None)
+    others: dict[str, list[tuple[str, str]]] = {default_label: []}
+    for node_capacity in ungrouped.values():
+        others.setdefault(
+            node_capacity.closed or ("removed" if node_capacity.after is None else default_label), []
+        ).append((node_capacity.name, ""))
+    node_groups += [
+        NodeGroup(label, label == default_label, nodes, is_neutral=label == default_label)
+        for label, nodes in others.items()
+    ]
+    node_groups = [group for group in node_groups if group.nodes]
+    return [
+        *([capacity_grid(title, node_groups, grouped_by, node_capacities)] if node_groups else []),
+        *utilization_strips(node_capacities, eligible),
+    ]

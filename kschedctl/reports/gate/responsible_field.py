@@ -1,0 +1,110 @@
+"""Find the manifest field that keeps a pod pending, and the detail to print with it."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.pod_spec_fields import responsible_spec_field
+from kschedctl.reports.explain.rejection_reasons import eligible_first
+from kschedctl.reports.simulate.pending_inspection import Inspection
+from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.volumes.claims import claim_uses
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
+
+_MAX_REASONS: Final = 3
+_PATH_SEGMENT: Final = re.compile(r"\.(\w+)|\[(\d+)\]")
+
+
+class ManifestField(Struct, frozen=True):
+    """A field path within one object of the manifests."""
+
+    key: WorkloadKey
+    field: FieldPath
+
+
+def detailed_reasons_text(tracked_pod: TrackedPod) -> str:
+    """Return the numbers and objects that `explain` adds to the event, or an empty string."""
+    inspection = tracked_pod.inspected
+    if not isinstance(inspection, Explanation | Inspection):
+        return ""
+    if inspection.advice is not None:
+        return inspection.advice
+    texts = [group.text for group in eligible_first(inspection.reasons) if group.text != group.reason]
+    omitted_count = len(texts) - _MAX_REASONS
+    return "; ".join(texts[:_MAX_REASONS]) + (f" and {omitted_count} more" if omitted_count > 0 else "")
+
+
+def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> ManifestField:
+    """Return the field behind the reason that rejects the most nodes."""
+    embedded_template = manifest_set.embedded_template_for(tracked_pod.pod)
+    embedded_path = None if embedded_template is None else embedded_template_path(embedded_template)
+    spec_path = (
+        *(template_path(tracked_pod.workload.kind) if embedded_path is None else embedded_path),
+        "spec",
+    )
+    field: FieldPath = ()
+    match tracked_pod.outcome:
+        case Outcome.INVALID:
+            field = (
+                _split_field_path(tracked_pod.invalid_field)
+                if tracked_pod.invalid_field.startswith("spec")
+                else ()
+            )
+        case Outcome.GATED:
+            field = ("schedulingGates",)
+        case _ if tracked_pod.kubelet_rejection is not None:
+            field = ("nodeName",)
+        case _ if (
+            isinstance(tracked_pod.inspected, Explanation | Inspection) and tracked_pod.inspected.reasons
+        ):
+            cause = tracked_pod.inspected.reasons[0].cause
+            field = responsible_spec_field(cause, tracked_pod.pod)
+            if field[:1] == ("volumes",) and (
+                claim_field := _storage_class_field(cause.name, tracked_pod, manifest_set, spec_path)
+            ):
+                return claim_field
+    return ManifestField(tracked_pod.workload, (*spec_path, *field))
+
+
+def _split_field_path(path: str) -> FieldPath:
+    """Split `.containers[0].name` into keys and indexes."""
+    return tuple(match[1] or int(match[2]) for match in _PATH_SEGMENT.finditer(path))
+
+
+def _storage_class_field(
+    name: str, tracked_pod: TrackedPod, manifest_set: ManifestSet, spec_path: FieldPath
+) -> ManifestField | None:
+    """Find `storageClassName` of the named PVC (or else the pod's first), if the manifests define it."""
+    claim_use = next(
+        (claim_use for claim_use in claim_uses(tracked_pod.pod) if name in ("", claim_use.key.name)), None
+    )
+    if claim_use is None:
+        return None
+    workload, storage_class = tracked_pod.workload, ("spec", "storageClassName")
+    for obj in manifest_set.objects:
+        match obj:
+            case PersistentVolumeClaim() if (obj.namespace, obj.name) == claim_use.key:
+                return ManifestField(WorkloadKey("PersistentVolumeClaim", *claim_use.key), storage_class)
+            case StatefulSet() if (obj.namespace, obj.name) == (workload.namespace, workload.name):
+                for index, template in enumerate(obj.spec.volume_claim_templates):
+                    if template.name == claim_use.volume:
+                        return ManifestField(
+                            workload, ("spec", "volumeClaimTemplates", index, *storage_class)
+                        )
+    if not claim_use.ephemeral:
+        return None
+    index = [volume.name for volume in tracked_pod.pod.spec.volumes].index(claim_use.volume)
+    return ManifestField(
+        workload, (*spec_path, "volumes", index, "ephemeral", "volumeClaimTemplate", *storage_class)
+    )

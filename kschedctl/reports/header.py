@@ -1,0 +1,51 @@
+"""The line below each verdict that names the scheduler and cluster."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from kschedctl.objects.phrases import format_names
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.sentences import snapshot_age_text
+from kschedctl.reports.verdicts import caveat_facts
+
+if TYPE_CHECKING:
+    from kschedctl.reports.capacity.model import Capacity
+    from kschedctl.reports.consolidation.model import Consolidation
+    from kschedctl.reports.drain.model import Drain
+    from kschedctl.reports.explain.model import Explanation
+    from kschedctl.reports.plan.model import NodePlan
+    from kschedctl.reports.preempt.model import Preemption
+    from kschedctl.reports.simulate.model import Simulation
+    from kschedctl.reports.sweep.model import SweepReport
+
+
+def header_line(
+    report: Explanation | Preemption | Simulation | Drain | Capacity | NodePlan | Consolidation | SweepReport,
+    now: datetime | None = None,
+) -> str:
+    """Return a line such as `kube-scheduler 1.36, cluster prod.json.gz, taken 4 min ago`."""
+    scheduler = report.scheduler
+    profile = (
+        f", profile {scheduler.profile}" if scheduler.profile not in (None, "", "default-scheduler") else ""
+    )
+    source = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
+    return f"kube-scheduler {scheduler.version}{profile}" + (f", cluster {source}" if source else "")
+
+
+def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:
+    """Return the rows that follow the fixes: the pods that were already pending, and the caveats."""
+    return [*already_pending_facts(cluster, is_only_cause=is_only_cause), *caveat_facts(cluster.caveats)]
+
+
+def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:
+    """List the pods that were already pending. If they are the `is_only_cause` of a failure, suggest ignoring them."""
+    if not cluster.already_pending:
+        return []
+    hint = (
+        ". Nothing else fails; use --ignore-pending to exclude such pods from the verdict."
+        if is_only_cause
+        else ""
+    )
+    return [("already pending", format_names(cluster.already_pending) + hint)]

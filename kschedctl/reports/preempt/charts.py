@@ -1,0 +1,71 @@
+"""Charts for a `preempt` report."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from types import MappingProxyType
+from typing import Final
+
+from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, TreeBranch, TreeChart
+from kschedctl.reports.explain.pod_group_charts import group_panels
+from kschedctl.reports.free_capacity.node_grid import capacity_grid
+from kschedctl.reports.preempt import sentences
+from kschedctl.reports.preempt.model import Displaced, Preemption
+from kschedctl.reports.tone import Tone
+
+_TONES: Final = MappingProxyType(
+    {"Moves": Tone.YES, "Preempts": Tone.MIXED, "Pending": Tone.NO, "Gone": Tone.NO, "Unknown": Tone.MIXED}
+)
+
+
+def build_charts(report: Preemption, *, is_group_printed: bool) -> list[Chart]:
+    """Build the charts, omitting a pod group that was already shown."""
+    charts: list[Chart] = []
+    if (aftermath := report.aftermath) is not None and aftermath.victims:
+        outcome_text = (
+            f"is scheduled on {aftermath.placed_on}"
+            if aftermath.placed_on
+            else f"is still unschedulable: {aftermath.message}"
+        )
+        tone = Tone.YES if aftermath.placed_on else Tone.NO
+        root = TreeBranch(report.pod.full_name, outcome_text, tone, _victim_branches(aftermath.victims))
+        charts.append(TreeChart("Preempted pods and their replacements", [root]))
+    if report.group is not None and not is_group_printed:
+        charts += group_panels(report.group)
+    return [*_node_grids(report), *charts]
+
+
+def _victim_branches(victims: Sequence[Displaced]) -> list[TreeBranch]:
+    return [
+        TreeBranch(
+            victim.full_name,
+            f"priority {victim.priority}, evicted from {victim.evicted_from}"
+            f"{', violates a PDB' if victim.breaks_budget else ''}; {sentences.outcome_phrase([victim])}",
+            _TONES.get(victim.fate, Tone.PLAIN),
+            _victim_branches(victim.victims),
+        )
+        for victim in victims
+    ]
+
+
+def _node_grids(report: Preemption) -> list[NodeGrid]:
+    """Group all nodes by preemption result."""
+    chosen = [(n.node, ", ".join(n.victims)) for n in report.candidates if n.node == report.nominated_node]
+    others = [
+        (n.node, sentences.candidate_verdict(n, report))
+        for n in report.candidates
+        if n.node != report.nominated_node
+    ]
+    groups = [
+        NodeGroup("nominated", True, chosen),
+        NodeGroup("other candidates", True, others),
+        *(
+            NodeGroup(
+                non_candidates.text, False, [(name, non_candidates.text) for name in non_candidates.nodes]
+            )
+            for non_candidates in report.no_candidates
+        ),
+    ]
+    shown = [group for group in groups if group.nodes]
+    title = "Nodes by preemption result"
+    return [capacity_grid(title, shown, "preemption result", report.rooms)] if shown else []

@@ -1,0 +1,61 @@
+"""Charts for a `simulate` report."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.charts import Chart, StackedBars
+from kschedctl.reports.free_capacity.eligible_nodes import eligible_for_any_pod
+from kschedctl.reports.free_capacity.node_grid import capacity_charts
+from kschedctl.reports.simulate.allocation import allocation_charts
+from kschedctl.reports.simulate.model import Simulation, WorkloadPlacement
+from kschedctl.reports.simulate.timeline_charts import queue_length_charts, timeline_charts
+from kschedctl.reports.tone import Tone
+
+_MAX_BARS: Final = 30
+
+
+def build_charts(report: Simulation) -> list[Chart]:
+    """Build the charts."""
+    charts: list[Chart] = [_workloads_chart(report.workloads)] if report.workloads else []
+    if report.queue is not None:
+        charts += queue_length_charts(report.queue)
+    elif report.timeline is not None:
+        charts += timeline_charts(report.timeline, report.seconds)
+    allocatable = {load.resource: load.after.allocatable for load in report.load if load.after is not None}
+    charts += allocation_charts(report.allocation, allocatable)
+    pods_by_node: dict[str, list[str]] = {}
+    for pod in report.pods:
+        if pod.node is not None:
+            pods_by_node.setdefault(pod.node, []).append(f"{pod.namespace}/{pod.name}")
+    node_groups = [
+        ("receives pods", {name: f"receives {', '.join(pods)}" for name, pods in pods_by_node.items()})
+    ]
+    return [
+        *charts,
+        *capacity_charts(
+            "Nodes by result", node_groups, report.rooms, eligible=eligible_for_any_pod(report.pending)
+        ),
+    ]
+
+
+def _workloads_chart(workloads: Sequence[WorkloadPlacement]) -> StackedBars:
+    """Chart pod outcomes per workload. If there are too many, keep those with the most unscheduled pods."""
+    shown = list(workloads)
+    if omitted_count := max(0, len(shown) - _MAX_BARS):
+        shown = sorted(shown, key=lambda workload: (workload.placed - workload.wanted, -workload.wanted))[
+            :_MAX_BARS
+        ]
+    return StackedBars(
+        f"Pods by workload; {plural(omitted_count, 'more workload')} not shown"
+        if omitted_count
+        else "Pods by workload",
+        ["scheduled", "pending", "rejected", "not created"],
+        [
+            (workload.title, [workload.placed, workload.pending, workload.refused, workload.not_created])
+            for workload in shown
+        ],
+        [Tone.YES, Tone.NO, Tone.NO, Tone.MIXED],
+    )

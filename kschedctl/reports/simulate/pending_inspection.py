@@ -1,0 +1,70 @@
+"""A compact record of why a pod is unschedulable, for reports that cover many pods."""
+
+from __future__ import annotations
+
+from weakref import WeakKeyDictionary
+
+from msgspec import Struct
+
+from kschedctl.reports.explain.model import NodeReport, ReasonGroup
+from kschedctl.reports.explain.node_rejections import group_node_rejections
+from kschedctl.reports.explain.node_reports import node_reports
+from kschedctl.reports.explain.pod_spec_fields import with_field_paths
+from kschedctl.reports.explain.rejection_reasons import reason_groups
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduling.evaluation import Evaluation
+from kschedctl.scheduling.schedule_one import with_every_failure
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import pinned_node
+
+
+class Inspection(Struct, frozen=True):
+    """Why a pod was not scheduled.
+
+    Attributes:
+        outcome: The result of the scheduling attempt.
+        advice: What to do if the pod was rejected before any node was checked.
+        reasons: Why nodes were filtered out, most common first.
+        nodes: Per-node results if requested. A DaemonSet pod always has its target node's.
+        suggestions: Fixes that would make it fit.
+    """
+
+    outcome: str
+    advice: str | None
+    reasons: list[ReasonGroup]
+    nodes: list[NodeReport] = []
+    suggestions: list[SuggestionReport] = []
+
+
+class Inspector:
+    """Builds inspections. With `keep_node_results`, they keep the result for every node."""
+
+    def __init__(self, *, keep_node_results: bool) -> None:
+        self._keep_node_results = keep_node_results
+        self._reasons_cache: WeakKeyDictionary[Evaluation, list[ReasonGroup]] = WeakKeyDictionary()
+        """Equivalent pods share an evaluation until the cluster changes."""
+
+    def inspect(self, decision: Decision) -> Inspection:
+        """Inspect a decision. Call this before the cluster changes again."""
+        pod = decision.pod.pod
+        target_node = pinned_node(pod) if is_daemon_set_pod(pod) else ""
+        nodes: list[NodeReport] = []
+        if self._keep_node_results or target_node:
+            reports = node_reports(with_every_failure(decision))
+            nodes = [node for node in reports if self._keep_node_results or node.name == target_node]
+        reasons = with_field_paths(self._cached_reasons(decision), pod)
+        return Inspection(decision.outcome.value, decision.advice(), reasons, nodes)
+
+    def _cached_reasons(self, decision: Decision) -> list[ReasonGroup]:
+        evaluation, names = decision.evaluation, decision.node_names
+        cached = None if evaluation is None else self._reasons_cache.get(evaluation)
+        if cached is not None:
+            return cached
+        rejections = group_node_rejections(with_every_failure(decision))
+        reasons = reason_groups(
+            (rejection.failures, [names[row] for row in rejection.rows]) for rejection in rejections
+        )
+        if evaluation is not None:
+            self._reasons_cache[evaluation] = reasons
+        return reasons

@@ -1,0 +1,114 @@
+"""PodGroup results in the `simulate` and `drain` reports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated
+
+from kschedctl.cluster.pod_group_members import GroupKey, GroupMembers
+from kschedctl.cluster.state import ClusterState
+from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.reports.document import Block
+from kschedctl.reports.model import ReportObject, doc
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.suggest.sentences import fix_rows
+from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.simulation.tracked_pod import TrackedPod
+
+
+class GroupOfPods(ReportObject, frozen=True, kw_only=True):
+    """A PodGroup that had pods to schedule."""
+
+    name: Annotated[str, doc("Namespace and name.")]
+    exists: Annotated[bool, doc("Whether the PodGroup object exists.")]
+    min_count: Annotated[
+        int | None, doc("Pods that must be scheduled together. Null if the group is not a gang.")
+    ]
+    wanted: Annotated[int, doc("Number of its pods to schedule.")]
+    placed: Annotated[int, doc("Number of those that were scheduled.")]
+    running: Annotated[int, doc("Number of its other pods that are bound to a node.")]
+    message: Annotated[
+        str, doc("Why some pods were not scheduled: the group's last status, or what its pods wait for.")
+    ]
+    suggestions: Annotated[
+        list[SuggestionReport],
+        doc("Fixes for the final cluster state. Only the first groups have them."),
+    ]
+
+    @property
+    def satisfied(self) -> bool:
+        """Whether at least `minCount` pods are bound."""
+        return self.placed + self.running >= (self.min_count or 1)
+
+
+def pod_group_reports(
+    tracked_pods: Sequence[TrackedPod], cluster: ClusterState, messages: Mapping[GroupKey, str] | None
+) -> list[GroupOfPods]:
+    """Summarize PodGroups in order of arrival. `messages` is None if gang scheduling is disabled."""
+    if messages is None:
+        return []
+    grouped: dict[GroupKey, list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        group = tracked_pod.pod.spec.scheduling_group
+        if group is not None:
+            grouped.setdefault((tracked_pod.pod.namespace, group.pod_group_name), []).append(tracked_pod)
+    return [
+        _pod_group_report(key, members, cluster, messages.get(key, "")) for key, members in grouped.items()
+    ]
+
+
+def _pod_group_report(
+    key: GroupKey, tracked_pods: Sequence[TrackedPod], cluster: ClusterState, message: str
+) -> GroupOfPods:
+    pod_group = cluster.objects.find(PodGroup, key[1], key[0])
+    placed = sum(tracked_pod.placed for tracked_pod in tracked_pods)
+    pending_reason = next(
+        (tracked_pod.unbound_reason for tracked_pod in tracked_pods if not tracked_pod.placed), ""
+    )
+    return GroupOfPods(
+        name="/".join(key),
+        exists=pod_group is not None,
+        min_count=None if pod_group is None else pod_group.spec.min_count,
+        wanted=len(tracked_pods),
+        placed=placed,
+        running=len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(key)) - placed,
+        message="" if placed == len(tracked_pods) else message or pending_reason,
+        suggestions=[],
+    )
+
+
+def group_blocks(groups: Sequence[GroupOfPods]) -> Iterator[Block]:
+    """Yield the PodGroup table, if there are any groups."""
+    if not groups:
+        return
+    has_gangs, has_running = any(group.min_count for group in groups), any(group.running for group in groups)
+    has_messages = any(group.message for group in groups)
+    columns = [
+        Column("pod group", CellKind.NAME_CUT),
+        *([Column("min", CellKind.NUMBER, long_title="minCount")] if has_gangs else []),
+        *([Column("running", CellKind.NUMBER, long_title="running before")] if has_running else []),
+        Column("pods", CellKind.NUMBER),
+        Column("scheduled", CellKind.NUMBER),
+        *([Column("reason")] if has_messages else []),
+    ]
+    rows = [
+        Row(
+            [
+                group.name if group.exists else f"{group.name} (not found)",
+                *(["" if group.min_count is None else group.min_count] if has_gangs else []),
+                *([group.running] if has_running else []),
+                group.wanted,
+                group.placed,
+                *([group.message] if has_messages else []),
+            ]
+        )
+        for group in groups
+    ]
+    yield Table(columns, rows, row_noun="pod group")
+
+
+def group_fixes(groups: Sequence[GroupOfPods]) -> Iterator[tuple[str, str]]:
+    """Yield the fixes that would make each PodGroup fit in the final cluster state."""
+    for group in groups:
+        for label, text in fix_rows(group.suggestions):
+            yield label, f"{group.name}: {text}" if label else text

@@ -1,0 +1,144 @@
+"""Utilization tables by resource, zone, pool and fullest node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from kschedctl.reports.document import Block, MediaSpecificBlock
+from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
+from kschedctl.reports.free_capacity.histogram import histogram_blocks
+from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, UNLIMITED, OutputMedium
+from kschedctl.reports.simulate import sentences
+from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad, Simulation
+from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
+
+if TYPE_CHECKING:
+    from kschedctl.reports.capacity.model import Capacity
+    from kschedctl.reports.consolidation.model import Consolidation
+    from kschedctl.reports.drain.model import Drain
+    from kschedctl.reports.plan.model import NodePlan
+
+_MAX_FULLEST_NODES: Final = 3
+_WIDE_MEDIA: Final = frozenset({OutputMedium.WIDE})
+_COMPACT_MEDIA: Final = BRIEF_MEDIA | {OutputMedium.HTML}
+"""Media that are short of space or that chart every node."""
+_ALWAYS_SHOWN: Final = ("cpu", "memory")
+
+
+def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation) -> Iterator[Block]:
+    """Yield utilization before and after. If nothing changed, there are no bars."""
+    used_resources = [
+        resource_load
+        for resource_load in report.load
+        if resource_load.resource in _ALWAYS_SHOWN or (resource_load.after and resource_load.after.requested)
+    ]
+    if not used_resources:
+        return
+    exclusion_note = sentences.excluded_nodes_text(report.not_counted)
+    is_unchanged = not any(map(_has_changed, used_resources))
+    yield _totals_table(
+        used_resources, [exclusion_note] if exclusion_note else [], draw_bars=not is_unchanged
+    )
+    main_resources = [
+        resource_load for resource_load in used_resources if resource_load.resource in _ALWAYS_SHOWN
+    ]
+    grouped_resources = [
+        resource_load
+        for resource_load in used_resources
+        if resource_load.resource in _ALWAYS_SHOWN or "/" in resource_load.resource
+    ]  # extended resources
+    unschedulable_nodes = {node.name: node.after for node in report.not_counted if node.after}
+    for media, shown in (
+        (BRIEF_MEDIA, [] if is_unchanged else grouped_resources),
+        (FULL_MEDIA, used_resources),
+    ):
+        for title, groups in (
+            ("zone", [resource_load.zones for resource_load in shown]),
+            ("node pool", [resource_load.pools for resource_load in shown]),
+        ):
+            if len({name for group in groups for name in group}) > 1:
+                yield MediaSpecificBlock(
+                    media,
+                    partial(
+                        _groups_table, title, [resource_load.resource for resource_load in shown], groups
+                    ),
+                )
+    yield from histogram_blocks(report.rooms)
+    yield from fragmentation_blocks(report.fragmentation)
+    for media, shown, max_nodes in (
+        (_COMPACT_MEDIA, [] if is_unchanged else main_resources, _MAX_FULLEST_NODES),
+        (_WIDE_MEDIA, used_resources, None),
+    ):
+        if any(resource_load.fullest for resource_load in shown):
+            yield MediaSpecificBlock(
+                media, partial(_fullest_nodes_table, shown, unschedulable_nodes, max_nodes)
+            )
+
+
+def _has_changed(load: ResourceLoad) -> bool:
+    before, after = load.before, load.after
+    return before is None or after is None or before.share != after.share
+
+
+def _totals_table(load: Sequence[ResourceLoad], notes: Sequence[str], *, draw_bars: bool) -> Table:
+    columns = [
+        Column("resource", CellKind.NAME),
+        Column("before", CellKind.SHARE),
+        Column("after", CellKind.SHARE),
+        Column("REQUESTED/ALLOCATABLE", CellKind.NAME, long_title="requested/allocatable"),
+    ]
+    rows = []
+    for resource_load in load:
+        shares = [
+            _share_cell(side, draw_bars=draw_bars) for side in (resource_load.before, resource_load.after)
+        ]
+        rows.append(
+            Row(
+                [
+                    resource_load.resource,
+                    *shares,
+                    sentences.usage_text(resource_load.resource, resource_load.after),
+                ]
+            )
+        )
+    return Table(columns, rows, limits=UNLIMITED, notes=notes)
+
+
+def _groups_table(title: str, resources: Sequence[str], groups: Sequence[Mapping[str, LoadChange]]) -> Table:
+    names = dict.fromkeys(name for group in groups for name in group)
+    columns = [Column(title, CellKind.NAME_CUT), *(Column(resource, CellKind.NAME) for resource in resources)]
+    rows = [Row([name, *(_change_text(group.get(name)) for group in groups)]) for name in names]
+    return Table(columns, rows, limits=UNLIMITED)
+
+
+def _change_text(change: LoadChange | None) -> str:
+    before, after = (change.before, change.after) if change else (None, None)
+    if not any(load and load.allocatable for load in (before, after)):
+        return "-"
+    is_removed = after is None and before is not None
+    return f"{sentences.percent_text(before)} -> {'none' if is_removed else sentences.percent_text(after)}"
+
+
+def _fullest_nodes_table(
+    load: Sequence[ResourceLoad], unschedulable_nodes: Mapping[str, str], max_nodes: int | None
+) -> Table:
+    columns = [
+        Column("resource", CellKind.NAME, merge_repeats=True),
+        Column("requested", CellKind.SHARE),
+        Column("fullest nodes", CellKind.NAMES),
+    ]
+    rows = []
+    for resource_load in load:
+        for node in resource_load.fullest[:max_nodes]:
+            share = _share_cell(Load(requested=round(node.share * 1000), allocatable=1000))
+            suffix = f" ({unschedulable_nodes[node.node]})" if node.node in unschedulable_nodes else ""
+            rows.append(Row([resource_load.resource, share, NodeNames([(node.node, suffix)])]))
+    return Table(columns, rows, limits=UNLIMITED)
+
+
+def _share_cell(load: Load | None, *, draw_bars: bool = True) -> FractionCell:
+    return FractionCell(
+        load.share if load is not None else None, sentences.percent_text(load), draw_bars and load is not None
+    )

@@ -1,0 +1,482 @@
+"""The API server of a simulation. Changes and controllers create, evict and delete pods here and nowhere else."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from copy import copy
+from enum import Enum, auto
+from functools import partial
+from typing import Final
+
+import numpy as np
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.state import ClusterState
+from kschedctl.objects.dra import DeviceClass, ResourceClaim
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.scheduling.decision import Outcome
+from kschedctl.simulation.modes import ReplicaMode, RolloutMode
+from kschedctl.simulation.pvc_binding import assumed_volume_objects, sync_unbound_claim
+from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, running_pod
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.store import Key, Store, pod_key
+from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, PreemptedPod, TrackedPod
+from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
+from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
+from kschedctl.workloads.limits import check_generated_pod_count
+from kschedctl.workloads.replacement_pods import is_replaced_after_termination
+
+OVERDUE_TIMESTAMP: Final = "1970-01-01T00:00:00Z"
+"""The deletionTimestamp of a pod that is stuck terminating after its grace period."""
+_TERMINATING_TIMESTAMP: Final = "9999-01-01T00:00:00Z"
+
+
+class ShutdownMode(Enum):
+    """How a deleted pod leaves its node."""
+
+    IMMEDIATE = auto()
+    GRACEFUL = auto()
+    STUCK = auto()
+    """Never, because the node is unreachable."""
+    STARTED = auto()
+    """Gracefully, and the scheduler loop has already started the grace period."""
+
+
+class AppliedWorkload(Struct, frozen=True):
+    """An applied workload that its controller has not reconciled yet.
+
+    Attributes:
+        rollout: What happens to its existing pods.
+        before: The workload before it was applied, if it existed.
+        old: The pods that its rollout had to replace at that time.
+        rolls: Whether its template changed, so that a rollout starts.
+        scaled: Whether it was scaled after it was applied.
+    """
+
+    rollout: RolloutMode
+    before: Workload | None = None
+    old: tuple[Pod, ...] = ()
+    rolls: bool = False
+    scaled: bool = False
+
+
+class WatchEvents(Struct):
+    """The writes that the scheduler has not seen yet.
+
+    Attributes:
+        objects: The previous versions of changed objects other than pods.
+        pods: The old version, the new version and, if the pod was pending, its record.
+        created: New pods, in order.
+        terminating: Gracefully deleted pods, with a grace period if it overrides their own.
+        bound: StatefulSet pods that were bound, which later ordinals may be waiting for.
+    """
+
+    objects: dict[tuple[type[TopLevel], Key], TopLevel | None] = field(default_factory=dict)
+    pods: list[tuple[Pod | None, Pod | None, PodRecord | None]] = field(default_factory=list)
+    created: list[TrackedPod] = field(default_factory=list)
+    terminating: dict[Key, tuple[Pod, int | None]] = field(default_factory=dict)
+    bound: list[TrackedPod] = field(default_factory=list)
+
+
+class ApiState(Store):
+    """The objects of a simulated cluster, and what has happened to its pods.
+
+    Attributes:
+        loaded: The objects before any change.
+        session: The scheduler and its cache. None until the simulation starts.
+        autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
+        scale_up: The nodes that autoscalers added, and why other pods got none.
+        watch: The writes that the scheduler has not seen yet.
+        tracked_pods: The pods to schedule, as an ordered set.
+        tracked_by_key: The task of each stored pod that has one.
+        uncreated_pods: Stored pods that admission, quota or their controller has not let through yet. The value tells
+            whether the spec comes from a pod that was admitted before.
+        outdated_pods: Pods that a rollout will replace. They are not recreated from their old template.
+        deployed: Applied workloads to reconcile.
+        release_steps: The steps of a Helm release that have not started: single hooks, and the release itself.
+        scaled_workloads: Scaled workloads to reconcile, as an ordered set.
+        replica_mode: The bound that autoscaled workloads are to be moved to.
+        ignored_scaling: Why requested replica counts were not simulated.
+        changed_nodes: The previous versions of updated nodes whose DaemonSet pods need reconciling.
+        max_equivalent_pods: How many equivalent pods a workload creates at most. None means no limit.
+        extra_copies: How many more pods each workload wants beyond that limit.
+        evictions: The preempted pods, in order.
+        removed_pods: Pods that were scaled down or deleted with their workload.
+        lost_pods: Evicted pods that have no controller to replace them.
+        notes: Remarks for the report.
+        maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
+        bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
+    """
+
+    def __init__(
+        self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None
+    ) -> None:
+        super().__init__(objects, lazy_pods)
+        self.session: Session | None = None
+        self.autoscaling = AutoscalingSettings(LoadedCluster(()))
+        self.uncreated_pods: dict[Key, bool] = {}
+        self.max_equivalent_pods: int | None = None
+        self.loaded = self.snapshot()
+        self._reset()
+
+    @classmethod
+    def of_cache(cls, cluster: ClusterState) -> ApiState:
+        """Return the objects of a scheduler's cache, without its pending pods. Bound pods are read on demand."""
+        return cls([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster))
+
+    def _reset(self) -> None:
+        self.watch = WatchEvents()
+        self.scale_up = ScaleUp()
+        self.tracked_pods: dict[TrackedPod, None] = {}
+        self.tracked_by_key: dict[Key, TrackedPod] = {}
+        self.outdated_pods: set[Key] = set()
+        self.deployed: dict[WorkloadKey, AppliedWorkload] = {}
+        self.release_steps: list[list[TopLevel]] = []
+        self.scaled_workloads: dict[WorkloadKey, None] = {}
+        self.replica_mode = ReplicaMode.CURRENT
+        self.ignored_scaling: list[str] = []
+        self.changed_nodes: dict[str, Node] = {}
+        self.extra_copies: dict[WorkloadKey, int] = {}
+        self.evictions: list[PreemptedPod] = []
+        self.removed_pods: list[tuple[Pod, WorkloadKey]] = []
+        self.lost_pods: list[Pod] = []
+        self.notes: list[str] = []
+        self.maybe_changed_workloads: list[WorkloadKey] = []
+        self.bypassed_pdbs: dict[str, bool] = {}
+        self._deletions: dict[Key, Deletion] = {}
+        self._waiting_for_name: dict[Key, TrackedPod] = {}
+        self._new_pod_count = 0
+        self._committed_revision = -1
+
+    def forked(self) -> ApiState:
+        """Return a view of the same objects whose writes can be undone, with an empty history."""
+        assert self.session is not None
+        fork = copy(self)
+        fork._reset()
+        fork.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
+        fork.watch.terminating = dict(self.watch.terminating)
+        fork._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
+        fork.journal, fork.uncreated_pods = self.session.cluster.journal, dict(self.uncreated_pods)
+        return fork
+
+    @property
+    def original(self) -> Store:
+        """The cluster as it was first loaded. Unlike `loaded`, it also predates the changes of earlier simulations."""
+        loaded = self.autoscaling.loaded
+        return loaded.cached(Store, lambda: Store(loaded.objects))
+
+    def fail_domains(self, labels: Iterable[tuple[str, str]]) -> None:
+        """Keep autoscalers from adding nodes with any of these labels."""
+        self.autoscaling = replace(
+            self.autoscaling, failed_domains=self.autoscaling.failed_domains.union(labels)
+        )
+
+    def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
+        """Like `Store.pods_on`, but omit pods that name a node whose kubelet has not admitted them."""
+        pods = super().pods_on(nodes, finished=finished)
+        return (
+            [p for p in pods if not (p.spec.node_name and pod_key(p) in self.uncreated_pods)]
+            if self.uncreated_pods
+            else pods
+        )
+
+    def put(self, obj: TopLevel) -> None:
+        """Create or update an object as it is. Use `create_pod` for a pod that needs scheduling."""
+        self._update(type(obj), object_key(obj), obj)
+
+    def drop(self, obj: TopLevel) -> None:
+        """Delete an object as it is. Use `evict_pod` or `delete_pod` for a pod."""
+        self._update(type(obj), object_key(obj), None)
+
+    def _update(self, kind: type[TopLevel], key: Key, new: TopLevel | None) -> None:
+        old = self._write(kind, key, new)
+        if kind is not Pod:
+            self.watch.objects.setdefault((kind, key), old)
+            if isinstance(old, Node):
+                self.changed_nodes.setdefault(old.name, old)
+            return
+        tracked_pod = self.tracked_by_key.get(key)
+        if key not in self.uncreated_pods:
+            self.watch.pods.append(
+                (old, new, None if tracked_pod is None or tracked_pod.placed else tracked_pod.record)  # type: ignore[arg-type]
+            )
+        elif tracked_pod is not None and isinstance(new, Pod):
+            tracked_pod.pod, tracked_pod.record = replace(tracked_pod.pod, spec=new.spec), None
+
+    def create(self, obj: TopLevel) -> None:
+        """Create an object that pods depend on. An existing PVC keeps its volume."""
+        if not isinstance(obj, PersistentVolumeClaim):
+            self.put(obj)
+        elif self.find(PersistentVolumeClaim, obj.name, obj.namespace) is None:
+            self.sync_claim(obj)
+
+    def sync_claim(self, claim: PersistentVolumeClaim, *, provision: bool = True) -> None:
+        """Store a PVC, bound to an available or a new volume unless it waits for a pod."""
+        claim, volume = sync_unbound_claim(self, claim, provision=provision)
+        if volume is not None and self.find(PersistentVolume, volume.name) is None:
+            note = (
+                f"StorageClass {volume.spec.storage_class_name} has volumeBindingMode Immediate; assuming that "
+                "new volumes are reachable from every node that it allows"
+            )
+            self.notes += [] if note in self.notes else [note]
+        if self.find(PersistentVolumeClaim, claim.name, claim.namespace) is not claim:
+            self.put(claim)
+        if volume is not None:
+            self.put(volume)
+
+    def create_pod(
+        self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, admitted: bool = False
+    ) -> TrackedPod:
+        """Request a pod. It is created once admission, quota and its controller allow it (see `pod_creation`).
+
+        Args:
+            pod: The pod as its controller submits it.
+            origin: Why it is created.
+            admitted: Whether its spec comes from an existing pod.
+        """
+        self._new_pod_count += 1
+        check_generated_pod_count(self._new_pod_count)
+        tracked_pod = TrackedPod(pod, None, self.workload_of(pod), origin)
+        self._request_pod(tracked_pod, pod, admitted=admitted)
+        return tracked_pod
+
+    def _request_pod(self, tracked_pod: TrackedPod, pod: Pod, *, admitted: bool) -> None:
+        key = tracked_pod.key = pod_key(pod)
+        self.tracked_pods[tracked_pod] = None
+        if pod.name and key in self._pods and not self._pods[key].is_terminal:
+            text = f"the old pod {pod.name} to finish terminating"
+            tracked_pod.blocked = BlockReason(
+                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *key), text
+            )
+            self._waiting_for_name[key] = tracked_pod
+            return
+        stored = self.create_generated_claims(pod)
+        if tracked_pod.pod is pod:
+            tracked_pod.pod = stored
+        self._write(Pod, key, stored)
+        self.tracked_by_key[key], self.uncreated_pods[key] = tracked_pod, admitted
+        tracked_pod.record = tracked_pod.blocked = None
+        self.watch.created.append(tracked_pod)
+
+    def enqueue(self, pod: Pod, record: PodRecord | None) -> TrackedPod:
+        """Have the scheduler try a pod that is already pending."""
+        tracked_pod = TrackedPod(
+            self.get_or_add_pod(pod), record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod)
+        )
+        self.tracked_pods[tracked_pod], self.tracked_by_key[tracked_pod.key] = None, tracked_pod
+        self.watch.created.append(tracked_pod)
+        return tracked_pod
+
+    def track(self, pod: Pod) -> TrackedPod:
+        """Store a requested pod that the caller creates itself. It replaces any pod of the same name."""
+        task = TrackedPod(pod, None, self.workload_of(pod), PodOrigin.NEW, key=pod_key(pod))
+        self._write(Pod, task.key, pod)
+        self.tracked_pods[task], self.tracked_by_key[task.key], self.uncreated_pods[task.key] = (
+            None,
+            task,
+            False,
+        )
+        return task
+
+    def create_generated_claims(self, pod: Pod) -> Pod:
+        """Create the PVCs and ResourceClaims that are generated for a pod, and return the pod that uses them."""
+        if pod.spec.volumes or pod.spec.resource_claims:
+            pod, claims = with_generated_claims(pod, self.find)
+            for claim in claims:
+                self.create(claim)
+        return pod
+
+    def bind(self, tracked_pod: TrackedPod, record: PodRecord, node: str) -> None:
+        """Record that the scheduler bound a pod."""
+        tracked_pod.outcome, tracked_pod.node, tracked_pod.message, tracked_pod.record = (
+            Outcome.SCHEDULED,
+            node,
+            "",
+            record,
+        )
+        self._write(Pod, tracked_pod.key, running_pod(record.pod, node))
+        for owner in record.pod.metadata.owner_references:
+            if owner.kind == "StatefulSet":
+                self.watch.bound.append(tracked_pod)
+
+    def assign(self, tracked_pod: TrackedPod, record: PodRecord, node: str) -> None:
+        """Hand a pending pod to a node's kubelet, as a scheduler other than kube-scheduler does."""
+        self._update(Pod, tracked_pod.key, None)
+        self._request_pod(tracked_pod, running_pod(record.pod, node), admitted=True)
+
+    def evict_pod(
+        self,
+        pod: Pod,
+        shutdown: ShutdownMode = ShutdownMode.IMMEDIATE,
+        origin: PodOrigin | None = PodOrigin.DISPLACED,
+        grace_period: int | None = None,
+    ) -> Deletion:
+        """Terminate a pod, release its claims and let its controller, if any, create a replacement.
+
+        Callers that use the Eviction API check `DisruptionBudgets` first.
+
+        Args:
+            pod: The stored pod.
+            shutdown: How it leaves its node.
+            origin: The origin of the replacement, or None for no replacement.
+            grace_period: Overrides the pod's grace period, in seconds.
+        """
+        key = pod_key(pod)
+        deletion = self._deletions.get(key)
+        if deletion is None:
+            deletion = Deletion(
+                pod, None if key in self.outdated_pods else origin, self.tracked_by_key.get(key)
+            )
+            if origin is PodOrigin.DISPLACED and not pod.is_terminating and pod.metadata.controller is None:
+                self.lost_pods.append(pod)
+        elif deletion.replacement is None:  # the pod or its controller may have changed while it terminated
+            deletion.pod = replace(deletion.pod, spec=pod.spec)
+            deletion.origin = origin and deletion.origin
+        is_deleted = (
+            shutdown is ShutdownMode.IMMEDIATE or not pod.spec.node_name or key in self.uncreated_pods
+        )
+        if (
+            shutdown is ShutdownMode.GRACEFUL
+            and not is_deleted
+            and pod.metadata.deletion_timestamp == _TERMINATING_TIMESTAMP
+        ):
+            return deletion
+        if is_deleted:
+            self._remove(key, pod)
+        else:
+            self._deletions[key] = deletion
+            timestamp = OVERDUE_TIMESTAMP if shutdown is ShutdownMode.STUCK else _TERMINATING_TIMESTAMP
+            terminating_pod = replace(pod, metadata=replace(pod.metadata, deletion_timestamp=timestamp))
+            (self._update if shutdown is ShutdownMode.STUCK else self._write)(Pod, key, terminating_pod)
+            if shutdown is ShutdownMode.GRACEFUL:
+                self.watch.terminating[key] = pod, grace_period
+        if (tracked_pod := self.tracked_by_key.pop(key, None)) is not None:
+            tracked_pod.node, tracked_pod.outcome, tracked_pod.message = (
+                None,
+                Outcome.UNSCHEDULABLE,
+                "evicted and not recreated",
+            )
+            if deletion.origin is None or (origin is PodOrigin.DISPLACED and pod.metadata.controller is None):
+                tracked_pod.withdrawn = True
+                self.tracked_pods.pop(tracked_pod, None)
+        if is_deleted and (waiting := self._waiting_for_name.pop(key, None)) is not None:
+            self._request_pod(waiting, waiting.pod, admitted=waiting.origin is not PodOrigin.NEW)
+        elif deletion.origin is not None:
+            # A replacement that waits for a stuck pod is requested now, so that reports show it as not created.
+            is_replacement_due = is_deleted or (
+                shutdown is ShutdownMode.STUCK and is_replaced_after_termination(pod, self.find)
+            )
+            if (replacement := replacement_for(self, deletion, is_deleted=is_replacement_due)) is not None:
+                self._create_replacement(deletion, replacement, deletion.origin)
+        return deletion
+
+    def delete_pod(self, pod: Pod, shutdown: ShutdownMode = ShutdownMode.IMMEDIATE) -> None:
+        """Delete a pod that its controller no longer wants."""
+        self.evict_pod(pod, shutdown, None)
+
+    def is_active(self, pod: Pod) -> bool:
+        """Return whether a pod counts as a replica: it is not terminating, or is replaced once it is gone."""
+        deletion = self._deletions.get(pod_key(pod)) if pod.is_terminating else None
+        return not pod.is_terminating or bool(deletion and deletion.origin and deletion.replacement is None)
+
+    def finish_pod(self, pod: Pod) -> None:
+        """Remove a pod that has reached its end time. Its task keeps its result."""
+        self._remove(pod_key(pod), pod)
+        self.tracked_by_key.pop(pod_key(pod), None)
+
+    def remove(self, pod: Pod) -> None:
+        """Delete a pod because its workload is scaled down or deleted, and list it in the report."""
+        self.removed_pods.append((pod, self.workload_of(pod)))
+        self.delete_pod(pod)
+
+    def preempt(
+        self,
+        victim: PodRecord,
+        node: str,
+        preemptor: TrackedPod | str,
+        shutdown: ShutdownMode,
+        *,
+        violates_pdb: bool,
+    ) -> None:
+        """Evict a victim of a pod or a pod group. `violates_pdb` tells whether that violates a PDB."""
+        pod = self.get_or_add_pod(running_pod(victim.pod, node))
+        deletion = self.evict_pod(pod, shutdown, PodOrigin.PREEMPTED)
+        name = pod.full_name if deletion.tracked_pod is None else deletion.tracked_pod.name
+        if isinstance(preemptor, TrackedPod):
+            preemptor.victims.append(name)
+            preemptor = preemptor.name
+        if deletion.tracked_pod is not None and not deletion.tracked_pod.placed:
+            deletion.tracked_pod.message = f"preempted by {preemptor}"
+        self.evictions.append(
+            PreemptedPod(name, self.workload_of(pod), victim, preemptor, deletion, violates_pdb)
+        )
+
+    def _create_replacement(self, deletion: Deletion, new: Pod, origin: PodOrigin) -> None:
+        old, tracked_pod = deletion.pod, deletion.tracked_pod
+        rebuilt = rebuild_from_template(self, self.loaded, new)
+        new = rebuilt or new
+        if tracked_pod is None:
+            reported_pod = (
+                new if new.name == old.name else replace(new, metadata=replace(new.metadata, name=old.name))
+            )
+            tracked_pod = TrackedPod(reported_pod, None, self.workload_of(old), origin)
+        if tracked_pod is not deletion.tracked_pod or origin is PodOrigin.DISPLACED:
+            tracked_pod.running_on = old.spec.node_name
+        deletion.replacement = tracked_pod
+        self._request_pod(tracked_pod, new, admitted=rebuilt is None)
+
+    def _remove(self, key: Key, pod: Pod) -> None:
+        self._update(Pod, key, None)
+        self.uncreated_pods.pop(key, None)
+        self._deletions.pop(key, None)
+        self.watch.terminating.pop(key, None)
+        self.outdated_pods.discard(key)
+        spec = pod.spec
+        has_volumes = spec.volumes and any(v.ephemeral or v.persistent_volume_claim for v in spec.volumes)
+        if not (has_volumes or spec.resource_claims or pod.status.extended_resource_claim_status):
+            return
+        self.commit_claims()
+        for released in released_claims(pod, self.find):
+            self.put(released)
+        for claim in owned_generated_claims(pod, self.find):
+            self.drop(claim)
+            # The replacement's PVC may get the same name, and must not bind to the old volume.
+            name = claim.spec.volume_name if isinstance(claim, PersistentVolumeClaim) else ""
+            if (volume := self.find(PersistentVolume, name)) is not None:
+                self.drop(volume)
+
+    def commit_claims(self) -> None:
+        """Store the volume bindings and device allocations that so far exist only in the scheduler's cache.
+
+        This is deferred until it matters, because a changed object makes the scheduler rebuild its caches.
+        """
+        if self.session is None or self._committed_revision == self.session.cluster.journal.revision:
+            return
+        cluster = self.session.cluster
+        self._committed_revision = cluster.journal.revision
+        updates: dict[tuple[type[TopLevel], Key], TopLevel | None] = {}
+        objects = list(assumed_volume_objects(self, cluster))
+        if self._kinds[ResourceClaim] or self._kinds[DeviceClass]:
+            from kschedctl.dra.cluster_devices import ClusterDevices  # slow to import
+
+            updates = {(ResourceClaim, key): None for key in self._kinds[ResourceClaim]}
+            objects += ClusterDevices.for_cluster(cluster).claims()
+        updates |= {(type(obj), object_key(obj)): obj for obj in objects}
+        for (kind, key), obj in updates.items():
+            if (kind, key) not in self.watch.objects and self._kinds[kind].get(key) is not obj:
+                self._update(kind, key, obj)
+
+
+def _bound_pods(cluster: ClusterState) -> Iterator[Pod]:
+    rows, names = cluster.pods.node, cluster.nodes.names
+    for index in np.flatnonzero(rows >= 0).tolist():
+        yield running_pod(cluster.pods.records[index].pod, names[rows[index]])

@@ -1,0 +1,392 @@
+"""Fill a cluster with equivalent pods: all nodes at once if that is exact, otherwise one pod at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+import numpy as np
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.pod_group_members import pod_group_key
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.framework.extension_points import ExtensionPoint
+from kschedctl.objects.go_semantics import INT64_MAX
+from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduling.node_search import rows_allowed_by_pre_filter
+from kschedctl.simulation.bulk.node_copies import (
+    MAX_HYPOTHETICAL_ROWS,
+    NODE_LOCAL_READS,
+    Ints,
+    ReplicaGroup,
+    count_leading_true,
+    count_sets_that_fit,
+    rows_with_added_pods,
+)
+from kschedctl.simulation.new_pods import NewPods
+from kschedctl.simulation.scheduler.loop import DecisionInspector
+from kschedctl.simulation.scheduling_cycle import run_cycle
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason
+from kschedctl.simulation.tracked_pod import BlockedDecision
+
+_PodSet = Sequence[tuple[int, PodRecord]]
+"""The pods of one set, each with the index of its supply."""
+
+_BULK_STREAK: Final = 64
+"""Try bulk placement after this many consecutive pods go to the same node."""
+
+
+class PodSupply(Struct):
+    """A source of pods of one kind.
+
+    Attributes:
+        records: Pods that differ in more than their names. They are already in the cache, and are used in
+            order.
+        template_pod: The admitted pod to copy, if the pods are equivalent.
+        pods_per_set: The number of pods per set.
+        uses_pod_group: Whether the pods belong to a PodGroup. Each set gets its own copy of the group.
+        issued_count: The number of pods requested so far.
+        current_set: The number of the current set, and the model as a member of that set's group.
+    """
+
+    pods_per_set: int
+    uses_pod_group: bool = False
+    records: Sequence[PodRecord] = ()
+    template_pod: AdmittedPod | None = None
+    issued_count: int = 0
+    current_set: tuple[int, AdmittedPod] | None = None
+
+    def next_pod(self, session: Session) -> PodRecord | None:
+        """Return the next pod, or None if none is left."""
+        if self.template_pod is None:
+            self.issued_count += 1
+            return self.records[self.issued_count - 1] if self.issued_count <= len(self.records) else None
+        set_number = self.issued_count // self.pods_per_set
+        if self.uses_pod_group and (self.current_set is None or self.current_set[0] != set_number):
+            from kschedctl.simulation.bulk.pod_group_sets import with_own_pod_group
+
+            self.current_set = set_number, with_own_pod_group(session, self.template_pod, set_number)
+        return session.cluster.add_pod(
+            self.next_copy(self.current_set[1] if self.current_set else self.template_pod)
+        )
+
+    def next_copy(self, pod: AdmittedPod) -> AdmittedPod:
+        """Return a copy of a pod with the next name."""
+        assert self.template_pod is not None
+        self.issued_count += 1
+        metadata = replace(pod.metadata, name=f"{self.template_pod.name}-{self.issued_count}", uid="")
+        return AdmittedPod(metadata, pod.spec, pod.status, "", pod.source, pod.mutations)
+
+
+class FillResult(Struct):
+    """The result of filling a cluster.
+
+    Attributes:
+        sets: The number of complete sets scheduled.
+        by_node: For each node, how many pods of each kind it received.
+        blocking_supply: The kind of the first pod that was unschedulable or over quota, if any.
+        outcome: That pod's outcome.
+        message: Why it was not scheduled.
+        inspected: What `inspect` returned for its decision.
+        exhausted: Whether a supply ran out before the cluster was full.
+        reason: What kept it from reaching the scheduler, if anything did.
+    """
+
+    sets: int = 0
+    by_node: dict[str, list[int]] = field(default_factory=dict)
+    blocking_supply: int | None = None
+    outcome: Outcome | None = None
+    message: str = ""
+    inspected: Any = None
+    exhausted: bool = False
+    reason: BlockReason | None = None
+
+    @property
+    def blocked_by_quota(self) -> bool:
+        """Whether a ResourceQuota ended the count."""
+        return self.reason is not None and self.reason.code == BlockCode.QUOTA
+
+    def block(self, kind: int, reason: BlockReason) -> None:
+        """Record a pod that does not reach the scheduler."""
+        self.blocking_supply, self.outcome, self.message, self.reason = (
+            kind,
+            Outcome.UNSCHEDULABLE,
+            reason.message,
+            reason,
+        )
+
+    def clear_blocker(self) -> None:
+        """Forget the pod that was unschedulable."""
+        self.blocking_supply, self.outcome, self.message, self.inspected = None, None, "", None
+
+
+def fill_cluster(
+    session: Session,
+    supplies: Sequence[PodSupply],
+    max_sets: int,
+    inspect: DecisionInspector | None,
+    scale_up: Callable[[FillResult, int], bool] | None = None,
+) -> FillResult:
+    """Schedule complete sets until a pod is blocked or unschedulable, a quota is used up, or `max_sets` is reached.
+
+    A partly scheduled set is undone. When the cluster is full, `scale_up` gets the result so far and the limit, and
+    returns whether it added nodes.
+    """
+    template_pods = [supply.template_pod or supply.records[0].pod for supply in supplies]
+    pods = [
+        (supply_index, template_pods[supply_index])
+        for supply_index, supply in enumerate(supplies)
+        for _ in range(supply.pods_per_set)
+    ]
+    hooked = any(map(NewPods(session).selects, template_pods))
+    # A hook may change what a pod requests, so quota is then charged pod by pod.
+    allowed_sets = max_sets if hooked else session.quotas.max_sets([pod for _, pod in pods], max_sets)
+    if rejected := _first_rejected_object(session, supplies, allowed_sets):
+        allowed_sets = rejected.sets
+    fill_result = (
+        _fill_existing_nodes(session, supplies, allowed_sets, inspect, hooked=hooked)
+        if allowed_sets
+        else FillResult()
+    )
+    while (
+        scale_up is not None
+        and fill_result.outcome is Outcome.UNSCHEDULABLE
+        and not fill_result.reason
+        and scale_up(fill_result, allowed_sets)
+    ):
+        earlier, fill_result = (
+            fill_result,
+            _fill_existing_nodes(session, supplies, allowed_sets - fill_result.sets, inspect, hooked=hooked),
+        )
+        fill_result.sets += earlier.sets
+        for node, counts in earlier.by_node.items():
+            added = fill_result.by_node.get(node, [0] * len(counts))
+            fill_result.by_node[node] = [old + new for old, new in zip(counts, added, strict=True)]
+    if rejected and fill_result.sets == allowed_sets:
+        return replace(rejected, by_node=fill_result.by_node)
+    if fill_result.sets == allowed_sets < max_sets:
+        for _, pod in pods:
+            session.quotas.charge(pod, allowed_sets)
+        for supply_index, pod in pods:
+            if not fill_result.message and (reason := session.quotas.block_reason(pod)):
+                fill_result.block(supply_index, reason)
+            session.quotas.charge(pod)
+    return fill_result
+
+
+def _first_rejected_object(
+    session: Session, supplies: Sequence[PodSupply], max_sets: int
+) -> FillResult | None:
+    """Return the count that ends at the first set with a rejected PVC or ReplicaSet, if there is one."""
+    for sets in range(
+        min(max_sets, max((len(s.records) // s.pods_per_set or 1 for s in supplies), default=0))
+    ):
+        for supply_index, supply in enumerate(supplies):
+            records = supply.records[sets * supply.pods_per_set : (sets + 1) * supply.pods_per_set]
+            for pod in [supply.template_pod] if supply.template_pod else [record.pod for record in records]:
+                if reason := session.quotas.admit_objects(pod, session.admission.context):
+                    filling = FillResult(sets)
+                    filling.block(supply_index, reason)
+                    return filling
+    return None
+
+
+def _fill_existing_nodes(
+    session: Session,
+    supplies: Sequence[PodSupply],
+    max_sets: int,
+    inspect: DecisionInspector | None,
+    *,
+    hooked: bool,
+) -> FillResult:
+    fill_result, new_pods = FillResult(), NewPods(session)
+    supply_indexes = [
+        supply_index for supply_index, supply in enumerate(supplies) for _ in range(supply.pods_per_set)
+    ]
+    equivalent = not hooked and all(
+        supply.template_pod is not None and not supply.uses_pod_group for supply in supplies
+    )
+    if equivalent and len(supply_indexes) == 1:
+        _fill_all_nodes_at_once(session, supplies[0], max_sets, fill_result)
+    last_node, streak, next_bulk_streak = "", 0, _BULK_STREAK
+    while fill_result.sets < max_sets:
+        pods = [
+            (supply_index, record)
+            for supply_index in supply_indexes
+            if (record := supplies[supply_index].next_pod(session)) is not None
+        ]
+        fill_result.exhausted, mark = len(pods) < len(supply_indexes), session.cluster.mark()
+        if hooked and not fill_result.exhausted:
+            pods = _create_set(session, new_pods, pods, fill_result)
+        if (
+            len(pods) < len(supply_indexes)
+            or (nodes := _place_set(session, supplies, pods, fill_result, inspect)) is None
+        ):
+            session.cluster.undo_to(mark)
+            break
+        for (_, record), node in zip(pods, nodes, strict=True) if hooked else ():
+            new_pods.bind(record, node)
+        sets = 1
+        if nodes.count(last_node) < len(nodes):
+            last_node, streak, next_bulk_streak = nodes[0], 0, _BULK_STREAK
+        elif equivalent and (streak := streak + len(nodes)) >= next_bulk_streak:
+            sets += _repeat_set(session, supplies, pods, max_sets - fill_result.sets - 1)
+            streak += (sets - 1) * len(nodes)
+            next_bulk_streak = 2 * streak
+        fill_result.sets += sets
+        for supply_index, node in zip(supply_indexes, nodes, strict=True):
+            fill_result.by_node.setdefault(node, [0] * len(supplies))[supply_index] += sets
+    return fill_result
+
+
+def _create_set(
+    session: Session, new_pods: NewPods, pods: _PodSet, filling: FillResult
+) -> list[tuple[int, PodRecord]]:
+    """Pass a set through the hooks and quotas. Return its pods up to the first blocked one, and record that one."""
+    created: list[tuple[int, PodRecord]] = []
+    for (kind, _), result in zip(pods, new_pods.admit([record for _, record in pods]), strict=True):
+        if isinstance(result, BlockedDecision):
+            filling.block(kind, result.reason)
+            break
+        if reason := session.quotas.block_reason(result.pod):
+            filling.block(kind, reason)
+            break
+        session.quotas.charge(result.pod)
+        created.append((kind, result))
+    return created
+
+
+def _repeat_set(session: Session, supplies: Sequence[PodSupply], pods: _PodSet, max_sets: int) -> int:
+    """Place more sets in bulk on the one node that `pods` were just scheduled on, and return their number."""
+    cluster, total = session.cluster, 0
+    placed = {supply_index: cluster.pods.records[record.id] for supply_index, record in reversed(pods)}
+    replica_groups = [
+        ReplicaGroup(s.template_pod, placed[supply_index], s.pods_per_set)
+        for supply_index, s in enumerate(supplies)
+        if s.template_pod
+    ]
+    while sets := count_sets_that_fit(
+        session, replica_groups, int(cluster.pods.node[placed[0].id]), max_sets - total
+    ):
+        copies = [
+            supplies[supply_index].next_copy(placed[supply_index].pod)
+            for _ in range(sets)
+            for supply_index, _ in pods
+        ]
+        cluster.assume_copies([placed[supply_index].id for supply_index, _ in pods], copies)
+        total += sets
+    return total
+
+
+def _place_set(
+    session: Session,
+    supplies: Sequence[PodSupply],
+    pods: _PodSet,
+    fill_result: FillResult,
+    inspect: DecisionInspector | None,
+) -> list[str] | None:
+    """Schedule one set and return its nodes, or record the pod that blocks it and return None."""
+    nodes: dict[int, str] = {}
+    for supply_index, record in pods:
+        if not supplies[supply_index].uses_pod_group:
+            result = run_cycle(session.scheduler, session.cluster, record)
+            if (node := result.node) is None:
+                _record_blocking_pod(fill_result, supply_index, result.decision, inspect)
+                return None
+            nodes[record.id] = node
+        elif record.id not in nodes:
+            from kschedctl.simulation.bulk.pod_group_sets import place_group
+            from kschedctl.simulation.group_cycle import evaluate_member
+
+            group = place_group(
+                session, [pod for _, pod in pods if pod_group_key(pod) == pod_group_key(record)]
+            )
+            if group.blocking is not None:
+                with evaluate_member(session, group.blocking) as decision:
+                    _record_blocking_pod(
+                        fill_result,
+                        next(k for k, pod in pods if pod.id == group.blocking.id),
+                        decision,
+                        inspect,
+                    )
+                return None
+            nodes |= group.nodes
+    return [nodes[record.id] for _, record in pods]
+
+
+def _record_blocking_pod(
+    fill_result: FillResult, supply_index: int, decision: Decision, inspect: DecisionInspector | None
+) -> None:
+    """Record the first unschedulable pod."""
+    fill_result.blocking_supply, fill_result.outcome = supply_index, decision.outcome
+    fill_result.message = decision.event or decision.message
+    fill_result.inspected = inspect(decision) if inspect else None
+
+
+def _fill_all_nodes_at_once(
+    session: Session, supply: PodSupply, max_sets: int, fill_result: FillResult
+) -> None:
+    """Fill all nodes at once, if each node's capacity is independent of the others.
+
+    Do nothing if several nodes together exceed the limit, because the order of filling then matters.
+    """
+    assert supply.template_pod is not None
+    probe_pod = session.cluster.add_pod(supply.template_pod)
+    copies_per_node = max_copies_per_node(session, probe_pod, max_sets)
+    if copies_per_node is None or (
+        int(copies_per_node.sum()) > max_sets and np.count_nonzero(copies_per_node) > 1
+    ):
+        return
+    copies_per_node = np.minimum(copies_per_node, min(max_sets, INT64_MAX))
+    for row in np.flatnonzero(copies_per_node).tolist():
+        node = session.cluster.nodes.names[row]
+        fill_result.by_node[node] = [int(copies_per_node[row])]
+        first = supply.next_pod(session)
+        assert first is not None
+        session.cluster.assume(first.id, row)
+        bound = session.cluster.pods.records[first.id].pod
+        copies = [supply.next_copy(bound) for _ in range(int(copies_per_node[row]) - 1)]
+        session.cluster.assume_copies([first.id], copies)
+    fill_result.sets = int(copies_per_node.sum())
+
+
+def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints | None:
+    """Count the copies of a pod that fit on each node, int64 (N,). Return None if nodes affect each other.
+
+    Args:
+        session: The cluster.
+        pod: An unbound pod.
+        max_pods: Stop counting once the total exceeds this.
+    """
+    framework, cluster = session.scheduler.framework(pod.pod.spec.scheduler_name), session.cluster
+    if framework is None or framework.pre_enqueue(pod, cluster) is not None or not cluster.nodes.count:
+        return None
+    if session.scheduler.extenders.interested_clients(pod.pod):
+        return None  # an extender sees all nodes together
+    phase = framework.run_pre_filter_plugins(pod, cluster)
+    filters = [p for p in framework.plugins_at(ExtensionPoint.FILTER) if p.name not in phase.skipped]
+    if phase.status is not None or any(p.spec.reads not in NODE_LOCAL_READS for p in filters):
+        return None
+    if not framework.has_additive_row_states(phase):
+        return None
+    open_rows, copies_per_node = (
+        rows_allowed_by_pre_filter(phase, cluster),
+        np.zeros(cluster.nodes.count, np.int64),
+    )
+    step = 1
+    while len(open_rows):
+        added_counts = copies_per_node[open_rows].repeat(step) + np.tile(np.arange(step), len(open_rows))
+        hypothetical_rows = rows_with_added_pods(
+            framework, phase, cluster, open_rows.repeat(step), {pod.id: added_counts}
+        )
+        filter_result = framework.run_filter_plugins_with_nominated_pods(pod, phase, hypothetical_rows)
+        fitted_counts = count_leading_true(filter_result.feasible.reshape(len(open_rows), step))
+        copies_per_node[open_rows] += fitted_counts
+        if int(copies_per_node.sum()) > max_pods:
+            break
+        open_rows = open_rows[fitted_counts == step]
+        step = max(min(2 * step, MAX_HYPOTHETICAL_ROWS // max(len(open_rows), 1)), 1)
+    return copies_per_node

@@ -1,0 +1,190 @@
+"""What the PersistentVolume controller and the provisioners do with PersistentVolumeClaims."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from operator import attrgetter
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.cluster.state import ClusterState
+from kschedctl.objects.meta import (
+    NodeSelector,
+    NodeSelectorRequirement,
+    NodeSelectorTerm,
+    ObjectMeta,
+    TopLevel,
+)
+from kschedctl.objects.node import Node
+from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.storage import (
+    CsiNode,
+    CsiPersistentVolumeSource,
+    ObjectReference,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    PersistentVolumeSpec,
+    PersistentVolumeStatus,
+    StorageClass,
+    VolumeNodeAffinity,
+)
+from kschedctl.objects.well_known import BETA_ZONE, ZONE
+from kschedctl.simulation.store import Store
+from kschedctl.volumes.claims import (
+    CLASS_ANNOTATION,
+    claim_class_name,
+    requested_storage,
+    volume_capacity,
+    volume_class_name,
+)
+from kschedctl.volumes.cluster_storage import ClusterStorage
+from kschedctl.volumes.provisioning import NO_PROVISIONER
+
+DEFAULT_CLASS_ANNOTATION: Final = "storageclass.kubernetes.io/is-default-class"
+BIND_COMPLETED_ANNOTATION: Final = "pv.kubernetes.io/bind-completed"
+_BY_PHASE: Final = attrgetter("status.phase")
+
+
+def sync_unbound_claim(
+    store: Store, claim: PersistentVolumeClaim, *, provision: bool = True
+) -> tuple[PersistentVolumeClaim, PersistentVolume | None]:
+    """Give a PVC the default StorageClass and, unless it waits for a pod, a volume, as upstream syncUnboundClaim does.
+
+    An available volume comes first: one reserved for it, or else the smallest. Only the provisioner knows where a
+    new volume ends up, so that is assumed to be reachable from every node that the class allows.
+    """
+    storage_class = resolve_storage_class(store, claim) or StorageClass()
+    if storage_class.name and not claim_class_name(claim):
+        claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
+    if storage_class.volume_binding_mode == "WaitForFirstConsumer" and not claim.spec.volume_name:
+        return claim, None
+    available = store.index(PersistentVolume, _BY_PHASE)["Available"].values()
+    if matching := [volume for volume in available if _check_volume_satisfy_claim(volume, claim)]:
+        volume = min(matching, key=lambda v: (v.spec.claim_ref is None, volume_capacity(v).nano, v.name))
+        spec = replace(volume.spec, claim_ref=_claim_ref(claim))
+        return _bind_claim(claim, volume), replace(
+            volume, spec=spec, status=PersistentVolumeStatus(phase="Bound")
+        )
+    if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
+        return claim, None
+    terms = [[(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies]
+    volume = _provision_volume(claim, storage_class, terms)
+    return _bind_claim(claim, volume), volume
+
+
+def _check_volume_satisfy_claim(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Follow upstream checkVolumeSatisfyClaim. The selector applies only if neither object names the other."""
+    spec, claim_ref = claim.spec, volume.spec.claim_ref
+    if spec.volume_name not in ("", volume.name):
+        return False
+    if claim_ref is not None and (claim_ref.namespace, claim_ref.name) != (claim.namespace, claim.name):
+        return False
+    if claim_ref is None and not spec.volume_name and spec.selector is not None:
+        try:
+            if not parse_label_selector(spec.selector).matches(volume.metadata.labels):
+                return False
+        except SelectorError:
+            return False
+    return (
+        volume.metadata.deletion_timestamp is None
+        and (claim_ref is not None or volume_class_name(volume) == claim_class_name(claim))
+        and volume_capacity(volume).nano >= requested_storage(claim).nano
+        and set(spec.access_modes) <= set(volume.spec.access_modes)
+        and (spec.volume_mode or "Filesystem") == (volume.spec.volume_mode or "Filesystem")
+    )
+
+
+def is_claim_unchanged(store: Store, claim: PersistentVolumeClaim) -> bool:
+    """Return whether applying a PVC changes nothing, because it is already bound or pending with the same request."""
+    old = store.find(PersistentVolumeClaim, claim.name, claim.namespace)
+    if old is None or old.spec.volume_name:
+        return old is not None and claim.spec.volume_name in ("", old.spec.volume_name)
+    defaulted = [name for name in ("storage_class_name", "volume_mode") if getattr(claim.spec, name) is None]
+    return replace(claim.spec, **{name: getattr(old.spec, name) for name in defaulted}) == old.spec
+
+
+def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
+    """Yield the volumes and PVCs that result from the bindings which the scheduler has assumed."""
+    storage = cluster.known_extension(ClusterStorage)
+    if storage is None:
+        return
+    for name, reference in storage.assumed.claim_by_volume.items():
+        claim, volume = storage.catalog.claims[reference.key], storage.catalog.volumes[name]
+        yield replace(volume, spec=replace(volume.spec, claim_ref=_claim_ref(claim)))
+        yield _bind_claim(claim, volume)
+    for key, name in storage.assumed.node_by_claim.items():
+        claim, node = storage.catalog.claims[key], cluster.nodes.objects[cluster.nodes.row_of[name]]
+        storage_class = resolve_storage_class(store, claim) or StorageClass()
+        labels = node.metadata.labels
+        term = [
+            (k, (labels[k],)) for k in _topology_keys(store, node, storage_class.provisioner) if k in labels
+        ]
+        volume = _provision_volume(claim, storage_class, [term] if term else [])
+        yield volume
+        yield _bind_claim(claim, volume)
+
+
+def resolve_storage_class(store: Store, claim: PersistentVolumeClaim) -> StorageClass | None:
+    """Return the StorageClass of a PVC, or the default class if it names none."""
+    name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
+    if name is not None:
+        return store.find(StorageClass, name)
+    defaults = [
+        c for c in store.all(StorageClass) if c.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"
+    ]
+    # Like upstream GetDefaultClass, prefer the newest default class, then the first by name.
+    defaults.sort(key=lambda c: c.name)
+    return max(defaults, key=lambda c: c.metadata.creation_timestamp or "", default=None)
+
+
+def _topology_keys(store: Store, node: Node, driver: str) -> Sequence[str]:
+    """Return the node labels that limit a new volume: those that the CSINode lists, or else the zone."""
+    csi_node = store.find(CsiNode, node.name)
+    drivers = csi_node.spec.drivers if csi_node else ()
+    return next(
+        (csi_driver.topology_keys for csi_driver in drivers if csi_driver.name == driver), (ZONE, BETA_ZONE)
+    )
+
+
+def _provision_volume(
+    claim: PersistentVolumeClaim,
+    storage_class: StorageClass,
+    topology: Iterable[Iterable[tuple[str, tuple[str, ...]]]],
+) -> PersistentVolume:
+    name = f"pvc-{claim.namespace}-{claim.name}"
+    terms = tuple(
+        NodeSelectorTerm(
+            match_expressions=tuple(NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in term)
+        )
+        for term in topology
+    )
+    affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)) if terms else None
+    return PersistentVolume(
+        api_version="v1",
+        kind="PersistentVolume",
+        metadata=ObjectMeta(name=name),
+        spec=PersistentVolumeSpec(
+            capacity=claim.spec.resources.requests,
+            access_modes=claim.spec.access_modes,
+            claim_ref=_claim_ref(claim),
+            storage_class_name=storage_class.name,
+            volume_mode=claim.spec.volume_mode,
+            node_affinity=affinity,
+            csi=CsiPersistentVolumeSource(driver=storage_class.provisioner, volume_handle=name),
+        ),
+        status=PersistentVolumeStatus(phase="Bound"),
+    )
+
+
+def _claim_ref(claim: PersistentVolumeClaim) -> ObjectReference:
+    return ObjectReference(
+        kind="PersistentVolumeClaim", namespace=claim.namespace, name=claim.name, uid=claim.metadata.uid
+    )
+
+
+def _bind_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim:
+    metadata = replace(
+        claim.metadata, annotations={**claim.metadata.annotations, BIND_COMPLETED_ANNOTATION: "yes"}
+    )
+    return replace(claim, metadata=metadata, spec=replace(claim.spec, volume_name=volume.name))

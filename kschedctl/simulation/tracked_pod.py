@@ -1,0 +1,291 @@
+"""Records of the pods that a simulation schedules, deletes and preempts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import Any
+
+from msgspec import Struct, field
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.autoscaling.results import NoScaleUpReason
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.simulation.kubelet import KubeletRejection
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.workloads import WorkloadKey
+
+
+class PodOrigin(StrEnum):
+    """Why a pod needs to be scheduled."""
+
+    PENDING = "pending"
+    """It was already pending."""
+    NEW = "new"
+    """A manifest or a change created it."""
+    DISPLACED = "displaced"
+    """It replaces a pod that was evicted or lost its node."""
+    PREEMPTED = "preempted"
+    """It replaces a preempted pod."""
+    DAEMON = "daemon"
+    """It is a DaemonSet pod for a new or changed node."""
+
+
+class TrackedPod(Struct, eq=False):
+    """A pod to schedule, and its result. If the pod is evicted later, the task continues with its replacement.
+
+    Attributes:
+        pod: The pod before admission. A replacement is reported under the name of the pod that it replaces.
+        record: The pod in the scheduler's cache, or None if it was not admitted.
+        workload: The top of its chain of owners.
+        origin: Why it needs to be scheduled.
+        outcome: The result of the last scheduling attempt, if any.
+        node: The node that it is bound to.
+        message: Why it is not bound: the FailedScheduling event, or why it is gated or rejected.
+        victims: The pods that it preempted, as `namespace/name`.
+        inspected: What the simulation's `inspect` callback returned for the last decision.
+        running_on: The node of the pod that it replaces.
+        blocked: What keeps it from reaching the scheduler or a kubelet. `reason` also covers the later stages.
+        kubelet_rejection: Why the kubelet of the node in its `spec.nodeName` rejects it.
+        extra_copies: The number of additional equivalent pods that cannot fit and were only counted.
+        key: The namespace and name under which the pod is stored now.
+        post_filter_message: The end of `message` that PostFilter plugins added.
+        withdrawn: Whether its controller deleted it without a replacement.
+        invalid_field: The path of the first field that the API server rejects.
+        no_scale_up_reasons: Why each NodePool or node group adds no node for it.
+    """
+
+    pod: Pod
+    record: PodRecord | None
+    workload: WorkloadKey
+    origin: PodOrigin
+    outcome: Outcome | None = None
+    node: str | None = None
+    message: str = ""
+    victims: list[str] = field(default_factory=list)
+    inspected: Any = None
+    running_on: str = ""
+    blocked: BlockReason | None = None
+    kubelet_rejection: KubeletRejection | None = None
+    extra_copies: int = 0
+    key: tuple[str, str] = ("", "")
+    post_filter_message: str = ""
+    withdrawn: bool = False
+    invalid_field: str = ""
+    no_scale_up_reasons: tuple[NoScaleUpReason, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """`namespace/name`."""
+        return self.pod.full_name
+
+    @property
+    def placed(self) -> bool:
+        """Whether the pod is bound to a node."""
+        return self.node is not None
+
+    @property
+    def pending(self) -> bool:
+        """Whether the pod exists and is waiting for the scheduler, or for the controller that holds it."""
+        return self.node is None and not self.not_created and self.kubelet_rejection is None
+
+    @property
+    def not_created(self) -> bool:
+        """Whether another object keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.is_waiting
+
+    @property
+    def reason(self) -> BlockReason | None:
+        """The stage at which the pod is blocked, and why. None if it is bound."""
+        if self.placed:
+            return None
+        if self.blocked is not None:
+            return self.blocked
+        if self.kubelet_rejection is not None:
+            node = WorkloadKey("Node", "", self.pod.spec.node_name)
+            return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
+        return _outcome_reason(
+            self.outcome, self.pod if self.record is None else self.record.pod, self.message
+        )
+
+    @property
+    def waits_for(self) -> str:
+        """The text of the reason if the pod is not created, and otherwise empty."""
+        return self.blocked.text if self.blocked is not None and self.blocked.is_waiting else ""
+
+    @property
+    def blocked_by_quota(self) -> bool:
+        """Whether a ResourceQuota keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.code == BlockCode.QUOTA
+
+    @property
+    def blocked_by_admission(self) -> bool:
+        """Whether a LimitRange or a deleted PriorityClass keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.code == BlockCode.ADMISSION
+
+    @property
+    def was_pending(self) -> bool:
+        """Whether the pod was pending before the simulation changed anything."""
+        return self.origin is PodOrigin.PENDING
+
+    @property
+    def unbound_reason(self) -> str:
+        """Why the pod is not bound. Empty if it is."""
+        return self.blocked.message if self.blocked and self.blocked.is_waiting else self.message
+
+    @property
+    def cause(self) -> str:
+        """`unbound_reason` without the preemption result, and with the first few reasons why no node is added."""
+        cause = self.unbound_reason.removesuffix(self.post_filter_message).rstrip(". ")
+        return (
+            f"{cause}. No scale-up: {'; '.join(map(str, self.no_scale_up_reasons[:3]))}"
+            if self.no_scale_up_reasons
+            else cause
+        )
+
+    def block(self, reason: BlockReason) -> None:
+        """Record why the pod does not reach the scheduler. A held pod is reported as gated."""
+        self.unblock()
+        self.blocked = reason
+        if reason.stage is Stage.HOLD:
+            self.outcome, self.message = Outcome.GATED, reason.text
+
+    def unblock(self) -> None:
+        """Forget what blocked the pod."""
+        if self.blocked is not None and self.blocked.stage is Stage.HOLD:
+            self.outcome, self.message = None, ""
+        self.blocked = None
+
+    def record_failure(self, decision: Decision) -> None:
+        """Record a failed scheduling attempt."""
+        self.outcome, self.message = decision.outcome, decision.event or decision.message
+        self.post_filter_message = decision.message if decision.event else ""
+
+
+class BlockedDecision(Decision, frozen=True, kw_only=True):
+    """The result for a pod that a controller refuses or holds, so that the scheduler never sees it."""
+
+    reason: BlockReason
+
+
+def decision_reason(decision: Decision) -> BlockReason | None:
+    """Return what keeps an evaluated pod from the scheduler: a controller or a gate."""
+    if isinstance(decision, BlockedDecision):
+        return decision.reason
+    gated = decision.outcome is Outcome.GATED
+    return _outcome_reason(decision.outcome, decision.pod.pod, decision.message) if gated else None
+
+
+def _outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
+    """Return the reason for a pod that the scheduler did not bind."""
+    itself = WorkloadKey("Pod", pod.namespace, pod.name)
+    match outcome:
+        case Outcome.INVALID:
+            return BlockReason(Stage.APPLY, BlockCode.INVALID, itself, message)
+        case Outcome.GATED if pod.spec.scheduling_gates:
+            return BlockReason(Stage.HOLD, BlockCode.SCHEDULING_GATE, itself, message)
+        case Outcome.GATED:
+            return BlockReason(Stage.HOLD, BlockCode.GATED, None, message)
+        case Outcome.NO_PROFILE:
+            return BlockReason(Stage.SCHEDULE, BlockCode.OTHER_SCHEDULER, None, message)
+        case Outcome.ERROR:
+            return BlockReason(Stage.SCHEDULE, BlockCode.SCHEDULER_ERROR, None, message)
+        case _:
+            return BlockReason(Stage.SCHEDULE, BlockCode.UNSCHEDULABLE, None, message)
+
+
+def workload_reason(tasks: Iterable[TrackedPod]) -> BlockReason | None:
+    """Return what blocks the pods of one workload at the earliest stage, or None if all are bound.
+
+    A replica that waits for an earlier one counts last, because the earlier one's reason is the cause.
+    """
+    reasons, stages = dict.fromkeys(filter(None, (task.reason for task in tasks))), list(Stage)
+    return min(
+        reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stages.index(r.stage)), default=None
+    )
+
+
+def group_by_reason(tasks: Iterable[TrackedPod]) -> list[list[TrackedPod]]:
+    """Group unbound pods by their reasons. A replica that waits for an earlier one joins that one's group."""
+    groups: dict[BlockReason | None, list[TrackedPod]] = {}
+    first_reasons: dict[WorkloadKey, BlockReason | None] = {}
+    for task in tasks:
+        reason = task.reason
+        first = first_reasons.setdefault(task.workload, reason)
+        follows = reason is not None and reason.code == BlockCode.EARLIER_REPLICA
+        groups.setdefault(first if follows else reason, []).append(task)
+    return list(groups.values())
+
+
+def pod_count(tracked_pods: Iterable[TrackedPod]) -> int:
+    """Count the pods of the tasks, including those that were only counted."""
+    return sum(1 + tracked_pod.extra_copies for tracked_pod in tracked_pods)
+
+
+class Deletion(Struct, eq=False):
+    """A pod that is terminating or deleted.
+
+    Attributes:
+        pod: The pod before its deletion.
+        origin: The origin of its replacement, or None if its controller does not want one.
+        tracked_pod: Its task, if this simulation scheduled it.
+        replacement: The replacement pod, once its controller has requested it.
+    """
+
+    pod: Pod
+    origin: PodOrigin | None
+    tracked_pod: TrackedPod | None = None
+    replacement: TrackedPod | None = None
+
+
+class PreemptedPod(Struct, frozen=True, eq=False):
+    """A preempted pod.
+
+    Attributes:
+        victim: Its `namespace/name`.
+        workload: The top of its chain of owners.
+        record: The victim in the scheduler's cache.
+        preemptor: The preemptor's `namespace/name`.
+        deletion: The victim's deletion.
+        violates_pdb: Whether preempting it violates a PodDisruptionBudget.
+    """
+
+    victim: str
+    workload: WorkloadKey
+    record: PodRecord
+    preemptor: str
+    deletion: Deletion
+    violates_pdb: bool = False
+
+    @property
+    def pod(self) -> Pod:
+        """The victim."""
+        return self.deletion.pod
+
+    @property
+    def priority(self) -> int:
+        """The victim's priority."""
+        return self.record.priority
+
+    @property
+    def node(self) -> str:
+        """The victim's node."""
+        return self.pod.spec.node_name
+
+    @property
+    def was_scheduled_in_simulation(self) -> bool:
+        """Whether this simulation had scheduled the victim."""
+        return self.deletion.tracked_pod is not None
+
+    @property
+    def retired(self) -> bool:
+        """Whether a rollout replaces the victim with a pod of the new revision."""
+        replacement = self.deletion.replacement
+        return self.deletion.origin is None or (replacement is not None and replacement.withdrawn)
+
+    @property
+    def successor(self) -> TrackedPod | None:
+        """The replacement pod of the same revision, if any."""
+        return None if self.retired else self.deletion.replacement

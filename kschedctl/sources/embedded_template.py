@@ -1,0 +1,141 @@
+"""Represent a custom resource's pod template as a ReplicaSet or a StatefulSet."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kschedctl.objects.meta import TopLevel
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.typed_decoding import describe
+from kschedctl.sources.untyped_data import mapping_at
+
+HELD_AT: Final = "kschedctl.dev/template-at"
+"""The annotation on a synthetic ReplicaSet that records the template's path in the custom resource."""
+MADE_OF: Final = "kschedctl.dev/template-made-of"
+"""Replaces `HELD_AT` for a template assembled from other fields, and records their parent's path."""
+UNMODELED: Final = "kschedctl.dev/unmodeled"
+UNMODELED_UPDATE: Final = "kschedctl.dev/unmodeled-update"
+ELASTIC: Final = "kschedctl.dev/elastic"
+TEMPLATE_FROM: Final = "kschedctl.dev/template-from"
+"""These annotations carry the `EmbeddedTemplate` attributes of the same names, one value per line."""
+
+
+class EmbeddedTemplate(Struct, frozen=True):
+    """A pod template in a custom resource.
+
+    Attributes:
+        data: The template.
+        path: Its path in the object.
+        replicas: The number of pods.
+        name: The suffix for pod names.
+        is_synthesized: Whether it was assembled from other fields and so cannot be patched directly.
+        full_name: The workload's name, if it is not the custom resource's name plus the suffix.
+        stateful_set_spec: Additional spec fields if the workload is a StatefulSet.
+        claims: The specs of the PVCs that the operator creates, by name.
+        unmodeled: The fields that are set and affect the pods, but are not simulated.
+        unmodeled_update: Likewise, but they matter only if the custom resource already has pods.
+        template_from: The `Kind/name` of the workload that holds the real template.
+        elastic: Whether the operator adds pods under load.
+    """
+
+    data: Mapping[str, Any]
+    path: FieldPath
+    replicas: int
+    name: str
+    is_synthesized: bool = False
+    full_name: str = ""
+    stateful_set_spec: Mapping[str, Any] | None = None
+    claims: Mapping[str, Mapping[str, Any]] = {}
+    unmodeled: tuple[str, ...] = ()
+    unmodeled_update: tuple[str, ...] = ()
+    template_from: str = ""
+    elastic: bool = False
+
+    def to_workload(self, owner: Mapping[str, Any]) -> dict[str, Any]:
+        """Build the synthetic workload; `owner` must have metadata."""
+        data = self.to_replica_set(owner)
+        if self.stateful_set_spec is None:
+            return data
+        return data | {
+            "kind": "StatefulSet",
+            "spec": {"podManagementPolicy": "Parallel", **data["spec"], **self.stateful_set_spec},
+        }
+
+    def to_replica_set(self, owner: Mapping[str, Any]) -> dict[str, Any]:
+        """Build the synthetic ReplicaSet; `owner` must have metadata."""
+        metadata = owner["metadata"]
+        name = metadata.get("name") or str(metadata.get("generateName") or "").rstrip("-")
+        reference = {
+            "apiVersion": owner["apiVersion"],
+            "kind": owner["kind"],
+            "name": name,
+            "controller": True,
+        }
+        workload_name = (self.full_name or f"{name}-{self.name or owner['kind']}").lower() if name else ""
+        annotations = {
+            MADE_OF if self.is_synthesized else HELD_AT: json.dumps(self.path),
+            UNMODELED: "\n".join(self.unmodeled),
+            UNMODELED_UPDATE: "\n".join(self.unmodeled_update),
+            ELASTIC: "true" if self.elastic else "",
+            TEMPLATE_FROM: self.template_from,
+            **{
+                key: mapping_at(metadata, "annotations").get(key)
+                for key in ("helm.sh/hook", "helm.sh/hook-weight")
+            },
+        }
+        return {
+            "apiVersion": "apps/v1",
+            "kind": "ReplicaSet",
+            "metadata": {
+                "name": workload_name,
+                "namespace": metadata.get("namespace"),
+                "annotations": {key: value for key, value in annotations.items() if value},
+                "ownerReferences": [reference],
+            },
+            "spec": {
+                "replicas": self.replicas,
+                "selector": {"matchLabels": mapping_at(self.data, "metadata").get("labels")},
+                "template": {key: self.data[key] for key in ("metadata", "spec") if key in self.data},
+            },
+        }
+
+
+class BadValueError(Exception):
+    """The field at `path` in a custom resource is invalid."""
+
+    def __init__(self, path: FieldPath, expected: str, actual: object) -> None:
+        # A mapping or a list may hold credentials.
+        got = describe(actual) if actual is None or isinstance(actual, Mapping | list) else repr(actual)
+        super().__init__(f"expected {expected}, got {got}")
+        self.path = path
+
+
+def parse_pod_count(value: object, path: FieldPath) -> int:
+    """Parse a replica count, which may be a string and defaults to 1.
+
+    Raises:
+        BadValueError: The value is not a count.
+    """
+    if value is None:
+        return 1
+    if isinstance(value, str) and value.isascii() and value.isdecimal() and len(value) < 10:
+        return int(value)
+    if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
+        return value
+    raise BadValueError(path, "a number of pods", value)
+
+
+def embedded_template_path(obj: TopLevel) -> FieldPath | None:
+    """Return the template's path in its custom resource, or None if the object is not synthetic."""
+    annotations = obj.metadata.annotations
+    text = annotations.get(HELD_AT) or annotations.get(MADE_OF)
+    return None if text is None else tuple(json.loads(text))
+
+
+def has_synthesized_template(obj: TopLevel) -> bool:
+    """Return whether the object's template was assembled from other fields."""
+    return MADE_OF in obj.metadata.annotations

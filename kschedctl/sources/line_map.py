@@ -1,0 +1,45 @@
+"""Field paths and their line numbers, computed only when an error needs them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from msgspec import Struct, field
+
+FieldPath = tuple[str | int, ...]
+"""The keys and list indices that lead from the document root to a field."""
+
+_PLAIN_KEY = re.compile(r"[A-Za-z_$][A-Za-z0-9_-]*")
+
+
+def path_text(path: Iterable[str | int]) -> str:
+    """Format a field path, such as `spec.containers[0].image` or `metadata.labels[example.com/team]`."""
+    text = ""
+    for step in path:
+        if isinstance(step, int) or not _PLAIN_KEY.fullmatch(step):
+            text += f"[{step}]"
+        else:
+            text += f".{step}" if text else step
+    return text
+
+
+class LineMap(Struct):
+    """The line numbers of a value and its children. For a mapping entry, the line is that of its key."""
+
+    line: int
+    children: dict[str | int, LineMap] = field(default_factory=dict)
+
+    def line_of(self, path: Sequence[str | int]) -> int:
+        """Return the line of a field, or of its nearest existing parent."""
+        node = self
+        for step in path:
+            child = node.children.get(step)
+            if child is None:
+                break
+            node = child
+        return node.line
+
+    def put(self, key: str | int | None, child: LineMap) -> None:
+        """Add a child to a mapping, or append it to a list if `key` is None."""
+        self.children[len(self.children) if key is None else key] = child

@@ -1,0 +1,84 @@
+"""The permissions needed to read a cluster, and the header entries for kinds that could not be read."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KINDS, Kind
+from kschedctl.sources.snapshot import MissingKind, PolicyRule
+
+NOT_COLLECTED = "NotCollected"
+ROLE_NAME = "kschedctl-reader"
+VERBS = ("list",)
+"""The verbs for every kind except ConfigMaps."""
+_CONFIG_MAP_RULE = PolicyRule(
+    api_groups=("",),
+    resources=("configmaps",),
+    verbs=("get",),
+    resource_names=(PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),
+)
+
+
+def _missing_effects(kind: Kind) -> str:
+    effects = [kind.if_missing, "they cannot be looked up by name" if kind.is_workload else ""]
+    return "; ".join(filter(None, effects))
+
+
+def forbidden(kind: Kind, message: str) -> MissingKind:
+    """Describe a kind that the user is not allowed to read."""
+    list_rule = PolicyRule(api_groups=(kind.group,), resources=(kind.plural,), verbs=VERBS)
+    return MissingKind(
+        resource=kind.resource,
+        reason="Forbidden",
+        message=message,
+        weakens=_missing_effects(kind),
+        rule=_CONFIG_MAP_RULE if kind is AUTOSCALER_CONFIG_MAPS else list_rule,
+    )
+
+
+def unavailable(kind: Kind, message: str) -> MissingKind:
+    """Record a kind that could not be listed, for example because its aggregated API server is down."""
+    return MissingKind(
+        resource=kind.resource, reason="Unavailable", message=message, weakens=_missing_effects(kind)
+    )
+
+
+def not_collected(kind: Kind) -> MissingKind:
+    """Record a kind that the tool that dumped the cluster does not collect."""
+    return MissingKind(resource=kind.resource, reason=NOT_COLLECTED, weakens=_missing_effects(kind))
+
+
+def not_served(kind: Kind) -> MissingKind:
+    """Record a kind that the cluster does not serve, which does not affect results."""
+    return MissingKind(resource=kind.resource, reason="NotServed")
+
+
+def unsupported_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
+    """Describe a kind that the cluster serves only in unsupported API versions."""
+    served, supported = ", ".join(versions), ", ".join(kind.versions)
+    return MissingKind(
+        resource=kind.resource,
+        reason="OtherVersion",
+        message=f"served as {served}; supported: {supported}",
+        weakens=_missing_effects(kind),
+    )
+
+
+def cluster_role() -> dict[str, Any]:
+    """Return the minimal ClusterRole for reading a whole cluster."""
+    groups: dict[str, list[str]] = {}
+    for kind in KINDS:
+        groups.setdefault(kind.group, []).append(kind.plural)
+    return {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "ClusterRole",
+        "metadata": {"name": ROLE_NAME},
+        "rules": [
+            {"apiGroups": [group], "resources": sorted(groups[group]), "verbs": list(VERBS)}
+            for group in sorted(groups)
+        ]
+        + [{key: list(values) for key, values in msgspec.to_builtins(_CONFIG_MAP_RULE).items()}],
+    }

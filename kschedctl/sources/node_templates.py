@@ -1,0 +1,26 @@
+"""Load node templates strictly; a misspelled `taints` field would admit pods that it should keep off."""
+
+from __future__ import annotations
+
+from kschedctl.errors import InputError, KschedError
+from kschedctl.objects.node import Node
+from kschedctl.sources.document import raise_all
+from kschedctl.sources.load import load
+
+
+def load_node_templates(path: str) -> list[Node]:
+    """Load the nodes in a file or directory, rejecting unknown fields and unnamed nodes.
+
+    Raises:
+        InputError: The input has one problem.
+        InputErrors: The input has several problems.
+    """
+    loaded = load([path], check_fields=True)
+    problems: list[KschedError] = [
+        InputError("unknown field", place=field.place, hint=field.hint) for field in loaded.unknown
+    ]
+    nodes = [(obj, i) for i, obj in enumerate(loaded.objects) if isinstance(obj, Node)]
+    nameless = [loaded.place_of(i) for node, i in nodes if not node.name]
+    problems += [InputError("Node without metadata.name", place=place) for place in nameless]
+    raise_all(problems)
+    return [node for node, _ in nodes]

@@ -1,0 +1,165 @@
+"""Turn JSON Schema violations into messages with the field, the expected and actual value, and a fix."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any
+
+from kschedctl.objects.phrases import join_with_or
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.typed_decoding import describe
+
+if TYPE_CHECKING:
+    from jsonschema import ValidationError
+
+Schema = Mapping[str, Any]
+_SIMILARITY_CUTOFF = 0.6
+_TYPE_DESCRIPTIONS = {
+    "object": "a mapping",
+    "array": "a list",
+    "boolean": "true or false",
+    "string": "a string",
+    "number": "a number",
+}
+
+
+def violations(schema: Schema, data: object) -> Iterator[ValidationError]:
+    """Find schema violations. Integers must have no decimal point, and numbers must be finite."""
+    from jsonschema import Draft202012Validator
+    from jsonschema.validators import extend
+
+    def is_integer(_: object, value: object) -> bool:
+        return isinstance(value, int) and not isinstance(value, bool)
+
+    def is_number(_: object, value: object) -> bool:
+        return is_integer(_, value) or (isinstance(value, float) and math.isfinite(value))
+
+    types = Draft202012Validator.TYPE_CHECKER.redefine_many({"integer": is_integer, "number": is_number})
+    strict: Any = extend(Draft202012Validator, type_checker=types)  # type: ignore[no-untyped-call]
+    yield from strict(schema).iter_errors(data)
+
+
+class SchemaMessages:
+    """Describes violations of one schema, resolving its references."""
+
+    def __init__(self, schema: Schema) -> None:
+        self._schema = schema
+
+    def problems(self, error: ValidationError) -> Iterator[tuple[FieldPath, str]]:
+        """Yield the path and a message for each field involved in a schema violation."""
+        if inner := _nested_errors(error):
+            for other in inner:
+                yield from self.problems(other)
+            return
+        path = tuple(error.absolute_path)
+        schema, value = _schema_and_value(error)
+        match error.validator:
+            case "additionalProperties":
+                for name in sorted(set(value) - set(schema["properties"])):
+                    yield (*path, name), f"unknown field; {_did_you_mean(name, list(schema['properties']))}"
+            case "required":
+                # Each missing field has its own violation, and only the message says which field it is.
+                for name in schema["required"]:
+                    if error.message.startswith(repr(name)):
+                        yield (
+                            (*path, name),
+                            f"missing; expected {self.describe_expected(schema['properties'][name])}",
+                        )
+            case "maxProperties":
+                field_names = " and ".join(value)
+                yield path, f'expected one field, got {field_names}; start each with "- "'
+            case _:
+                yield (
+                    path,
+                    f"expected {self.describe_expected(schema)}, got {_describe_value(value)}{_quoting_hint(error)}",
+                )
+
+    def describe_expected(self, schema: Schema) -> str:
+        """Describe the values that a subschema accepts."""
+        return join_with_or(list(self._alternatives(schema)))
+
+    def _alternatives(self, schema: Schema) -> Iterator[str]:
+        schema = self._resolved(schema)
+        kind = schema.get("type", "")
+        if "anyOf" in schema:
+            for option in schema["anyOf"]:
+                yield from self._alternatives(option)
+        elif "const" in schema:
+            yield "true (or leave it out)" if schema["const"] is True else schema["const"]
+        elif "enum" in schema:
+            yield from schema["enum"]
+        elif kind == "integer":
+            yield _describe_integer(schema)
+        elif kind == "array":
+            example = self._resolved(schema["items"]).get("examples")
+            yield f"a list such as [{example[0]}]" if example else "a list"
+        elif "examples" in schema:
+            yield f"{_TYPE_DESCRIPTIONS[kind]} such as {join_with_or(schema['examples'])}"
+        elif kind == "number" and "maximum" in schema:
+            yield f"a number from {schema.get('minimum', 0)} to {schema['maximum']}"
+        else:
+            yield _TYPE_DESCRIPTIONS[kind] + _required_choice_text(schema)
+
+    def _resolved(self, schema: Schema) -> Schema:
+        reference = schema.get("$ref")
+        return schema if reference is None else self._schema["$defs"][reference.rpartition("/")[2]]
+
+
+def _schema_and_value(error: ValidationError) -> tuple[Schema, Any]:
+    """Return the violated subschema and the offending value."""
+    schema: Any = error.schema
+    return schema, error.instance
+
+
+def _nested_errors(error: ValidationError) -> list[ValidationError]:
+    """Describe the problems of the alternative that matches a list or mapping; scalars have none."""
+    if not error.context or not isinstance(error.instance, list | Mapping):
+        return []
+    type_validators = ("type", "enum", "const")
+    return [other for other in error.context if other.relative_path or other.validator not in type_validators]
+
+
+def _did_you_mean(name: str, known_names: Sequence[str]) -> str:
+    similar = get_close_matches(str(name), known_names, n=1, cutoff=_SIMILARITY_CUTOFF)
+    return f'did you mean "{similar[0]}"?' if similar else f"expected {join_with_or(known_names)}"
+
+
+def _describe_integer(schema: Schema) -> str:
+    minimum, maximum = schema.get("minimum", 0), schema.get("maximum")
+    return (
+        f"a whole number, {minimum} or more"
+        if maximum is None
+        else f"a whole number from {minimum} to {maximum}"
+    )
+
+
+def _required_choice_text(schema: Schema) -> str:
+    """Return the optional fields of which a mapping needs at least one."""
+    required = schema.get("required", ())
+    optional = [name for name in schema.get("properties", ()) if name not in required]
+    if schema.get("minProperties", 0) <= len(required) or not optional:
+        return ""
+    return f" with {join_with_or(optional)}"
+
+
+def _describe_value(value: object) -> str:
+    if isinstance(value, Mapping | list) and not value:
+        return "an empty one"
+    fields = f" with {' and '.join(map(str, value))}" if isinstance(value, Mapping) else ""
+    return describe(value) + fields
+
+
+def _quoting_hint(error: ValidationError) -> str:
+    """Suggest adding or removing quotes if that would fix a scalar."""
+    schema, value = _schema_and_value(error)
+    if schema.get("type") == "integer" and isinstance(value, str) and value.isdecimal():
+        return "; write it without quotes"
+    needs_quotes = (
+        isinstance(value, int | float) and not isinstance(value, bool) and schema.get("type") == "string"
+    )
+    return (
+        "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(value)) else ""
+    )

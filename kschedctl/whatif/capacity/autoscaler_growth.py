@@ -1,0 +1,112 @@
+"""Let node autoscalers grow a full cluster while its capacity is counted."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import copy
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.results import NewNode
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.run.timed_changes import to_api_pod
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply
+from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES
+from kschedctl.simulation.new_pods import NewPods
+from kschedctl.simulation.nodes import start_nodes
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.capacity.headroom import Headroom, without_headroom
+
+_FIRST_BATCH: Final = 128
+_MAX_PODS: Final = 5000
+_MAX_NODES: Final = 500
+"""Without a target, a pool that has no limit stops growing after this many pods or nodes."""
+
+
+class ClusterGrowth:
+    """Offers batches of pending pods to the autoscalers, and adds the nodes that they launch.
+
+    Attributes:
+        pods_without_new_node: A pod for which no autoscaler adds a node, once the limits are reached.
+    """
+
+    def __init__(
+        self,
+        api_state: ApiState,
+        session: Session,
+        supplies: Sequence[PodSupply],
+        headroom: Sequence[Headroom],
+        target: int | None,
+    ) -> None:
+        self._scale_up, self._session, self._supplies = api_state.scale_up, session, supplies
+        self._headroom, self._target = headroom, target
+        self._pods_per_set = sum(supply.pods_per_set for supply in supplies)
+        self._set_count_history: list[int] = []
+        self.pods_without_new_node: list[TrackedPod] = []
+
+    def grow(self, fill_result: FillResult, limit: int) -> bool:
+        """Add nodes for more sets, and return whether any were added.
+
+        If the cluster could grow but counting stops, `fill_result.blocking` is cleared: the count is a lower bound.
+        """
+        self._set_count_history.append(fill_result.sets)
+        if self._set_count_history[-3:] == [fill_result.sets] * 3:
+            self._scale_up.add_assumptions(
+                ["new nodes were added, but no further complete set of pods fits on them"]
+            )
+            return False
+        pods_gained = (fill_result.sets - self._set_count_history[0]) * self._pods_per_set
+        if self._target is not None:
+            sets = min(self._target - fill_result.sets, -(-_MAX_PODS // self._pods_per_set))
+        else:
+            pods = min(max(_FIRST_BATCH, 3 * pods_gained), _MAX_PODS - pods_gained)
+            sets = -(-pods // self._pods_per_set) if len(self._scale_up.nodes) < _MAX_NODES else 0
+        nodes = self._launch_nodes_for_sets(max(min(sets, limit - fill_result.sets), 1), fill_result)
+        if nodes and (sets <= 0 or len(self._scale_up.nodes) >= MAX_NEW_NODES):
+            fill_result.clear_blocker()
+            return False
+        if nodes:
+            simulator = Simulator.attach(self._session.with_autoscaling(None))
+            start_nodes(
+                simulator.api_state,
+                [
+                    replace(new_node, node=without_headroom(new_node.node, self._headroom))
+                    for new_node in nodes
+                ],
+            )
+            simulator.settle()
+            self._scale_up.nodes += nodes
+        return bool(nodes)
+
+    def _launch_nodes_for_sets(self, sets: int, fill_result: FillResult) -> list[NewNode]:
+        """Return the nodes that are launched if this many more sets are pending. The cluster is left unchanged."""
+        session, supplies = self._session, [copy(supply) for supply in self._supplies]
+        with session.cluster.fork():
+            next_pods = [
+                supply.next_pod(session)
+                for _ in range(sets)
+                for supply in supplies
+                for _ in range(supply.pods_per_set)
+            ]
+            if any(record is None for record in next_pods):
+                fill_result.exhausted = True
+                return []
+            created = NewPods(session).admit(list(filter(None, next_pods)))
+            with Simulator.attach(session).fork() as fork:
+                for record in (record for record in created if isinstance(record, PodRecord)):
+                    GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
+                    fork.api_state.enqueue(to_api_pod(record.pod), record)
+                fork.settle()
+                result = fork.api_state.scale_up
+                self._scale_up.add_assumptions(result.unmodeled, result.notes)
+                self.pods_without_new_node = (
+                    []
+                    if result.nodes
+                    else [tracked_pod for tracked_pod in fork.tasks if tracked_pod.no_scale_up_reasons][:1]
+                )
+                return result.nodes

@@ -1,0 +1,291 @@
+"""Fill a cluster with copies of pods to find its remaining capacity and what limits it."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.errors import UsageError
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.apply import apply_object, apply_without_pods
+from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply, fill_cluster
+from kschedctl.simulation.bulk.pod_limit import total_allocatable_pods
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.pod_groups import is_scheduled_as_group
+from kschedctl.simulation.quota import ExceededLimit
+from kschedctl.simulation.scheduler.loop import DecisionInspector
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.capacity.autoscaler_growth import ClusterGrowth
+from kschedctl.whatif.capacity.headroom import Headroom, reserve_headroom, without_headroom
+from kschedctl.whatif.capacity.node_count import fewest_nodes
+from kschedctl.whatif.changes.changes import AddNode, Change
+from kschedctl.whatif.changes.replicas import ReplicaSource, create_extra_replicas, needs_own_claims
+from kschedctl.whatif.changes.utilization import Utilization
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.limits import SUPPORTED_PODS
+
+DEFAULT_MAX_SETS: Final = 100_000
+"""The default limit for counting."""
+
+_INITIAL_BATCH_SIZE = 128
+
+
+class FillRequest(Struct, frozen=True):
+    """What to fill a cluster with.
+
+    Attributes:
+        wanted: The pods that make up one set. Each set gets its own copy of any PodGroup.
+        max_sets: The maximum number of sets to count.
+        past_room: Keep counting beyond the nodes' allocatable pods, which a profile without NodeResourcesFit
+            allows, and beyond the number of pods that Kubernetes supports.
+        headroom: Resources to keep free on every node.
+        place_pending: Schedule the cluster's pending pods first.
+        changes: Changes to apply first, in order.
+        other_objects: The other objects of the manifests. Their DaemonSet pods are scheduled first.
+        target_sets: The number of sets beyond which autoscalers add no nodes.
+    """
+
+    wanted: Sequence[ReplicaSource]
+    max_sets: int = DEFAULT_MAX_SETS
+    past_room: bool = True
+    headroom: Sequence[Headroom] = ()
+    place_pending: bool = False
+    changes: Sequence[Change] = ()
+    other_objects: Sequence[TopLevel] = ()
+    target_sets: int | None = None
+
+
+class CapacityResult(Struct, frozen=True):
+    """The result of a capacity count.
+
+    Attributes:
+        fill_result: The sets that fit.
+        max_sets: The limit that applied to the count.
+        session: The filled cluster.
+        utilization_before: The utilization after the changes, before filling.
+        utilization_after: The utilization after filling.
+        pending: The number of already pending pods that were ignored.
+        daemon_set_pod_counts: For each DaemonSet in the manifests, its scheduled and total pod counts.
+    """
+
+    fill_result: FillResult
+    max_sets: int
+    session: Session
+    utilization_before: Utilization
+    utilization_after: Utilization
+    pending: int
+    daemon_set_pod_counts: Mapping[WorkloadKey, tuple[int, int]]
+    api_state: ApiState | None = None
+    """The API objects after the changes, without the counted pods."""
+    pods_without_new_node: Sequence[TrackedPod] = ()
+    """The next pod, if no autoscaler adds a node for it."""
+    exceeded_quotas: Sequence[ExceededLimit] = ()
+    """The quota limits that are too low for the target, or for one set if there is no target."""
+
+
+class MissingNodes(Struct, frozen=True):
+    """How many more nodes a target needs.
+
+    Attributes:
+        nodes: A count that is enough while one fewer is not, or None if the search found none.
+        max_tried: The largest count tried.
+        result_at_max: The result for that count, if `nodes` is None.
+    """
+
+    nodes: int | None
+    max_tried: int
+    result_at_max: CapacityResult | None = None
+
+
+class CapacityCounter:
+    """Fills fresh copies of a cluster, with preemption disabled.
+
+    Args:
+        base_session: The cluster. It is not modified.
+        options: The scheduler options.
+        make_inspector: Creates the callback that inspects the first unschedulable pod.
+    """
+
+    def __init__(
+        self,
+        base_session: Session,
+        options: SchedulingOptions,
+        make_inspector: Callable[[Session], DecisionInspector] | None = None,
+    ) -> None:
+        self._base_session = base_session
+        self._options = replace(options, preemption=False)
+        self._make_inspector = make_inspector
+
+    def count_capacity(
+        self, request: FillRequest, on_settled: Callable[[SimulationResult], None] | None = None
+    ) -> CapacityResult:
+        """Count the sets that fit. `on_settled` receives the cluster after the changes, before it is filled.
+
+        Raises:
+            UsageError: The target of a change was not found, or a pod is invalid or cannot be replicated.
+        """
+        batch = min(_INITIAL_BATCH_SIZE, request.max_sets)
+        while (result := self._fill(request, batch, on_settled)).fill_result.exhausted:
+            batch, on_settled = min(batch * 4, request.max_sets), None
+        return result
+
+    def find_missing_nodes(
+        self,
+        request: FillRequest,
+        target: int,
+        node_types: Sequence[AddNode],
+        current_sets: int = 0,
+        observer: Observer = SILENT,
+    ) -> MissingNodes:
+        """Find how many nodes to add so that `target` sets fit.
+
+        The node types in `node_types` are added in rotation. `current_sets` is the number of sets that fit without new
+        nodes.
+        """
+        trial_count, last_result = 0, None
+
+        def count_sets_with(count: int) -> int:
+            nonlocal trial_count, last_result
+            observer.progress("clusters filled", trial_count, None)
+            last_result = None  # free it first, or two filled clusters would be in memory
+            node_additions = [
+                dataclasses.replace(
+                    node_type, count=node_type.count * len(range(index, count, len(node_types)))
+                )
+                for index, node_type in enumerate(node_types[:count])
+            ]
+            last_result = self.count_capacity(
+                replace(request, max_sets=target, changes=(*request.changes, *node_additions))
+            )
+            trial_count += 1
+            return last_result.fill_result.sets
+
+        search_result = fewest_nodes(count_sets_with, target, current_sets, len(node_types))
+        return MissingNodes(
+            search_result.nodes, search_result.max_tried, last_result if search_result.nodes is None else None
+        )
+
+    def _fill(
+        self, request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
+    ) -> CapacityResult:
+        api_state = ApiState(self._base_session.objects)
+        for obj in request.other_objects:
+            if isinstance(obj, DaemonSet):
+                apply_object(api_state, obj, RolloutMode.RECREATE)
+            else:
+                apply_without_pods(api_state, obj)
+        for change in request.changes:
+            change.apply(api_state)
+        reserve_headroom(api_state, request.headroom)
+        simulator = Simulator.start(
+            api_state, self._base_session, self._options, pending=request.place_pending
+        )
+        session = simulator.session
+        ignored_pending_count = (
+            0 if request.place_pending else sum(not r.pod.is_terminating for r in session.pending())
+        )
+        simulator.settle()
+        if on_settled is not None:
+            on_settled(
+                SimulationResult(simulator, SimulationSpec(changes=request.changes), self._base_session)
+            )
+        for new_node in api_state.scale_up.nodes if request.headroom else ():
+            api_state.put(without_headroom(new_node.node, request.headroom))
+        source_pods = [
+            create_extra_replicas(api_state, replica_source, 1) for replica_source in request.wanted
+        ]
+        own_claims_flags = list(map(needs_own_claims, (pods[0] for pods in source_pods), request.wanted))
+        for i, replica_source in enumerate(request.wanted):
+            if own_claims_flags[i]:
+                source_pods[i] = create_extra_replicas(
+                    api_state, replica_source, batch_size * replica_source.pods_per_set
+                )
+        simulator.sync()
+        before = Utilization.from_cluster(session.cluster)
+        supplies = [
+            _build_pod_supply(session, replica_source, pods, has_own_claims)
+            for replica_source, pods, has_own_claims in zip(
+                request.wanted, source_pods, own_claims_flags, strict=True
+            )
+        ]
+        inspect = self._make_inspector(session) if self._make_inspector else None
+        can_autoscale = session.autoscaling.enabled and session.has_autoscaler
+        growth = ClusterGrowth(api_state, session, supplies, request.headroom, request.target_sets)
+        limit = request.max_sets if request.past_room or can_autoscale else _max_sets(session, request)
+        sets = request.target_sets or 1
+        exceeded_quotas = session.quotas.exceeded_limits(
+            [(s.template_pod or s.records[0].pod, s.pods_per_set * sets) for s in supplies]
+        )
+        fill_result = fill_cluster(session, supplies, limit, inspect, growth.grow if can_autoscale else None)
+        if can_autoscale and fill_result.blocking_supply is None:
+            limit = fill_result.sets
+        daemon_set_pod_counts = {
+            workload_key(obj): (0, 0) for obj in request.other_objects if isinstance(obj, DaemonSet)
+        }
+        for tracked_pod in simulator.tasks:
+            if tracked_pod.workload in daemon_set_pod_counts:
+                placed, total = daemon_set_pod_counts[tracked_pod.workload]
+                daemon_set_pod_counts[tracked_pod.workload] = placed + tracked_pod.placed, total + 1
+        after = Utilization.from_cluster(session.cluster)
+        return CapacityResult(
+            fill_result,
+            limit,
+            session,
+            before,
+            after,
+            ignored_pending_count,
+            daemon_set_pod_counts,
+            api_state,
+            growth.pods_without_new_node,
+            exceeded_quotas,
+        )
+
+
+def _max_sets(session: Session, request: FillRequest) -> int:
+    """Cap the limit at one set beyond the nodes' allocatable pods, and at what Kubernetes supports."""
+    pods_per_set = sum(replica_source.pods_per_set for replica_source in request.wanted)
+    pods = min(total_allocatable_pods(session.cluster.nodes.objects) + pods_per_set, SUPPORTED_PODS)
+    return max(min(request.max_sets, pods // pods_per_set), 1)
+
+
+def _build_pod_supply(
+    session: Session, replica_source: ReplicaSource, pods: Sequence[Pod], needs_own_claims: bool
+) -> PodSupply:
+    admitted = []
+    for pod in pods:
+        admitted_pod = session.admit(pod, existing=replica_source.is_admitted)
+        if isinstance(admitted_pod, AdmissionRejection):
+            raise UsageError(
+                f"the API server would reject {replica_source.key}: {admitted_pod}", hint=admitted_pod.hint
+            )
+        admitted.append(admitted_pod)
+    if session.runs_on_fargate(admitted[0]):
+        raise UsageError(f"cannot count replicas of {replica_source.key}: Fargate starts a node for each pod")
+    is_gang = is_scheduled_as_group(session, pods[0])
+    if not needs_own_claims:
+        return PodSupply(replica_source.pods_per_set, is_gang, template_pod=admitted[0])
+    if is_gang:
+        from kschedctl.simulation.bulk.pod_group_sets import with_own_pod_group
+
+        admitted = [
+            with_own_pod_group(session, admitted_pod, i // replica_source.pods_per_set)
+            for i, admitted_pod in enumerate(admitted)
+        ]
+    return PodSupply(
+        replica_source.pods_per_set,
+        is_gang,
+        records=[session.cluster.add_pod(admitted_pod) for admitted_pod in admitted],
+    )

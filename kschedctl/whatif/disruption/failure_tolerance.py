@@ -1,0 +1,189 @@
+"""Check that all replacement pods can be scheduled after nodes or zones fail."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from enum import StrEnum
+from itertools import combinations
+from math import comb
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import UsageError
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import plural
+from kschedctl.observer import SILENT, Observer
+from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.scheduler.loop import ReportingOptions
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
+
+_MAX_TRIALS = 20_000
+_PROGRESS_INTERVAL = 16
+
+
+class FailureUnit(StrEnum):
+    """The unit of a failure."""
+
+    NODES = "nodes"
+    ZONES = "zones"
+
+    @property
+    def singular(self) -> str:
+        """The singular form."""
+        return self.value.removesuffix("s")
+
+
+class FatalFailure(Struct, frozen=True):
+    """A failure that the cluster does not survive.
+
+    Attributes:
+        failed: The names of the failed nodes or zones.
+        pending: The pods that end up without a node, including those that are preempted.
+        skip_reason: Why the failure could not be simulated, if it could not.
+        autoscaler_assumptions: What autoscalers assumed, which a worker process must pass back.
+        nodes: The failed nodes.
+    """
+
+    failed: tuple[str, ...]
+    pending: tuple[TrackedPod, ...]
+    skip_reason: str = ""
+    autoscaler_assumptions: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
+
+
+class FailureTolerance(Struct, frozen=True):
+    """How many nodes or zones may fail at once, and how."""
+
+    nodes: int = 0
+    zones: int = 0
+    mode: FailMode = FailMode.GONE
+
+    @property
+    def is_required(self) -> bool:
+        """Whether any failure must be simulated."""
+        return bool(self.nodes or self.zones)
+
+    def fatal_failures(
+        self, simulator: Simulator, observer: Observer = SILENT, workers: Workers = IN_PROCESS
+    ) -> Iterator[FatalFailure]:
+        """Yield the zone failures that a settled cluster does not survive, or if there are none the node failures.
+
+        Raises:
+            UsageError: There are too many combinations to try.
+        """
+        simulator.api_state.commit_claims()  # once, not in every fork
+        simulator.sync()
+        has_fatal_failure = False
+        for unit, simultaneous_failures in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
+            for failure in (
+                self._simulate_failures(simulator, unit, simultaneous_failures, observer, workers)
+                if simultaneous_failures and not has_fatal_failure
+                else ()
+            ):
+                has_fatal_failure = True
+                yield failure
+
+    def explain_failure(self, simulator: Simulator, failure: FatalFailure) -> FatalFailure:
+        """Repeat a failure to record its pods' reasons, which the search skips for speed."""
+        if failure.skip_reason or simulator.reporting.inspect is None:
+            return failure
+        zones = () if failure.failed == failure.nodes else failure.failed
+        pending = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, zones, explain=True)
+        return replace(failure, pending=pending or failure.pending)
+
+    def _simulate_failures(
+        self,
+        simulator: Simulator,
+        unit: FailureUnit,
+        simultaneous_failures: int,
+        observer: Observer,
+        workers: Workers,
+    ) -> Iterator[FatalFailure]:
+        domains: dict[str, list[str]] = {}
+        for node in simulator.api_state.nodes:
+            name = node.name if unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
+            if name is not None:
+                domains.setdefault(name, []).append(node.name)
+        if not (count := comb(len(domains), simultaneous_failures)):
+            unlabeled = unit is FailureUnit.ZONES and not domains
+            reason = (
+                f"no node has the label {ZONE_KEYS[0]}; label them with their real zones, "
+                "or test the loss of nodes instead"
+                if unlabeled
+                else f"the cluster has only {len(domains)}"
+            )
+            yield FatalFailure(
+                (),
+                (),
+                f"cannot simulate the loss of {plural(simultaneous_failures, unit.singular)}: {reason}",
+            )
+            return
+        if count > _MAX_TRIALS:
+            raise UsageError(
+                (
+                    f"too many failures to simulate: {count} combinations of "
+                    f"{simultaneous_failures} out of {len(domains)} {unit}"
+                ),
+                hint=f"The limit is {_MAX_TRIALS}. Lower the number of simultaneous failures.",
+            )
+        results = parallel_map(
+            _simulate_failure,
+            (simulator, domains, self.mode, unit),
+            list(combinations(sorted(domains), simultaneous_failures)),
+            workers,
+        )
+        worker_failures = []
+        for done_count, failure in enumerate(results):
+            simulator.api_state.scale_up.add_assumptions(failure.autoscaler_assumptions)
+            if done_count % _PROGRESS_INTERVAL == 0:
+                observer.progress("failures", done_count, count)
+            if failure.pending and workers.is_this_process:
+                yield failure
+            elif failure.pending:
+                worker_failures.append(failure)
+        yield from sorted(worker_failures, key=lambda failure: failure.failed)
+
+
+def unscheduled_after_node_loss(
+    simulator: Simulator,
+    nodes: Iterable[str],
+    mode: FailMode,
+    zones: Iterable[str] = (),
+    *,
+    explain: bool = False,
+) -> tuple[TrackedPod, ...]:
+    """Return the pods that have no node after some nodes fail. The simulator is left unchanged.
+
+    Autoscalers add no nodes in the failed `zones`. With `explain`, the pods have their reasons.
+    """
+    with simulator.fork() as fork:
+        fork.reporting = ReportingOptions(simulator.reporting.inspect if explain else None)
+        fork.api_state.fail_domains((key, zone) for zone in zones for key in ZONE_KEYS)
+        remove_nodes(
+            fork.api_state, [node for name in nodes if (node := fork.api_state.find(Node, name))], mode
+        )
+        fork.settle()
+        if explain:
+            fork.explain(fork.newly_unscheduled)
+        return tuple(sorted(fork.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
+
+
+def _simulate_failure(
+    shared_args: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit],
+    failed_domains: tuple[str, ...],
+) -> FatalFailure:
+    simulator, domains, mode, unit = shared_args
+    zones = failed_domains if unit is FailureUnit.ZONES else ()
+    nodes = tuple(node for name in failed_domains for node in domains[name])
+    unscheduled_pods = unscheduled_after_node_loss(simulator, nodes, mode, zones)
+    return FatalFailure(
+        failed_domains,
+        unscheduled_pods,
+        autoscaler_assumptions=tuple(simulator.api_state.scale_up.unmodeled),
+        nodes=nodes,
+    )

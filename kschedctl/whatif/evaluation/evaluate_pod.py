@@ -1,0 +1,100 @@
+"""Evaluate one pod at a time against the current cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.cluster.mutation.fargate import fargate_node, pin_to_fargate_node
+from kschedctl.cluster.pod_group_members import GroupMembers
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduling.decision import Decision
+from kschedctl.simulation.new_pods import NewPods
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.session import Session, as_unbound
+from kschedctl.simulation.tracked_pod import BlockedDecision
+
+
+@contextmanager
+def evaluate_pod(
+    session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod] | None = None
+) -> Iterator[Decision | AdmissionRejection]:
+    """Yield a pod's decision, or `AdmissionRejection` if the API server would reject it, then restore the cluster.
+
+    A new pod replaces an existing pod of the same name. A running pod is evaluated as if it were recreated.
+    If a controller refuses or holds the pod, the decision is a `BlockedDecision`.
+
+    A group member is evaluated with its group unless `new_pods` is None. `new_pods` lists the new pods being
+    evaluated, in order, including this one.
+
+    Read the decision's messages inside the block, because they are built from the current cluster state.
+    """
+    is_gang = new_pods is not None and waits_for_group(session, pod)
+    evaluation: AbstractContextManager[Decision | AdmissionRejection]
+    with session.cluster.fork():
+        if isinstance(pod, Pod):
+            for new_pod in (pod, *(new_pods or ())) if is_gang else (pod,):
+                remove_existing_pod(session, session.find(new_pod.namespace, new_pod.name))
+        if is_gang and (isinstance(pod, Pod) or not pod.pod.node_name):
+            # Import the group cycle only when it is needed.
+            from kschedctl.simulation.group_cycle import evaluate_member, evaluate_new_member
+
+            if isinstance(pod, Pod):
+                evaluation = evaluate_new_member(session, pod, new_pods or ())
+            else:
+                evaluation = evaluate_member(session, pod)
+        elif isinstance(record := _created(session, pod), PodRecord):
+            evaluation = session.deciding(_prepare_record(session, record, is_new=record is not pod))
+        else:
+            evaluation = nullcontext(record)
+        with evaluation as decision:
+            yield decision
+
+
+def _created(session: Session, pod: Pod | PodRecord) -> PodRecord | AdmissionRejection | BlockedDecision:
+    """Create a new pod, or recreate a running one if a hook applies to it. A pending pod already exists."""
+    new_pods = NewPods(session)
+    if isinstance(pod, Pod):
+        return new_pods.enter([pod])[0]
+    if not (pod.pod.node_name and new_pods.selects(pod.pod)):
+        return pod
+    remove_existing_pod(session, pod)
+    return new_pods.admit([session.cluster.add_pod(as_unbound(pod).pod)])[0]
+
+
+def _prepare_record(session: Session, record: PodRecord, *, is_new: bool) -> PodRecord:
+    """Unbind a running pod whose node is missing from the input, and start the node of a Fargate pod."""
+    cluster = session.cluster
+    if not is_new and record.pod.node_name and cluster.pods.node[record.id] < 0:
+        record = as_unbound(record)
+    if not session.runs_on_fargate(record.pod):
+        return record
+    remove_existing_pod(session, record)
+    node = fargate_node(record.pod, cluster.nodes.row_of)
+    cluster.set_nodes([*cluster.nodes_by_addition(), node])
+    return cluster.add_pod(pin_to_fargate_node(record.pod, node))
+
+
+@contextmanager
+def evaluate_resize(session: Session, pod: PodRecord) -> Iterator[Decision]:
+    """Yield the decision for a running pod's deferred resize. The pod stays on its node."""
+    with session.cluster.fork():
+        yield session.scheduler.decide(pod, session.cluster)
+
+
+def current_node_name(session: Session, pod: Pod | PodRecord) -> str | None:
+    """Return the current node of a pod, or of the existing pod with the same name."""
+    record = pod if isinstance(pod, PodRecord) else session.find(pod.namespace, pod.name)
+    return (record.pod.node_name or None) if record else None
+
+
+def remove_existing_pod(session: Session, record: PodRecord | None) -> None:
+    """Remove a pod from its node and its group, so that another pod can replace it."""
+    if record is None:
+        return
+    session.cluster.drop_nomination(record.id)
+    GroupMembers.for_cluster(session.cluster).remove_pod(record)
+    if session.cluster.pods.node[record.id] >= 0:
+        session.cluster.remove(record.id)

@@ -1,0 +1,169 @@
+"""Follow the victims of a preemption: their replacements are scheduled, stay pending or preempt others."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from itertools import takewhile
+
+from msgspec import Struct
+
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.run.timed_changes import to_api_pod
+from kschedctl.scheduling.decision import Decision
+from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.scheduling_cycle import nominated_candidate
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod
+from kschedctl.workloads.controllers import is_static_pod
+
+
+class VictimOutcome(StrEnum):
+    """What happens to a preempted pod."""
+
+    MOVES = "Moves"
+    """Its replacement is scheduled without preemption."""
+    PREEMPTS = "Preempts"
+    """Its replacement preempts other pods."""
+    PENDING = "Pending"
+    """Its replacement stays pending."""
+    NOT_RECREATED = "Gone"
+    """It has no controller and is not recreated."""
+    TERMINATING = "Leaving"
+    """It was already terminating."""
+    STATIC = "Static"
+    """It is a static pod. Only its mirror pod is deleted, and the kubelet recreates that."""
+
+
+class CascadeVictim(Struct, frozen=True):
+    """A victim and the consequences of its preemption.
+
+    Attributes:
+        pod: The victim.
+        origin: The node that it ran on.
+        violates_pdb: Whether preempting it violates a PDB.
+        outcome: What happens to it.
+        node: The node of its replacement.
+        message: Why the replacement is pending, without the preemption result.
+        victims: The pods that the replacement preempts.
+    """
+
+    pod: PodRecord
+    origin: str
+    violates_pdb: bool
+    outcome: VictimOutcome
+    node: str | None = None
+    message: str = ""
+    victims: tuple[CascadeVictim, ...] = ()
+
+
+class PreemptionCascade(Struct, frozen=True):
+    """All consequences of a preemption.
+
+    Attributes:
+        placed_on: The preemptor's node, or None if it is unschedulable even after the evictions.
+        message: Why it is still unschedulable.
+        victims: Its direct victims.
+        dropped: Lower-priority pending pods that lose their nomination for the node.
+        decided: The number of replacement pods that were simulated.
+    """
+
+    placed_on: str | None
+    message: str
+    victims: tuple[CascadeVictim, ...]
+    dropped: tuple[PodRecord, ...]
+    decided: int
+
+
+def simulate_cascade(session: Session, decision: Decision) -> PreemptionCascade:
+    """Simulate the preemption that a decision nominates, in a fork. Other pending pods are not scheduled."""
+    cluster, preemptor, candidate = decision.cluster, decision.pod, nominated_candidate(decision)
+    assert candidate is not None
+    node = cluster.nodes.names[candidate.row]
+    nominated = [cluster.pods.records[index] for index in cluster.nominations.get(node, ())]
+    lost_nominations = tuple(record for record in nominated if record.priority < preemptor.priority)
+    victims = [cluster.pods.records[index] for index in candidate.unique_victims]
+    with Simulator.attach(session.with_scheduler(session.scheduler_for(every_failure=False))).fork() as fork:
+        for record in lost_nominations:
+            cluster.drop_nomination(record.id)
+        if session.find(preemptor.namespace, preemptor.name) is None:
+            session.quotas.charge(preemptor.pod)
+        if decision.is_resize:
+            pod = running_pod(preemptor.pod, node)
+            tracked_pod = TrackedPod(
+                pod, preemptor, fork.api_state.workload_of(pod), PodOrigin.PENDING, node=node
+            )
+            fork.informer.resizing_pods = [pod]
+        else:
+            tracked_pod = fork.api_state.enqueue(to_api_pod(preemptor.pod), preemptor)
+        fork.settle()
+        fork.explain()
+    tracked_pods = list(dict.fromkeys([tracked_pod, *fork.tasks]))
+    by_preemptor: dict[str, list[PreemptedPod]] = {}
+    for eviction in fork.api_state.evictions:
+        if not eviction.was_scheduled_in_simulation and not (
+            eviction.pod.is_terminating and eviction.preemptor == tracked_pod.name
+        ):
+            by_preemptor.setdefault(_preemptor_name(eviction, tracked_pods), []).append(eviction)
+    direct_victims = [
+        _build_victim(eviction, by_preemptor) for eviction in by_preemptor.pop(tracked_pod.name, ())
+    ]
+    direct_victims += [
+        CascadeVictim(v, node, v.id in candidate.violating_victims, VictimOutcome.TERMINATING)
+        for v in victims
+        if v.pod.is_terminating
+    ]
+    return PreemptionCascade(
+        tracked_pod.node,
+        _pending_message(tracked_pod),
+        tuple(direct_victims),
+        lost_nominations,
+        len(tracked_pods) - 1,
+    )
+
+
+def _preemptor_name(eviction: PreemptedPod, tracked_pods: list[TrackedPod]) -> str:
+    """Name the pod that caused an eviction. For a pod group, choose an earlier member, preferably on that node."""
+    if any(tracked_pod.name == eviction.preemptor for tracked_pod in tracked_pods):
+        return eviction.preemptor
+    earlier_pods = takewhile(lambda tracked_pod: tracked_pod is not eviction.successor, tracked_pods)
+    group_members = [
+        tracked_pod for tracked_pod in earlier_pods if tracked_pod.pod.spec.pod_group
+    ] or tracked_pods[:1]
+    return min(group_members, key=lambda tracked_pod: tracked_pod.node != eviction.node).name
+
+
+def _build_victim(eviction: PreemptedPod, by_preemptor: dict[str, list[PreemptedPod]]) -> CascadeVictim:
+    pod, tracked_pod = eviction.pod, eviction.successor
+    if tracked_pod is None:
+        outcome = (
+            VictimOutcome.STATIC
+            if is_static_pod(pod)
+            else VictimOutcome.TERMINATING
+            if pod.is_terminating
+            else VictimOutcome.NOT_RECREATED
+        )
+        return CascadeVictim(eviction.record, eviction.node, eviction.violates_pdb, outcome)
+    victims = tuple(
+        _build_victim(next_eviction, by_preemptor) for next_eviction in by_preemptor.pop(tracked_pod.name, ())
+    )
+    outcome = (
+        VictimOutcome.PREEMPTS
+        if victims
+        else VictimOutcome.MOVES
+        if tracked_pod.placed
+        else VictimOutcome.PENDING
+    )
+    return CascadeVictim(
+        eviction.record,
+        eviction.node,
+        eviction.violates_pdb,
+        outcome,
+        tracked_pod.node,
+        _pending_message(tracked_pod),
+        victims,
+    )
+
+
+def _pending_message(tracked_pod: TrackedPod) -> str:
+    return tracked_pod.unbound_reason.removesuffix(tracked_pod.post_filter_message).rstrip()

@@ -1,0 +1,248 @@
+"""Find nodes to remove, and an order in which all their pods can be rescheduled.
+
+The search starts from a lower bound, empties nodes in forks, and verifies the result with a full drain.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import default_node
+from kschedctl.objects.node import Node
+from kschedctl.observer import SILENT, Observer
+from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
+from kschedctl.simulation.scheduler.loop import DecisionInspector
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.capacity.headroom import Headroom
+from kschedctl.whatif.changes.changes import RemoveNode
+from kschedctl.whatif.changes.targets import find_nodes
+from kschedctl.whatif.changes.utilization import Utilization
+from kschedctl.whatif.disruption.drain import DrainSimulation, drain
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType
+from kschedctl.whatif.node_planning.node_type_matching import NodeTypeMatcher
+from kschedctl.whatif.node_planning.removal_search import RemovalSearch
+from kschedctl.whatif.node_planning.requirements import ReserveHeadroom
+from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, find_unremovable_nodes
+from kschedctl.whatif.simulate import (
+    SimulationResult,
+    SimulationSpec,
+    build_api_state,
+    settled_session,
+    simulate,
+    start_simulator,
+)
+
+DEFAULT_MAX_REMOVAL_ORDERS: Final = 40
+"""The default number of removal orders to try."""
+
+
+class ConsolidationRequirements(Struct, frozen=True):
+    """The requirements for a smaller cluster.
+
+    Attributes:
+        spec: Manifests and changes to apply first.
+        headroom: Resources to keep free on every node.
+        shapes: The node types that give nodes their prices. If empty, every node costs 1.
+        keep: Nodes that must stay, by name or label selector.
+        survival: The failures that the remaining cluster must survive.
+        max_removal_orders: The maximum number of removal orders to try.
+    """
+
+    spec: SimulationSpec
+    headroom: Sequence[Headroom] = ()
+    shapes: Sequence[NodeType] = ()
+    keep: Sequence[str] = ()
+    survival: FailureTolerance = FailureTolerance()
+    max_removal_orders: int = DEFAULT_MAX_REMOVAL_ORDERS
+
+    @property
+    def spec_with_headroom(self) -> SimulationSpec:
+        """The plan, followed by subtracting the headroom from every node."""
+        headroom_changes = [ReserveHeadroom(self.headroom)] if self.headroom else []
+        return replace(self.spec, changes=(*self.spec.changes, *headroom_changes))
+
+
+class NodeRemoval(Struct, frozen=True):
+    """A node to remove.
+
+    Attributes:
+        node: The node.
+        round: Its round, starting at 1. A round's nodes are cordoned together, after the previous round ends.
+        node_type: Its node type, or None without a catalogue.
+        price: Its price, or 1 if there are no prices.
+        pods: Its pods when it is drained, sorted by namespace and name.
+    """
+
+    node: Node
+    round: int
+    node_type: NodeType | None
+    price: float
+    pods: Sequence[PodOnDrainedNode]
+
+    @property
+    def evicted_pods(self) -> list[PodOnDrainedNode]:
+        """The evicted pods."""
+        return [drained for drained in self.pods if drained.wave]
+
+
+class ConsolidationResult(Struct, frozen=True):
+    """The result of a consolidation.
+
+    Attributes:
+        removals: The nodes to remove, in order.
+        keep_reasons: Why each remaining node stays.
+        cost: The cost of all priced nodes before the removals.
+        lower_bound: A lower bound on the remaining cost, or None if the relaxation has no solution.
+        simulation: The simulation with all nodes.
+        drains: The simulated drain that verifies each round.
+        unscheduled_pods: New or replacement pods that are unschedulable even with all nodes. If any, no node is
+            removed.
+        failed: A failure that is not survived even with all nodes. If set, no node is removed.
+        session: The cluster after the removals.
+        utilization_before: The utilization as loaded.
+        utilization_after: The utilization after the removals.
+        orders_tried: The number of removal orders tried.
+        search_finished: Whether the search finished within its limit.
+    """
+
+    removals: Sequence[NodeRemoval]
+    keep_reasons: Mapping[str, KeepReason]
+    cost: float
+    lower_bound: float | None
+    simulation: SimulationResult
+    drains: Sequence[DrainSimulation]
+    unscheduled_pods: Sequence[TrackedPod]
+    failed: FatalFailure | None
+    session: Session
+    utilization_before: Utilization
+    utilization_after: Utilization
+    orders_tried: int
+    search_finished: bool
+
+    @property
+    def savings(self) -> float:
+        """The total price of the removed nodes."""
+        return sum(removal.price for removal in self.removals)
+
+
+def consolidate(
+    base_session: Session,
+    options: SchedulingOptions,
+    requirements: ConsolidationRequirements,
+    inspect: DecisionInspector | None = None,
+    observer: Observer = SILENT,
+) -> ConsolidationResult:
+    """Search for the removable nodes that save the most.
+
+    Args:
+        base_session: The cluster. It is not modified.
+        options: The scheduler options.
+        requirements: The requirements.
+        inspect: Called with the decisions for unschedulable pods.
+        observer: Receives progress updates.
+
+    Raises:
+        UsageError: HiGHS is not installed, or the target of a change was not found.
+        InputError: An object is invalid.
+    """
+    make_inspector = None if inspect is None else lambda _: inspect
+    result = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
+    api_state, session = build_api_state(base_session.objects, requirements.spec), settled_session(result)
+    nodes = {node.name: node for node in api_state.nodes}  # before headroom is subtracted
+    node_types = dict(
+        zip(nodes, map(NodeTypeMatcher(requirements.shapes, api_state).match, nodes.values()), strict=True)
+    )
+    prices = {
+        name: node_type.price if node_type else float(not requirements.shapes)
+        for name, node_type in node_types.items()
+    }
+    unpriced = {name for name, node_type in node_types.items() if requirements.shapes and node_type is None}
+    unscheduled_pods, failure = (
+        result.simulator.newly_unscheduled,
+        next(requirements.survival.fatal_failures(result.simulator), None),
+    )
+    keep_reasons, drains, removed = dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]()
+    lower_bound, orders_tried, search_finished = None, 0, True
+    while not (unscheduled_pods or failure):
+        simulator = start_simulator(session, options, SimulationSpec(), pending=False)
+        nodes_to_keep = {node.name for target in requirements.keep for node in find_nodes(api_state, target)}
+        keep_reasons = find_unremovable_nodes(simulator.api_state, nodes_to_keep, unpriced)
+        remaining_nodes = prices.keys() & session.cluster.nodes.names
+        candidates = {name: prices[name] for name in sorted(remaining_nodes - keep_reasons.keys())}
+        search = RemovalSearch(
+            simulator,
+            candidates,
+            requirements.survival,
+            orders_tried,
+            requirements.max_removal_orders,
+            observer,
+        )
+        if not drains and search.lower_bound is not None:
+            lower_bound = search.lower_bound.cost + sum(prices.get(name, 0) for name in keep_reasons)
+        removable, undrainable = {name: list[PodOnDrainedNode]() for name in search.nodes()}, set[str]()
+        while removable:
+            drain_result = drain(session, options, list(removable), one_by_one=True)
+            if (name := _first_undrainable_node(drain_result, requirements.survival)) is None:
+                break
+            undrainable.add(name)
+            del removable[name]
+        orders_tried, search_finished = search.orders_tried, search_finished and search.has_trials_left
+        if not removable:
+            keep_reasons |= search.keep_reasons(undrainable, inspect)
+            break
+        drains.append(drain_result)
+        for pod in drain_result.pods:
+            removable[pod.node].append(pod)
+        for name, pods in removable.items():
+            removed.append(NodeRemoval(nodes[name], len(drains), node_types[name], prices[name], pods))
+        session = settled_session(drain_result)
+    return ConsolidationResult(
+        removals=removed,
+        keep_reasons=keep_reasons,
+        cost=sum(prices.values()),
+        lower_bound=lower_bound,
+        simulation=result,
+        drains=drains,
+        unscheduled_pods=unscheduled_pods,
+        failed=failure,
+        session=session,
+        utilization_before=result.utilization_before,
+        utilization_after=_utilization_without_headroom(session, api_state),
+        orders_tried=orders_tried,
+        search_finished=search_finished,
+    )
+
+
+def _first_undrainable_node(drain_result: DrainSimulation, failure_tolerance: FailureTolerance) -> str | None:
+    """Return the first node whose drain fails. If none does, delete the nodes and check that failures are survived."""
+    undrainable = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)} | {
+        t.running_on for t in drain_result.returning_pods
+    }
+    for name, unscheduled_pods in zip(drain_result.nodes, drain_result.unscheduled_per_batch, strict=True):
+        if unscheduled_pods or name in undrainable:
+            return name
+    for name in drain_result.nodes:
+        RemoveNode(name).apply(drain_result.api_state)
+    return (
+        drain_result.nodes[-1]
+        if not drain_result.succeeds or next(failure_tolerance.fatal_failures(drain_result.simulator), None)
+        else None
+    )
+
+
+def _utilization_without_headroom(session: Session, api_state: ApiState) -> Utilization:
+    """Return the utilization relative to the nodes' real allocatable resources, ignoring headroom."""
+    cluster = session.cluster
+    with cluster.fork():
+        cluster.patch_nodes(
+            [default_node(node) for node in api_state.nodes if node.name in cluster.nodes.row_of]
+        )
+        return Utilization.from_cluster(cluster)

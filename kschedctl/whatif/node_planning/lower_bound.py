@@ -1,0 +1,212 @@
+"""Compute a lower bound on the cost of new nodes by solving a relaxed packing problem with HiGHS.
+
+Pods may be split, inter-pod constraints are ignored, and nodes pool their capacity. What remains is a small
+covering problem over integer node counts, which also rules out most mixes without a simulation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import UsageError
+
+Floats = npt.NDArray[np.float64]
+Ints = npt.NDArray[np.int64]
+Mask = npt.NDArray[np.bool_]
+
+_MAX_BRANCHES: Final = 200
+"""Limit the search by branch count, not by time, so that every machine gets the same result."""
+_TOLERANCE: Final = 1e-6
+_MIN_COEFFICIENT: Final = 1e-8
+
+
+class PackingProblem(Struct, frozen=True):
+    """A packing problem with C pod classes, S columns (node type and zone) and R resources, including pods.
+
+    Attributes:
+        price: The price of one node, float64 (S,).
+        shape: The node type of each column, int64 (S,).
+        limit: The maximum number of nodes of each type, or None for no limit.
+        room: The free capacity of a new node after its DaemonSet pods, float64 (S, R).
+        count: The number of pods in each class, int64 (C,).
+        request: The requests of one pod, float64 (C, R).
+        most: How many pods of a class fit on one otherwise empty node, int64 (C, S).
+        free: The free capacity of existing nodes that the pods can use, float64 (R,).
+        at_home: How many pods of a class fit on the existing nodes, ignoring other classes, int64 (C,).
+        evictable: Whether running pods may be preempted, and then need capacity elsewhere.
+    """
+
+    price: Floats
+    shape: Ints
+    limit: Sequence[int | None]
+    room: Floats
+    count: Ints
+    request: Floats
+    most: Ints
+    free: Floats
+    at_home: Ints
+    evictable: bool
+
+    def restrict_to(self, classes: Mask) -> PackingProblem:
+        """Restrict the problem to some classes, bool (C,)."""
+        return replace(
+            self,
+            count=self.count[classes],
+            request=self.request[classes],
+            most=self.most[classes],
+            at_home=self.at_home[classes],
+        )
+
+    def coverage(self) -> Floats:
+        """Return the share of each of K requirements that one node meets, float64 (K, S).
+
+        The pods fit a mix only if `coverage @ mix >= 1` in every row. There is a row for each pod class, and one
+        for each resource of the classes that are confined to the same columns.
+        """
+        max_pods_per_node, fits_on_existing = (
+            np.minimum(self.most, self.count[:, None]),
+            np.minimum(self.at_home, self.count),
+        )
+        supply, demand = (
+            [self.most, self.room.T],
+            [self.count - fits_on_existing, self.count @ self.request - self.free],
+        )
+        fits = max_pods_per_node > 0
+        for columns in {row.tobytes(): row for row in (*fits, fits.any(axis=0))}.values():
+            confined_classes = ~fits[:, ~columns].any(axis=1)
+            request = self.request[confined_classes]
+            placed = fits_on_existing[confined_classes] @ request
+            demand.append(
+                self.count[confined_classes] @ request
+                - (placed if self.evictable else np.minimum(placed, self.free))
+            )
+            usable = np.minimum(self.room, max_pods_per_node[confined_classes].T @ request)
+            # Once a resource that every pod needs is used up, the rest of the others is stranded.
+            for scarce_resource in np.flatnonzero(request.all(axis=0)):
+                ratio = (request / request[:, [scarce_resource]]).max(axis=0, initial=0)
+                usable = np.minimum(usable, usable[:, [scarce_resource]] * ratio)
+            supply.append(usable.T)
+        needed = np.concatenate(demand)
+        return np.asarray(np.vstack(supply)[needed > 0] / needed[needed > 0, None])
+
+    def undominated_columns(self, columns: Ints) -> Ints:
+        """Drop each of some columns that another without a limit matches in price and capacity."""
+        capacities = np.vstack([self.room.T[self.request.any(axis=0)], self.most]).T
+        remaining, kept = columns[np.lexsort((-capacities[columns].sum(axis=1), self.price[columns]))], []
+        while len(remaining):
+            cheapest, remaining = remaining[0], remaining[1:]
+            kept.append(cheapest)
+            if self.limit[self.shape[cheapest]] is None:
+                remaining = remaining[(capacities[remaining] > capacities[cheapest]).any(axis=1)]
+        return np.array(sorted(kept), np.int64)
+
+
+def meets_requirements(shares: Floats) -> Mask:
+    """Return whether summed shares of `PackingProblem.coverage` meet all requirements, along the first axis."""
+    return np.asarray((shares >= 1 - _TOLERANCE).all(axis=0))
+
+
+class CostBound(Struct, frozen=True):
+    """The solution of the relaxation.
+
+    Attributes:
+        nodes: The number of nodes in each column, int64 (S,).
+        cost: A lower bound on the cost of any mix.
+    """
+
+    nodes: Ints
+    cost: float
+
+
+def cost_lower_bound(problem: PackingProblem) -> CostBound | None:
+    """Solve the relaxation, or return None if it is infeasible.
+
+    Raises:
+        UsageError: HiGHS is not installed.
+    """
+    solver, nodes = new_solver(), np.zeros(len(problem.price), np.int64)
+    columns = problem.undominated_columns(np.arange(len(nodes)))
+    shares = problem.coverage()[:, columns]
+    if not len(shares):
+        return CostBound(nodes, 0.0)
+    # HiGHS drops tiny coefficients. Rounding them up keeps the result a lower bound.
+    shares = np.where(shares > 0, np.clip(shares, _MIN_COEFFICIENT, 1), 0)
+    for _ in shares:
+        add_row(solver, 1, solver.inf)
+    for limit in problem.limit:
+        add_row(solver, 0, solver.inf if limit is None else limit)
+    for column, share in zip(columns, shares.T, strict=True):
+        rows = [*range(len(shares)), len(shares) + int(problem.shape[column])]
+        add_column(solver, float(problem.price[column]), rows, [*share, 1], is_integer=True)
+    solver.run()
+    if not len(columns) or solver.getModelStatus() == import_highspy().HighsModelStatus.kInfeasible:
+        return None
+    nodes[columns] = np.rint(solver.getSolution().col_value)
+    return CostBound(nodes, max(float(solver.getInfo().mip_dual_bound) - _TOLERANCE, 0.0))
+
+
+def normalized_amounts(problem: PackingProblem) -> tuple[Floats, Floats, Floats]:
+    """Return `request`, `node_capacity` and `free` as fractions of the largest amount of each resource."""
+    scale = np.maximum(
+        np.maximum(problem.room.max(axis=0, initial=0), problem.request.max(axis=0, initial=0)), 1
+    )
+    request, free = problem.request / scale, problem.free / scale
+    # HiGHS rejects tiny coefficients. Round requests down and capacity up, so the result stays a lower bound.
+    request = np.where(request < _MIN_COEFFICIENT, 0, request)
+    node_capacity = np.where(problem.room > 0, np.maximum(problem.room / scale, _MIN_COEFFICIENT), 0)
+    return request, node_capacity, free
+
+
+def import_highspy() -> Any:
+    """Import HiGHS on first use.
+
+    Raises:
+        UsageError: HiGHS is not installed.
+    """
+    try:
+        import highspy as library
+    except ImportError:
+        raise UsageError(
+            "node planning requires HiGHS, which is not installed",
+            hint="pip install 'highspy>=1.9,<1.16'",
+        ) from None
+    return library
+
+
+def new_solver() -> Any:
+    """Return a silent, deterministic HiGHS instance."""
+    solver = import_highspy().Highs()
+    solver.setOptionValue("output_flag", False)
+    solver.setOptionValue("threads", 1)
+    solver.setOptionValue("mip_max_nodes", _MAX_BRANCHES)
+    # This heuristic takes longer than solving such small problems. Older versions ignore the option.
+    solver.setOptionValue("mip_heuristic_run_feasibility_jump", False)
+    return solver
+
+
+def add_row(solver: Any, low: float, high: float) -> None:
+    """Add a constraint, which later columns fill in."""
+    solver.addRow(low, high, 0, np.array([], np.int32), np.array([], np.float64))
+
+
+def add_column(
+    solver: Any,
+    cost: float,
+    rows: Sequence[int],
+    values: Sequence[float],
+    max_value: float | None = None,
+    *,
+    is_integer: bool = False,
+) -> None:
+    """Add a variable from 0 to `max_value`, with its coefficients in some rows."""
+    high = solver.inf if max_value is None else max_value
+    solver.addCol(cost, 0.0, high, len(rows), np.array(rows, np.int32), np.array(values, np.float64))
+    if is_integer:
+        last = solver.getNumCol() - 1
+        solver.changeColIntegrality(last, import_highspy().HighsVarType.kInteger)

@@ -1,0 +1,107 @@
+"""Instance types as a plan sees them: one price each, and a change that adds their nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import BinaryIO
+
+from msgspec import Struct
+
+from kschedctl.autoscaling.instance_types.catalogue import catalogue_schema
+from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile, load_instance_types
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.instance_types.model import Offering
+from kschedctl.autoscaling.instance_types.new_node import build_node, node_name
+from kschedctl.errors import Place
+from kschedctl.objects.node import Node
+from kschedctl.objects.well_known import ZONE
+from kschedctl.whatif.changes.changes import AddNode
+
+__all__ = ["NodeType", "NodeTypeCatalog", "catalog_for_cluster", "catalogue_schema", "load_catalog"]
+
+
+class NodeType(Struct, frozen=True):
+    """A node type that can be added.
+
+    Attributes:
+        name: The type's name, also used to name its nodes.
+        like: An existing node to copy.
+        template: The node to copy if `like` is empty.
+        price: The hourly price of one node, in any currency.
+        limit: The maximum number of nodes, or None for no limit.
+        zones: The zones that offer it. If empty, the copied node's zone is kept.
+    """
+
+    name: str
+    like: str = ""
+    template: Node | None = None
+    price: float = 1.0
+    limit: int | None = None
+    zones: tuple[str, ...] = ()
+
+    def add_nodes_change(self, zone: str, count: int) -> AddNode:
+        """Return the change that adds nodes of this type. An empty zone keeps the copied node's zone."""
+        return AddNode(
+            count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {}
+        )
+
+
+class NodeTypeCatalog(Struct, frozen=True):
+    """The available node types.
+
+    Attributes:
+        shapes: The node types, in file order.
+        places: The location of each type's `like`, `file` or `node` field.
+        priced: Whether they have prices. If not, all cost the same.
+    """
+
+    shapes: tuple[NodeType, ...]
+    places: tuple[Place, ...]
+    priced: bool
+
+
+def load_catalog(path: str, stdin: BinaryIO | None = None) -> NodeTypeCatalog:
+    """Read and validate a catalogue.
+
+    Raises:
+        InputError: The input has one problem.
+        InputErrors: The input has several problems.
+    """
+    file = load_instance_types(path, stdin)
+    if not (entries := file.entries):
+        return catalog_for_cluster(file, [])
+    return NodeTypeCatalog(
+        tuple(
+            NodeType(e.name, e.like_node, e.template, 1.0 if e.price is None else e.price, e.limit, e.zones)
+            for e in entries
+        ),
+        tuple(entry.location for entry in entries),
+        entries[0].price is not None,
+    )
+
+
+def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTypeCatalog:
+    """Return the node types that a file offers to a cluster.
+
+    Raises:
+        InputError: A `like` node was not found.
+        InputErrors: Several were not found.
+    """
+    types, labels = file.resolve(nodes), ClusterLabels(nodes)
+    stated_zones = {entry.name: entry.zones for entry in file.entries}
+    node_types = tuple(
+        NodeType(
+            name=instance_type.name,
+            like=instance_type.like,
+            template=None
+            if instance_type.like
+            else instance_type.template or build_node(instance_type, Offering(), labels),
+            price=min((o.price for o in instance_type.offerings if o.price is not None), default=1.0),
+            limit=instance_type.limit,
+            zones=stated_zones.get(instance_type.name, labels.zones),
+        )
+        for instance_type in types.types
+        if instance_type.offerings
+    )
+    places = tuple(entry.location for entry in file.entries) or (Place(file=file.path),) * len(node_types)
+    return NodeTypeCatalog(node_types, places, types.has_prices)

@@ -1,0 +1,304 @@
+"""Convert pod requests and node types into the input of the lower-bound solver."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Sequence
+
+import numpy as np
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.new_pods import NewPods
+from kschedctl.simulation.session import Session, as_unbound
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.node_planning.lower_bound import Floats, Mask, PackingProblem
+from kschedctl.whatif.node_planning.node_fit import (
+    free_capacity_per_node,
+    is_one_per_node,
+    pods_per_node,
+    request_matrix,
+    usable_capacity,
+    usable_nodes,
+)
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType
+from kschedctl.whatif.node_planning.pending_forecast import PendingPodForecast, QueuedPods, ScoringPreferences
+from kschedctl.whatif.simulate import SimulationSpec, build_api_state
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.controllers import is_recreated, is_static_pod
+from kschedctl.workloads.daemon_set import daemon_pod_spec, expand_daemon_set, pinned_node, should_run_on
+from kschedctl.workloads.helm_hooks import is_hook
+
+
+class NodeTypeInZone(Struct, frozen=True):
+    """A node type in one zone.
+
+    Attributes:
+        node_type_index: The type's index in the catalogue.
+        zone: The zone, or empty for the copied node's zone.
+    """
+
+    node_type_index: int
+    zone: str
+
+
+def node_types_by_zone(node_types: Sequence[NodeType]) -> list[NodeTypeInZone]:
+    """Return every node type in each of its zones, in catalogue order."""
+    return [
+        NodeTypeInZone(type_index, zone)
+        for type_index, node_type in enumerate(node_types)
+        for zone in node_type.zones or ("",)
+    ]
+
+
+class SampleCluster:
+    """A cluster with one new node per column, for testing where pods could fit. Nothing is scheduled in it.
+
+    Args:
+        base_session: The cluster. It is not modified.
+        options: The scheduler options.
+        spec: Manifests and changes to apply before adding the nodes.
+        node_types: The available node types.
+        final_changes: Changes to apply after adding the nodes.
+
+    Attributes:
+        nodes: The new node of each column.
+        must_reschedule_victims: Whether the replacements of preempted pods must be scheduled.
+    """
+
+    def __init__(
+        self,
+        base_session: Session,
+        options: SchedulingOptions,
+        spec: SimulationSpec,
+        node_types: Sequence[NodeType],
+        final_changes: Sequence[Change],
+    ) -> None:
+        self.columns, self._node_types, self.must_reschedule_victims = (
+            node_types_by_zone(node_types),
+            node_types,
+            True,
+        )
+        manifests = [
+            obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))
+        ]
+        api_state = build_api_state(
+            base_session.objects, SimulationSpec(manifests, spec.rollout, spec.changes)
+        )
+        rolling_workloads = (
+            api_state.ownership.workload(key) for key, applied in api_state.deployed.items() if applied.rolls
+        )
+        self._terminating_pods = {
+            pod_key(pod) for owner in rolling_workloads if owner for pod in api_state.pods_of(owner)
+        }
+        # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
+        labels, template_nodes_state, names = ClusterLabels(api_state.nodes), ApiState(()), []
+        for index, column in enumerate(self.columns):
+            change = dataclasses.replace(
+                node_types[column.node_type_index].add_nodes_change(column.zone, 1),
+                name=f"plan-sample-{index}",
+            )
+            names.append(f"{change.name}-new-1")
+            if change.like:
+                change.apply(api_state)
+            else:
+                node = change.node(None, labels)
+                node_labels = {**node.metadata.labels, HOSTNAME: names[-1]}
+                template_nodes_state.put(
+                    replace(node, metadata=replace(node.metadata, name=names[-1], labels=node_labels))
+                )
+        for final_change in final_changes:
+            final_change.apply(api_state)
+            final_change.apply(template_nodes_state)
+        self._session = Simulator.start(api_state, base_session, options, pending=False).session
+        self._terminating_pods.update(api_state.watch.terminating)
+        self._cluster = cluster = self._session.cluster
+        cluster.set_nodes([*cluster.nodes_by_addition(), *template_nodes_state.nodes])
+        self._new_node_rows = np.array([cluster.nodes.row_of[name] for name in names], np.int64)
+        self._existing_node_rows = np.setdiff1d(np.arange(cluster.nodes.count), self._new_node_rows)
+        self.nodes = [cluster.nodes.objects[row] for row in self._new_node_rows]
+        self._new_pods = NewPods(self._session)
+        self._records: dict[str, PodRecord | None] = {}
+        self._usable_nodes_cache: dict[int, tuple[Mask, Mask]] = {}
+        self._daemon_set_pods = list(
+            self._find_daemon_set_pods(api_state, set(names), template_nodes_state.nodes)
+        )
+
+    def _find_daemon_set_pods(
+        self, api_state: ApiState, new_node_names: set[str], template_nodes: Sequence[Node]
+    ) -> Iterator[tuple[PodRecord, list[int]]]:
+        """Yield the DaemonSet pods of the new nodes, each with the rows that run one like it."""
+        row_of = self._cluster.nodes.row_of
+        for tracked_pod in api_state.tracked_pods:
+            if (name := pinned_node(tracked_pod.pod)) in new_node_names and (
+                record := self._admit_and_add(
+                    tracked_pod.pod, existing=api_state.uncreated_pods.get(tracked_pod.key, False)
+                )
+            ):
+                yield record, [row_of[name]]
+        for daemon_set in api_state.all(DaemonSet):
+            spec = daemon_pod_spec(daemon_set)
+            nodes = [node for node in template_nodes if should_run_on(spec, node)]
+            if nodes and (
+                record := self._admit_and_add(
+                    expand_daemon_set(daemon_set, nodes[:1]).pods[0], existing=False
+                )
+            ):
+                yield record, [row_of[node.name] for node in nodes]
+
+    def packing_problem(
+        self, tracked_pods: Sequence[TrackedPod], *, use_existing_nodes: bool
+    ) -> tuple[PackingProblem, list[list[TrackedPod]]]:
+        """Return the relaxed packing problem for some pods, and the pods in each of its classes.
+
+        `use_existing_nodes` lets the pods use the free capacity of existing nodes.
+        """
+        cluster, classes = self._cluster, self._group_by_template(tracked_pods)
+        records = [record for record, _ in classes]
+        masks = np.array([self._usable_node_masks(r) for r in records], bool).reshape(
+            len(records), 2, cluster.nodes.count
+        )
+        count = np.array([len(members) for _, members in classes], np.int64)
+        request, free = request_matrix(cluster, records), free_capacity_per_node(cluster)
+        for class_request, passes_filters in zip(request, masks[:, 1], strict=True):
+            class_request[(class_request > free[passes_filters]).any(axis=0)] = (
+                0  # the profile ignores the resource, or DRA provides it
+            )
+        for daemon_set_pod, rows in self._daemon_set_pods:
+            free[rows] -= request_matrix(cluster, [daemon_set_pod])
+        new_node_capacity = free[self._new_node_rows]
+        fits = masks[:, 1, self._new_node_rows] & (new_node_capacity >= 0).all(axis=1)
+        problem = PackingProblem(
+            price=np.array(
+                [self._node_types[column.node_type_index].price for column in self.columns], np.float64
+            ),
+            shape=np.array([column.node_type_index for column in self.columns], np.int64),
+            limit=[node_type.limit for node_type in self._node_types],
+            room=np.maximum(new_node_capacity, 0),
+            count=count,
+            request=request,
+            most=pods_per_node(records, request, new_node_capacity) * fits,
+            free=np.zeros(free.shape[1]),
+            at_home=np.zeros(len(records), np.int64),
+            evictable=False,
+        )
+        if use_existing_nodes:
+            problem = self._with_existing_nodes(problem, records, masks[:, 0])
+        return problem, [members for _, members in classes]
+
+    def unusable_nodes(self, tracked_pods: Sequence[TrackedPod]) -> list[str]:
+        """Return the existing nodes that none of some pods could use, however empty."""
+        masks = [self._usable_node_masks(record)[0] for record, _ in self._group_by_template(tracked_pods)]
+        rows = self._existing_node_rows[~np.any(masks, axis=0)[self._existing_node_rows]] if masks else []
+        return sorted(self._cluster.nodes.names[row] for row in rows)
+
+    def build_forecast(self, tracked_pods: Sequence[TrackedPod]) -> PendingPodForecast:
+        """Return a model of how some pods are scheduled."""
+        cluster, records = self._cluster, [record for record, _ in self._group_by_template(tracked_pods)]
+        problem, _ = self.packing_problem(tracked_pods, use_existing_nodes=False)
+        free, preemptible, victims = self._reclaimable_capacity(records)
+        free[self._new_node_rows] = problem.room
+        allowed = np.array([self._usable_node_masks(record)[0] for record in records])
+        allowed[:, self._new_node_rows] = problem.most > 0
+        rows = np.concatenate(
+            [self._new_node_rows, self._existing_node_rows[allowed[:, self._existing_node_rows].any(axis=0)]]
+        )
+        lowest_victim_priority = min((victim.priority for victim in victims), default=2**31)
+        batches = [
+            QueuedPods(
+                count=int(problem.count[index]),
+                request=problem.request[index],
+                allowed_nodes=allowed[index, rows],
+                max_per_node=1 if is_one_per_node(record) else int(problem.count[index]),
+                can_preempt=record.priority > lowest_victim_priority
+                and record.pod.spec.preemption_policy != "Never",
+                preferences=ScoringPreferences.from_pod(self._session, record),
+            )
+            for index, record in sorted(enumerate(records), key=lambda entry: -entry[1].priority)
+        ]
+        zones = [zone_from_labels(cluster.nodes.objects[row].metadata.labels) for row in rows]
+        return PendingPodForecast(
+            batches=batches,
+            existing_nodes=np.arange(len(self._new_node_rows), len(rows)),
+            zone=np.unique(["", *zones], return_inverse=True)[1][1:],
+            allocatable=cluster.nodes.allocatable[rows].astype(np.float64),
+            free=np.maximum(free[rows], 0),
+            preemptible=preemptible[rows],
+        )
+
+    def _reclaimable_capacity(self, records: Sequence[PodRecord]) -> tuple[Floats, Floats, list[PodRecord]]:
+        """Return each node's free and preemptible capacity, and one possible victim of each template."""
+        cluster = self._cluster
+        preemptors = (
+            r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never"
+        )
+        highest_priority = max((record.priority for record in preemptors), default=-(2**31))
+        free = free_capacity_per_node(cluster)
+        preemptible, victims = np.zeros_like(free), dict[int, PodRecord]()
+        for row in self._existing_node_rows:
+            for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
+                is_leaving = (
+                    record.pod.is_terminating or (record.namespace, record.name) in self._terminating_pods
+                )
+                if not is_leaving and (record.priority >= highest_priority or is_static_pod(record.pod)):
+                    continue
+                if is_leaving or not self.must_reschedule_victims or record.pod.metadata.controller is None:
+                    free[row] += request_matrix(cluster, [record])[0]
+                elif is_recreated(record.pod):
+                    preemptible[row] += request_matrix(cluster, [record])[0]
+                    victims[record.pod_class.template] = record
+        return free, preemptible, list(victims.values())
+
+    def _with_existing_nodes(
+        self, problem: PackingProblem, records: Sequence[PodRecord], allowed: Mask
+    ) -> PackingProblem:
+        """Add the capacity that is free, or that rollouts and preemption could free, on usable nodes."""
+        free, preemptible, victims = self._reclaimable_capacity(records)
+        max_pods_per_node = pods_per_node(records, problem.request, free + preemptible) * allowed
+        max_pods_per_node[:, self._new_node_rows], free[self._new_node_rows] = 0, 0
+        free, usable = np.maximum(free, 0), max_pods_per_node.any(axis=0)
+        if evictable := bool(preemptible[usable].any()):
+            for victim in victims:
+                usable |= self._usable_node_masks(as_unbound(victim))[0]
+            total = free[usable].sum(axis=0)
+        else:
+            total = usable_capacity(free, max_pods_per_node, problem.count, problem.request)
+        return replace(problem, free=total, at_home=max_pods_per_node.sum(axis=1), evictable=evictable)
+
+    def _group_by_template(
+        self, tracked_pods: Sequence[TrackedPod]
+    ) -> list[tuple[PodRecord, list[TrackedPod]]]:
+        """Group pods by template, omitting those that admission rejects."""
+        classes: dict[int, tuple[PodRecord, list[TrackedPod]]] = {}
+        for tracked_pod in tracked_pods:
+            if tracked_pod.name not in self._records:
+                self._records[tracked_pod.name] = self._admit_and_add(
+                    tracked_pod.pod, existing=tracked_pod.origin is not PodOrigin.NEW
+                )
+            if (record := self._records[tracked_pod.name]) is not None:
+                classes.setdefault(record.pod_class.template, (record, []))[1].append(tracked_pod)
+        return list(classes.values())
+
+    def _admit_and_add(self, pod: Pod, *, existing: bool) -> PodRecord | None:
+        admitted = self._session.admit(pod, existing=existing)
+        if isinstance(admitted, AdmissionRejection):
+            return None
+        (result,) = self._new_pods.admit([self._cluster.add_pod(admitted)])
+        return result if isinstance(result, PodRecord) else result.pod  # it may be released in the simulation
+
+    def _usable_node_masks(self, record: PodRecord) -> tuple[Mask, Mask]:
+        if record.pod_class.template not in self._usable_nodes_cache:
+            self._usable_nodes_cache[record.pod_class.template] = usable_nodes(self._session, record)
+        return self._usable_nodes_cache[record.pod_class.template]

@@ -1,0 +1,212 @@
+"""Estimate for hundreds of node mixes at once how many pods would stay pending.
+
+Whether a mix works depends less on its capacity than on where the first pods land: the scheduler spreads them,
+which can leave no node for a large pod. This rough model follows requests, pod order and spreading over nodes and
+zones. It only chooses the mixes to simulate, so an error costs a trial and never changes a verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.cluster.pod_table import PodRecord
+from kschedctl.cluster.resource_index import CPU, MEMORY
+from kschedctl.framework.extension_points import ExtensionPoint
+from kschedctl.objects.selectors import SelectorError
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY, ConstraintBuilder
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.node_planning.lower_bound import Floats, Ints, Mask
+
+_FIT_PLUGIN: Final = "NodeResourcesFit"
+_BALANCE_PLUGIN: Final = "NodeResourcesBalancedAllocation"
+_SPREAD_PLUGIN: Final = "PodTopologySpread"
+_EXCLUSION_PENALTY: Final = 1e6
+
+
+class ScoringPreferences(Struct, frozen=True):
+    """How a pod chooses among the nodes that it fits.
+
+    Attributes:
+        fit_weight: The weight of free capacity. Negative if the profile packs nodes.
+        balance_weight: The weight of the balance between cpu and memory.
+        relative_balance: Whether the change in balance counts instead of the result.
+        spread_weight: The weight of `preferred_max_skew`.
+        required_max_skew: The maxSkew of required spread constraints, by topology key.
+        preferred_max_skew: The same for preferred and default constraints.
+    """
+
+    fit_weight: int = 0
+    balance_weight: int = 0
+    relative_balance: bool = False
+    spread_weight: int = 0
+    required_max_skew: dict[str, int] = {}
+    preferred_max_skew: dict[str, int] = {}
+
+    @classmethod
+    def from_pod(cls, session: Session, record: PodRecord) -> ScoringPreferences:
+        """Read them from a pod and its profile."""
+        if (framework := session.scheduler.framework(record.pod.spec.scheduler_name)) is None:
+            return cls()
+        fit_weight, balance_weight, spread_weight = (
+            framework.profile.weight(name) if framework.runs_plugin_at(name, ExtensionPoint.SCORE) else 0
+            for name in (_FIT_PLUGIN, _BALANCE_PLUGIN, _SPREAD_PLUGIN)
+        )
+        if (
+            fit_weight
+            and framework.plugin(_FIT_PLUGIN).context.args.scoring_strategy.type != "LeastAllocated"
+        ):
+            fit_weight = -fit_weight
+        skews: dict[str, dict[str, int]] = {DO_NOT_SCHEDULE: {}, SCHEDULE_ANYWAY: {}}
+        for when_unsatisfiable in skews if framework.has_plugin(_SPREAD_PLUGIN) else ():
+            builder = ConstraintBuilder(framework.plugin(_SPREAD_PLUGIN).context)
+            try:
+                constraints, _ = builder.applicable_constraints(record, session.cluster, when_unsatisfiable)
+            except SelectorError:
+                continue
+            skews[when_unsatisfiable] = {c.topology_key: c.max_skew for c in constraints}
+        return cls(
+            fit_weight,
+            balance_weight,
+            framework.version.facts.balance_is_relative,
+            spread_weight,
+            *skews.values(),
+        )
+
+
+class QueuedPods(Struct, frozen=True):
+    """Equivalent pods that are scheduled in a row.
+
+    Attributes:
+        count: The number of pods.
+        request: The requests of one, float64 (R,).
+        allowed_nodes: The nodes that they could use if these were empty, bool (N,).
+        max_per_node: How many may share a node.
+        can_preempt: Whether they may preempt running pods.
+        preferences: How they choose a node.
+    """
+
+    count: int
+    request: Floats
+    allowed_nodes: Mask
+    max_per_node: int
+    can_preempt: bool
+    preferences: ScoringPreferences
+
+
+class PendingPodForecast(Struct, frozen=True):
+    """The model of a cluster with N nodes: one for each column, then the existing ones.
+
+    Attributes:
+        batches: The pods, in queue order.
+        existing_nodes: The indexes of the existing nodes.
+        zone: The zone number of each node, or 0 if it has no zone, int64 (N,).
+        allocatable: The allocatable resources, float64 (N, R - 1).
+        free: The free resources, float64 (N, R). The last is the pod count.
+        preemptible: What preemption could free in addition, float64 (N, R).
+    """
+
+    batches: Sequence[QueuedPods]
+    existing_nodes: Ints
+    zone: Ints
+    allocatable: Floats
+    free: Floats
+    preemptible: Floats
+
+    def estimate_pending(self, new_node_columns: Ints, rng: np.random.RandomState) -> Floats:
+        """Estimate the number of pending pods for M mixes, float64 (M,).
+
+        Args:
+            new_node_columns: The column of each new node, padded with -1, int64 (nodes, M).
+            rng: Breaks ties between nodes.
+        """
+        nodes = np.vstack(
+            [np.repeat(self.existing_nodes[:, None], new_node_columns.shape[1], axis=1), new_node_columns]
+        )
+        free, pending = self.free.T.take(nodes, axis=1) * (nodes >= 0), np.zeros(nodes.shape[1])
+        for batch in self.batches:
+            placed = self._place_batch(batch, nodes, free, rng.random_sample(nodes.shape))
+            free -= batch.request[:, None, None] * placed
+            pending += batch.count - placed.sum(axis=0)
+        if (victims := self.preemptible.sum(axis=0)).any():
+            # Preempted pods need a node too. An overdrawn node has negative slots for the average victim.
+            pending += np.maximum(-_pod_slots(free, victims / victims[-1]).sum(axis=0), 0)
+        return pending
+
+    def _place_batch(self, batch: QueuedPods, nodes: Ints, free: Floats, noise: Floats) -> Floats:
+        """Return how many pods of a batch each node gets, float64 (nodes, M)."""
+        preferences, mixes = batch.preferences, np.arange(nodes.shape[1])
+        allowed, zone = batch.allowed_nodes[nodes] & (nodes >= 0), self.zone[nodes]
+        slots, slots_with_preemption = (
+            np.minimum(_pod_slots(amount, batch.request), batch.max_per_node * allowed).astype(np.float32)
+            for amount in (free, free + self.preemptible.T[:, nodes] if batch.can_preempt else free)
+        )
+        total = np.maximum(self.allocatable.T[[CPU, MEMORY]], 1).take(nodes, axis=1)
+        used_fraction, pod_fraction = (
+            1 - free[[CPU, MEMORY]] / total,
+            batch.request[[CPU, MEMORY], None, None] / total,
+        )
+        score = (_resource_score(preferences, used_fraction, pod_fraction) + noise).astype(np.float32)
+        on_node, in_zone = np.zeros((2, *nodes.shape), np.float32)
+        counts, excluded = {HOSTNAME: on_node, ZONE: in_zone}, ~allowed * np.float32(_EXCLUSION_PENALTY)
+        zones = sum(((zone == number) & (slots > 0)).any(axis=0) for number in np.unique(self.zone))
+        labeled = {HOSTNAME: allowed, ZONE: zone > 0}
+        soft_spread_offsets = {
+            key: labeled[key] * np.float32(skew - 1)
+            for key, skew in preferences.preferred_max_skew.items()
+            if key in counts
+        }
+        for _ in range(batch.count):
+            feasible = on_node < slots_with_preemption
+            for key in preferences.required_max_skew.keys() & counts:
+                feasible &= (
+                    counts[key] < (counts[key] + excluded).min(axis=0) + preferences.required_max_skew[key]
+                )
+            if batch.can_preempt:
+                fits = feasible & (on_node < slots)
+                feasible &= fits | ~fits.any(axis=0)
+            rejected = ~feasible * np.float32(_EXCLUSION_PENALTY)
+            ranking = score - rejected
+            if soft_spread_offsets:
+                domains = {HOSTNAME: feasible.sum(axis=0), ZONE: zones}
+                spread_penalty = np.rint(
+                    sum(
+                        counts[k] * np.log(domains[k] + 2).astype(np.float32) + soft_spread_offsets[k]
+                        for k in soft_spread_offsets
+                    )
+                )
+                ranking -= spread_penalty * (
+                    100 * preferences.spread_weight / (spread_penalty - rejected).max(axis=0, initial=1)
+                )
+            chosen = ranking.argmax(axis=0), mixes
+            on_node[chosen] += feasible[chosen]
+            in_zone += (zone == zone[chosen]) & (feasible[chosen] & labeled[ZONE][chosen])
+            chosen_fraction = pod_fraction[:, *chosen]
+            score[chosen] = (
+                _resource_score(
+                    preferences,
+                    used_fraction[:, *chosen] + chosen_fraction * on_node[chosen],
+                    chosen_fraction,
+                )
+                + noise[chosen]
+            )
+        return np.asarray(on_node, np.float64)
+
+
+def _pod_slots(free: Floats, request: Floats) -> Floats:
+    return np.asarray(np.floor((free[request > 0] / request[request > 0, None, None]).min(axis=0)))
+
+
+def _resource_score(preferences: ScoringPreferences, used_fraction: Floats, pod_fraction: Floats) -> Floats:
+    """Score nodes by the shares of cpu and memory that are used, and that a pod adds."""
+    cpu, memory = used_fraction + pod_fraction
+    imbalance = abs(cpu - memory)
+    if preferences.relative_balance:
+        imbalance = (imbalance - abs(used_fraction[0] - used_fraction[1])) / 2
+    return np.asarray(
+        -50 * (preferences.fit_weight * (cpu + memory) + preferences.balance_weight * imbalance)
+    )

@@ -1,0 +1,97 @@
+"""The requirements and the result of a node plan."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from msgspec import Struct
+
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.capacity.headroom import Headroom, reserve_headroom
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType
+from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+
+NodeMix = tuple[int, ...]
+"""The number of nodes in each column."""
+
+
+class PlanRequirements(Struct, frozen=True):
+    """The requirements for a node mix.
+
+    Attributes:
+        spec: Manifests and changes to apply before adding nodes. DaemonSets must come first, because a
+            DaemonSet pod that does not fit on a new node would make the search add yet another node.
+        node_types: The available node types.
+        headroom: Resources to keep free on every node.
+        survive_nodes: How many simultaneous node failures the cluster must survive.
+        survive_zones: How many simultaneous zone failures the cluster must survive.
+        max_trials: The maximum number of mixes to simulate.
+        fail_mode: What happens to the nodes that fail.
+        must_schedule: Selects the pods that must be scheduled. None selects all.
+    """
+
+    spec: SimulationSpec
+    node_types: Sequence[NodeType]
+    headroom: Sequence[Headroom] = ()
+    survive_nodes: int = 0
+    survive_zones: int = 0
+    max_trials: int = 200
+    fail_mode: FailMode = FailMode.GONE
+    must_schedule: Callable[[TrackedPod], bool] | None = None
+
+
+class NodePlanResult(Struct, frozen=True):
+    """The nodes to add.
+
+    Attributes:
+        columns: The node types in each of their zones.
+        mix: The number of nodes in each column.
+        cost: Their total price.
+        lower_bound: A lower bound on the cost, or None if autoscalers act or the relaxation cannot place every pod.
+        simulation: The simulation with these nodes.
+        unscheduled_pods: The pods left unscheduled, either at the end or after a failure.
+        unplaceable_pods: The pods in `unscheduled_pods` that fit no node type and no existing node.
+        failed: The nodes or zones whose failure leaves pods unscheduled.
+        trials: The number of mixes simulated.
+        search_finished: Whether the search finished within its limit.
+        blocker: A stuck rollout, or a failure that could not be simulated.
+        unusable_nodes: The existing nodes that none of the pods could use.
+        unscheduled_without_new_nodes: The pods left unscheduled without new nodes.
+        failed_domains_without_new_nodes: The nodes or zones whose failure leaves them unscheduled. Empty if no
+            failure is needed.
+    """
+
+    columns: Sequence[NodeTypeInZone]
+    mix: NodeMix
+    cost: float
+    lower_bound: float | None
+    simulation: SimulationResult
+    unscheduled_pods: Sequence[TrackedPod]
+    unplaceable_pods: Sequence[TrackedPod]
+    failed: tuple[str, ...]
+    trials: int
+    search_finished: bool
+    blocker: str = ""
+    unusable_nodes: Sequence[str] = ()
+    unscheduled_without_new_nodes: Sequence[TrackedPod] = ()
+    failed_domains_without_new_nodes: tuple[str, ...] = ()
+
+    @property
+    def meets_requirements(self) -> bool:
+        """Whether the mix meets all requirements."""
+        return not self.unscheduled_pods and not self.blocker
+
+
+class ReserveHeadroom(Change):
+    """Subtract headroom from every node's allocatable resources."""
+
+    def __init__(self, headroom: Sequence[Headroom]) -> None:
+        self.headroom = headroom
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        reserve_headroom(world, self.headroom)

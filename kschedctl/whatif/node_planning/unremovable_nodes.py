@@ -1,0 +1,107 @@
+"""Find the nodes that cannot be removed, regardless of which others are."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from enum import StrEnum
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kschedctl.cluster.mutation.fargate import is_fargate_node
+from kschedctl.objects.node import Node
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+
+
+class KeepReasonCode(StrEnum):
+    """Why a node cannot be removed."""
+
+    KEPT_BY_USER = "asked"
+    """The user asked to keep it."""
+    CONTROL_PLANE = "control-plane"
+    """It is part of the control plane."""
+    ANNOTATION = "annotation"
+    """It or one of its pods has an annotation that blocks autoscaler scale-down."""
+    PRICE = "price"
+    """The catalogue has no price for it."""
+    BARE_POD = "bare-pod"
+    """It runs a pod that has no controller."""
+    BUDGET = "budget"
+    """A PDB permanently blocks the eviction of one of its pods."""
+    NO_CAPACITY = "room"
+    """Its pods would be unschedulable elsewhere."""
+    PODS_RETURN = "return"
+    """Its pods tolerate the cordon and would return."""
+    FAILURE = "failure"
+    """The cluster needs it to survive a failure."""
+    DRAIN = "drain"
+    """Its drain gets stuck, although its pods fit elsewhere."""
+    SEARCH_LIMIT = "trials"
+    """The search reached its limit before trying it."""
+    AUTOSCALER = "autoscaler"
+    """Another scale-down rule of the autoscaler protects it, such as a minimum size."""
+
+
+_REASON_BY_BLOCKER: Final = {
+    BlockerCode.NODE_ANNOTATION: KeepReasonCode.ANNOTATION,
+    BlockerCode.POD_ANNOTATION: KeepReasonCode.ANNOTATION,
+    BlockerCode.BARE_POD: KeepReasonCode.BARE_POD,
+    BlockerCode.PDB: KeepReasonCode.BUDGET,
+    BlockerCode.SEVERAL_PDBS: KeepReasonCode.BUDGET,
+}
+
+
+class KeepReason(Struct, frozen=True):
+    """Why a node stays.
+
+    Attributes:
+        code: The reason.
+        text: The reason in words.
+        pods: The pods involved.
+        inspection: What `inspect` returned for the first of them.
+    """
+
+    code: KeepReasonCode
+    text: str
+    pods: tuple[str, ...] = ()
+    inspection: Any = None
+
+
+def find_unremovable_nodes(
+    api_state: ApiState, nodes_to_keep: Collection[str], unpriced_nodes: Collection[str]
+) -> dict[str, KeepReason]:
+    """Map each node that can never be removed to the reason.
+
+    A PDB that blocks an eviction now always will, because every pod that could become healthy already is.
+
+    Args:
+        api_state: The settled cluster.
+        nodes_to_keep: The nodes that the user wants to keep.
+        unpriced_nodes: The nodes that match no type in the catalogue.
+    """
+    rules = ScaleDownRules(api_state)
+    reasons = {
+        node.name: next(_keep_reasons(node, rules, nodes_to_keep, unpriced_nodes), None)
+        for node in api_state.nodes
+    }
+    return {name: reason for name, reason in reasons.items() if reason is not None}
+
+
+def _keep_reasons(
+    node: Node, rules: ScaleDownRules, nodes_to_keep: Collection[str], unpriced_nodes: Collection[str]
+) -> Iterator[KeepReason]:
+    if node.name in nodes_to_keep:
+        yield KeepReason(KeepReasonCode.KEPT_BY_USER, "Excluded by --keep")
+    if any(key in node.metadata.labels for key in CONTROL_PLANE_ROLES):
+        yield KeepReason(KeepReasonCode.CONTROL_PLANE, "Control plane node")
+    if is_fargate_node(node):
+        yield KeepReason(KeepReasonCode.PODS_RETURN, "Fargate would start another node for its pod")
+    if node.name in unpriced_nodes:
+        yield KeepReason(KeepReasonCode.PRICE, "Unknown price: no node type in the catalog matches")
+    for blocker in rules.permanent_blockers(node):
+        yield KeepReason(
+            _REASON_BY_BLOCKER.get(blocker.code, KeepReasonCode.AUTOSCALER), blocker.message, blocker.pods
+        )

@@ -1,0 +1,174 @@
+"""The `drainable` expectation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.observer import SILENT, Observer
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.targets import ALL_NODES, find_nodes_to_drain
+from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.values import DrainableExpectation
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey, workload_key
+
+_MAX_NAMES = 4
+_MAX_FINDINGS = 20
+
+
+class _DrainBlocker(Struct):
+    """A reason that blocks `drains`, with the workload, PDB and pod involved, if any."""
+
+    reason: str
+    workload: WorkloadKey | None = None
+    pdb: PodDisruptionBudget | None = None
+    sample_pod: TrackedPod | None = None
+    drains: list[list[str]] = field(default_factory=list)
+
+    def to_finding(self) -> Violation:
+        """Convert to a finding that points at the PDB, if there is one."""
+        nodes = [node for drain in self.drains for node in drain]
+        text = f"{format_names(nodes, _MAX_NAMES)} cannot be drained: {self.reason}"
+        finding = Violation(
+            text,
+            self.workload,
+            task=self.sample_pod,
+            drained=tuple(self.drains[0]),
+            other_drains=len(self.drains) > 1,
+        )
+        if self.pdb is None:
+            return finding
+        rule = "minAvailable" if self.pdb.spec.max_unavailable is None else "maxUnavailable"
+        return replace(finding, about=workload_key(self.pdb), field=("spec", rule))
+
+
+def check_drainable(
+    expectation: DrainableExpectation, result: SimulationResult, observer: Observer = SILENT
+) -> ExpectationResult:
+    """Check that nodes can be drained after the simulation, one at a time or together.
+
+    Raises:
+        UsageError: No node matches.
+    """
+    nodes = [node.name for node in find_nodes_to_drain(result.api_state, expectation.nodes)]
+    node_batches = [nodes] if expectation.together else [[name] for name in nodes]
+    result.api_state.commit_claims()  # once, not in every fork
+    pdbs = {pdb.full_name: pdb for pdb in result.api_state.all(PodDisruptionBudget)}
+    blockers: dict[str, _DrainBlocker] = {}
+    for done_count, batch in enumerate(node_batches):
+        observer.progress("drains", done_count, len(node_batches))
+        with result.simulator.fork() as fork:
+            drain_result = DrainSimulation(fork, result.spec, result.session, batch)
+        for blocker in _blockers(drain_result, pdbs):
+            existing_blocker = blockers.setdefault(blocker.reason, blocker)
+            existing_blocker.drains.append(batch)
+    findings = [blocker.to_finding() for blocker in [*blockers.values()][:_MAX_FINDINGS]]
+    if (omitted_count := len(blockers) - _MAX_FINDINGS) > 0:
+        findings.append(Violation(f"{plural(omitted_count, 'more drain blocker')} not shown"))
+    return ExpectationResult(
+        ExpectationRule.DRAINABLE, _title(expectation, nodes), ("drainable",), tuple(findings)
+    )
+
+
+def drain_findings(drain_result: DrainSimulation, nodes: list[str]) -> list[Violation]:
+    """Describe each blocker of one drain of `nodes`."""
+    pdbs = {pdb.full_name: pdb for pdb in drain_result.api_state.all(PodDisruptionBudget)}
+    return [replace(blocker, drains=[nodes]).to_finding() for blocker in _blockers(drain_result, pdbs)]
+
+
+def _title(expectation: DrainableExpectation, nodes: Sequence[str]) -> str:
+    if len(nodes) == 1:
+        return f"{nodes[0]} can be drained"
+    selector_text = "" if expectation.nodes == ALL_NODES else f" matching {expectation.nodes}"
+    if expectation.together:
+        return f"all nodes{selector_text} can be drained together"
+    return f"every node{selector_text} can be drained, one at a time"
+
+
+def _blockers(
+    drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBudget]
+) -> Iterator[_DrainBlocker]:
+    workload_by_pod = {drained.pod.full_name: drained.workload for drained in drain_result.pods}
+    if unmanaged_pods := drain_result.unmanaged_pods:
+        names = format_names([drained.pod.full_name for drained in unmanaged_pods], _MAX_NAMES)
+        message = f"no controller manages {names}, so kubectl drain requires --force"
+        yield _DrainBlocker(message, unmanaged_pods[0].workload if len(unmanaged_pods) == 1 else None)
+    overlapping_pdbs: dict[tuple[str, ...], list[BlockingPdb]] = {}
+    for blocking_pdb in drain_result.blocking_pdbs:
+        owners = {workload_by_pod[name] for name in blocking_pdb.pods}
+        workload = min(owners) if len(owners) == 1 else None
+        if blocking_pdb.overlaps_other_pdbs:
+            overlapping_pdbs.setdefault(blocking_pdb.pods, []).append(blocking_pdb)
+            continue
+        message = (
+            f"PodDisruptionBudget {blocking_pdb.pdb_name} allows no disruption: {blocking_pdb.status_text}"
+        )
+        yield _DrainBlocker(message, workload, pdbs.get(blocking_pdb.pdb_name))
+    for pods, covering_pdbs in overlapping_pdbs.items():
+        names = format_names([blocking_pdb.pdb_name for blocking_pdb in covering_pdbs], _MAX_NAMES)
+        message = f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names})"
+        yield _DrainBlocker(message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name))
+    pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
+    for tracked_pod in drain_result.unscheduled:
+        pending_by_reason.setdefault((tracked_pod.workload, tracked_pod.cause), []).append(tracked_pod)
+    for (workload, reason), tracked_pods in pending_by_reason.items():
+        yield _DrainBlocker(
+            f"{plural(len(tracked_pods), 'pod')} of {workload} cannot be rescheduled: {reason}",
+            workload,
+            sample_pod=tracked_pods[0],
+        )
+    for tracked_pod in drain_result.returning_pods:
+        message = f"{tracked_pod.name} would return because it tolerates the cordon or sets spec.nodeName"
+        yield _DrainBlocker(message, tracked_pod.workload)
+
+
+def _parse(data: str | Mapping[str, Any], _: ChangeContext) -> DrainableExpectation:
+    return (
+        DrainableExpectation(data)
+        if isinstance(data, str)
+        else DrainableExpectation(data["nodes"], data.get("together", False))
+    )
+
+
+DRAINABLE: Final = ExpectationType[DrainableExpectation](
+    rule="drainable",
+    key="drainable",
+    description="Nodes can be drained: PDBs allow the evictions and all pods are rescheduled.",
+    schema={
+        "description": (
+            "These nodes must be drainable afterward: PodDisruptionBudgets allow the "
+            "evictions, and every replacement pod is scheduled."
+        ),
+        "anyOf": [
+            {"$ref": "#/$defs/nodes"},
+            {
+                "type": "object",
+                "required": ["nodes"],
+                "additionalProperties": False,
+                "properties": {
+                    "nodes": {"$ref": "#/$defs/nodes"},
+                    "together": {
+                        "type": "boolean",
+                        "description": (
+                            "Drain the nodes together instead of testing each separately. Defaults to false."
+                        ),
+                    },
+                },
+            },
+        ],
+    },
+    parse=_parse,
+    check=lambda wanted, context: [check_drainable(wanted, context.result, context.observer)],
+    next_step="To see the fixes for another node, run kschedctl drain NODE on the same cluster",
+    attributes=("drainable",),
+    order=80,
+)

@@ -1,0 +1,93 @@
+"""Check manifests for removed API versions and unknown fields."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.objects.kinds import is_upstream_group, kind_of
+from kschedctl.objects.phrases import join_with_or
+from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.context import CheckContext
+from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+
+
+def check_unknown_fields(manifest_set: ManifestSet) -> ExpectationResult:
+    """Check that the manifests have no unknown fields or unsupported API versions."""
+    title = "the manifests have no unknown fields that affect scheduling, and no unsupported API versions"
+    return ExpectationResult(
+        ExpectationRule.NO_UNREAD,
+        title,
+        ("noUnread",),
+        (*_api_version_findings(manifest_set), *_unknown_field_findings(manifest_set)),
+    )
+
+
+def check_api_versions_served(manifest_set: ManifestSet) -> ExpectationResult:
+    """Check that the API server serves every object's version. Every scenario runs this check."""
+    title = "the API server serves every API version in the manifests"
+    return ExpectationResult(ExpectationRule.SERVED, title, (), tuple(_api_version_findings(manifest_set)))
+
+
+def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
+    for skipped_object in manifest_set.skipped_objects:
+        if (removed := REMOVED_VERSIONS.get((skipped_object.api_version, skipped_object.kind))) is not None:
+            replacement_text = f": use {removed.replacement}" if removed.replacement else ""
+            text = f"was removed in Kubernetes {removed.removed_in}{replacement_text}"
+        elif is_upstream_group(skipped_object.api_version) and (
+            kind := kind_of(skipped_object.api_version, skipped_object.kind)
+        ):
+            text = f"is not supported: use {join_with_or(kind.api_versions)}"
+        else:
+            continue
+        yield Violation(
+            f"{skipped_object.kind} in version {skipped_object.api_version} {text}",
+            place=skipped_object.place,
+        )
+
+
+def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
+    for field in manifest_set.unknown_fields:
+        owner = manifest_set.objects[field.index]
+        workload = workload_key(owner) if isinstance(owner, WORKLOAD_TYPES) else None
+        hint = f"; {field.hint}" if field.hint else ""
+        text = f"{workload_key(owner)}: unknown field {field.place.field}{hint}"
+        yield Violation(text, workload, place=field.place.without_field)
+
+
+def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[ExpectationResult]:
+    """Report only a failure, and only if `noUnread` does not report it already."""
+    if (
+        not context.expectations.no_unread
+        and not (check := check_api_versions_served(context.release)).passed
+    ):
+        yield check
+
+
+NO_UNREAD: Final = ExpectationType[bool](
+    rule="no-unread",
+    key="noUnread",
+    description="The manifests have no unknown fields or unsupported API versions.",
+    schema={
+        "const": True,
+        "description": "The manifests must have no unknown fields or unsupported API versions.",
+    },
+    check=lambda _, context: [check_unknown_fields(context.release)],
+    next_step="Correct these fields and API versions in the manifests",
+    attributes=("no_unread",),
+    order=130,
+    stable_messages=True,
+)
+
+
+SERVED: Final = ExpectationType[None](
+    rule="served",
+    description="The API server serves every API version in the manifests.",
+    check=_check_served_if_failing,
+    next_step="Move the manifests to an API version that the cluster serves",
+    order=140,
+    stable_messages=True,
+)

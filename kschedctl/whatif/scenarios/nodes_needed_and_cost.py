@@ -1,0 +1,255 @@
+"""The `nodesNeeded` and `cost` expectations, which limit the new nodes that pods require."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.errors import InputError, Place, UsageError
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.phrases import plural
+from kschedctl.observer import SILENT, Observer
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.capacity.node_count import fewest_nodes
+from kschedctl.whatif.changes.change_text import parse_change
+from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
+from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.context import ScenarioInputs
+from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
+from kschedctl.whatif.scenarios.values import CostExpectation, Expectations, NodesNeededExpectation
+from kschedctl.whatif.simulate import SimulationResult, simulate
+from kschedctl.workloads import WorkloadKey
+
+__all__ = ["ScenarioInputs", "check_cost", "check_nodes_needed", "with_files_loaded"]
+
+
+def with_files_loaded(expectations: Expectations) -> Expectations:
+    """Read the files that the expectations name, so that another machine can check them."""
+    needed, cost = expectations.nodes_needed, expectations.cost
+    return replace(
+        expectations,
+        nodes_needed=needed and replace(needed, parsed_node_type=_parse_node_type(needed)),
+        cost=cost and replace(cost, parsed_catalog=load_catalog(cost.catalog_path)),
+    )
+
+
+def check_nodes_needed(
+    expectation: NodesNeededExpectation, inputs: ScenarioInputs, observer: Observer = SILENT
+) -> ExpectationResult:
+    """Check that the number of nodes to add is within the limit.
+
+    Raises:
+        UsageError: The node type is malformed, or its `like` node does not exist.
+        InputError: The node file is invalid.
+    """
+    node_type = expectation.parsed_node_type or _parse_node_type(expectation)
+    trial, trial_count = simulate(inputs.base_session, inputs.options, inputs.spec), 0
+    unscheduled_pods, total = _unscheduled(trial, inputs)
+
+    def pods_gained_with(count: int) -> int:
+        nonlocal trial, trial_count
+        observer.progress("clusters filled", trial_count, None)
+        spec = replace(
+            inputs.spec, changes=(*inputs.spec.changes, dataclasses.replace(node_type, count=count))
+        )
+        trial, trial_count = simulate(inputs.base_session, inputs.options, spec), trial_count + 1
+        return total - _unscheduled(trial, inputs)[1]
+
+    count = (
+        f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"
+    )
+    title = f"needs {count} like {expectation.node_type.removeprefix('like=')}"
+    finding = None
+    if unscheduled_pods:
+        search_result = fewest_nodes(pods_gained_with, total)
+        if search_result.nodes is None:
+            nodes_text, (still_unscheduled, _) = (
+                plural(search_result.max_tried, "more node"),
+                _unscheduled(trial, inputs),
+            )
+            finding = Violation(
+                (
+                    f"adding nodes of this type is not enough: with {nodes_text}, "
+                    f"{_describe_unscheduled(still_unscheduled)}"
+                ),
+                _single_workload(still_unscheduled),
+            )
+        elif search_result.nodes > expectation.max_nodes:
+            text = (
+                f"needs {plural(search_result.nodes, 'more node')}, expected at most {expectation.max_nodes}"
+            )
+            finding = Violation(
+                f"{text}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
+                _single_workload(unscheduled_pods),
+            )
+    if finding is not None:
+        finding = replace(
+            finding, already_pending=all(tracked_pod.was_pending for tracked_pod in unscheduled_pods)
+        )
+    return ExpectationResult(
+        ExpectationRule.NODES_NEEDED,
+        title,
+        ("nodesNeeded",),
+        (finding,) if finding else (),
+        with_new_nodes=trial,
+    )
+
+
+def check_cost(
+    expectation: CostExpectation, inputs: ScenarioInputs, observer: Observer = SILENT
+) -> ExpectationResult:
+    """Check that the cheapest set of new nodes that schedules all pods is within the cost limit.
+
+    Raises:
+        UsageError: HiGHS is not installed, or a `like` node does not exist.
+        InputError: The catalog is invalid.
+    """
+    catalog = expectation.parsed_catalog or load_catalog(expectation.catalog_path)
+    if not catalog.priced:
+        hint = "Set pricePerHour on every entry of shapes, or use the nodesNeeded expectation."
+        raise InputError("the catalog has no prices", place=Place(file=expectation.catalog_path), hint=hint)
+    # Schedule DaemonSet pods first. One that found a new node full would trigger yet another node.
+    manifests = sorted(inputs.spec.manifests, key=lambda obj: not isinstance(obj, DaemonSet))
+    requirements = PlanRequirements(
+        replace(inputs.spec, manifests=manifests), catalog.shapes, must_schedule=inputs.must_schedule
+    )
+    node_plan = find_cheapest_mix(inputs.base_session, inputs.options, requirements, observer=observer)
+    title = f"new nodes cost at most {expectation.max_cost:.2f} per hour"
+    finding = None
+    if not node_plan.meets_requirements:
+        text = (
+            "no combination of node types in the catalog is enough: "
+            f"{node_plan.blocker or _describe_unscheduled(node_plan.unscheduled_pods)}"
+        )
+        finding = Violation(text, _single_workload(node_plan.unscheduled_pods))
+    elif node_plan.cost > expectation.max_cost:
+        bound_text = (
+            "" if node_plan.lower_bound is None else f"; the lower bound is {node_plan.lower_bound:.2f}"
+        )
+        cost_text = (
+            f"new nodes cost {node_plan.cost:.2f} per hour ({_describe_added_nodes(node_plan, requirements)})"
+        )
+        finding = Violation(f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}")
+    if finding is not None and inputs.base_session.pending():
+        unscheduled = list(
+            filter(
+                inputs.must_schedule, simulate(inputs.base_session, inputs.options, inputs.spec).unscheduled
+            )
+        )
+        finding = replace(
+            finding, already_pending={tracked_pod.was_pending for tracked_pod in unscheduled} == {True}
+        )
+    return ExpectationResult(
+        ExpectationRule.COST,
+        title,
+        ("cost",),
+        (finding,) if finding else (),
+        with_new_nodes=node_plan.simulation,
+    )
+
+
+def _parse_node_type(expectation: NodesNeededExpectation) -> AddNode:
+    changes = parse_change("add-node", expectation.node_type, expectation.context, name="shape")
+    node_types = [change for change in changes if isinstance(change, AddNode)]
+    if len(node_types) > 1:
+        raise UsageError(
+            f"shape {expectation.node_type!r} contains {len(node_types)} nodes",
+            hint="Use a file with exactly one Node.",
+        )
+    return node_types[0]
+
+
+def _single_workload(tracked_pods: Sequence[TrackedPod]) -> WorkloadKey | None:
+    """Return the pods' workload, or None if there are several."""
+    workloads = {tracked_pod.workload for tracked_pod in tracked_pods}
+    return workloads.pop() if len(workloads) == 1 else None
+
+
+def _unscheduled(result: SimulationResult, inputs: ScenarioInputs) -> tuple[list[TrackedPod], int]:
+    """Return the unscheduled pods, and their number plus the old pods that their rollouts have yet to replace."""
+    tracked_pods = list(filter(inputs.must_schedule, result.unscheduled))
+    workloads = {tracked_pod.workload for tracked_pod in tracked_pods}
+    return tracked_pods, len(tracked_pods) + sum(
+        rollout.old for rollout in result.stuck_rollouts if rollout.workload in workloads
+    )
+
+
+def _describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
+    first = tracked_pods[0]
+    return f"{plural(len(tracked_pods), 'pod')} cannot be scheduled. {first.name}: {first.cause}"
+
+
+def _describe_added_nodes(node_plan: NodePlanResult, requirements: PlanRequirements) -> str:
+    parts = []
+    for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
+        if count:
+            zone_text = f" in {column.zone}" if column.zone else ""
+            parts.append(f"{count} {requirements.node_types[column.node_type_index].name}{zone_text}")
+    return ", ".join(parts)
+
+
+NODES_NEEDED: Final = ExpectationType[NodesNeededExpectation](
+    rule="nodes-needed",
+    key="nodesNeeded",
+    description="The number of new nodes needed is within the limit.",
+    schema={
+        "type": "object",
+        "required": ["shape", "atMost"],
+        "additionalProperties": False,
+        "description": "Limits how many nodes of one type must be added to schedule the pods.",
+        "properties": {
+            "shape": {
+                "type": "string",
+                "minLength": 1,
+                "description": "The node type: FILE or like=NODE.",
+                "examples": ["like=n4"],
+            },
+            "atMost": count_schema("The maximum number of added nodes."),
+        },
+    },
+    parse=lambda value, context: NodesNeededExpectation(value["shape"], value["atMost"], context),
+    check=lambda wanted, context: [check_nodes_needed(wanted, context.basis, context.observer)],
+    next_step="Check the release's replicas and requests, or allow more nodes in the scenario",
+    attributes=("nodes_needed",),
+    order=110,
+    covers_all_pods=True,
+)
+
+
+COST: Final = ExpectationType[CostExpectation](
+    rule="cost",
+    key="cost",
+    description="The cost of new nodes is within the limit.",
+    schema={
+        "type": "object",
+        "required": ["catalogue", "atMost"],
+        "additionalProperties": False,
+        "description": "Limits the hourly cost of the nodes that must be added to schedule the pods.",
+        "properties": {
+            "catalogue": {
+                "$ref": "#/$defs/path",
+                "description": "The file of node types and prices, as for kschedctl plan.",
+            },
+            "atMost": {
+                "type": "number",
+                "minimum": 0,
+                "maximum": 1000000000000,
+                "description": "The maximum hourly cost, in the catalogue's currency.",
+            },
+        },
+    },
+    parse=lambda value, context: CostExpectation(
+        context.resolve_path(value["catalogue"]), float(value["atMost"])
+    ),
+    check=lambda wanted, context: [check_cost(wanted, context.basis, context.observer)],
+    next_step="Check the release's replicas and requests, or allow a higher cost in the scenario",
+    attributes=("cost",),
+    order=120,
+    covers_all_pods=True,
+)

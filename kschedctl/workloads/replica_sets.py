@@ -1,0 +1,193 @@
+"""The ReplicaSet, ReplicationController and Deployment controllers: identical pods with generated names."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable
+from itertools import islice
+
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import default_pod_spec
+from kschedctl.objects.apps import (
+    DaemonSet,
+    Deployment,
+    ReplicaSet,
+    ReplicaSetSpec,
+    ReplicationController,
+    StatefulSet,
+)
+from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
+from kschedctl.objects.meta import LabelSelector, ObjectMeta
+from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.template_digest import UNKNOWN_DIGEST, canonical_spec, compute_digest
+from kschedctl.workloads.limits import split_pod_count
+from kschedctl.workloads.names import NAME_LIMIT, generated_names, template_hash
+from kschedctl.workloads.pod_template import pod_from_template
+from kschedctl.workloads.workload import Expansion, controller_references, object_uid, replica_count
+
+HASH_LABEL = "pod-template-hash"
+CHANGED_DIGEST = "changed"
+"""The digest of a template that is known, or assumed, to differ from the running one."""
+_GRACE_SECONDS = 30
+
+
+def expand_replicas(
+    owner: ReplicaSet | ReplicationController,
+    count: int | None = None,
+    used_names: Container[str] = frozenset(),
+    max_pods: int | None = None,
+) -> Expansion:
+    """Create the pods of a ReplicaSet or ReplicationController.
+
+    Args:
+        owner: The workload.
+        count: The number of pods, or None for `spec.replicas`.
+        used_names: Pod names already used in the namespace.
+        max_pods: See `split_pod_count`.
+    """
+    generated_count, omitted_count = split_pod_count(
+        (replica_count(owner) or 0) if count is None else count, max_pods, owner
+    )
+    names = islice(generated_names(f"{owner.name}-", used_names), generated_count)
+    return Expansion(
+        tuple(pod_from_template(owner.spec.template, owner, name) for name in names), counted=omitted_count
+    )
+
+
+def expand_deployment(
+    deployment: Deployment,
+    replica_sets: Iterable[ReplicaSet] = (),
+    count: int | None = None,
+    used_names: Container[str] = frozenset(),
+    max_pods: int | None = None,
+) -> Expansion:
+    """Create the ReplicaSet for a Deployment's current template, and its pods.
+
+    Args:
+        deployment: The workload.
+        replica_sets: The cluster's ReplicaSets. One with the same owner and template is reused.
+        count: The number of pods, or None for `spec.replicas`.
+        used_names: Pod names already used in the namespace.
+        max_pods: See `split_pod_count`.
+    """
+    generated_count, omitted_count = split_pod_count(
+        (replica_count(deployment) or 0) if count is None else count, max_pods, deployment
+    )
+    replica_set = current_replica_set(deployment, replica_sets)
+    pods = expand_replicas(replica_set, generated_count, used_names).pods
+    return Expansion(pods, (replica_set,), omitted_count)
+
+
+def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSet] = ()) -> ReplicaSet:
+    """Find or create the ReplicaSet for a Deployment's current template."""
+    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
+    # Revisions that differ only in ignored fields look identical. The current one has the replicas.
+    for replica_set in sorted(owned, key=lambda replica_set: replica_set.spec.replicas == 0):
+        if is_same_template(deployment.spec.template, replica_set.spec.template):
+            # Annotations may differ even so, and they control sidecar injection.
+            metadata = replace(
+                replica_set.spec.template.metadata, annotations=deployment.spec.template.metadata.annotations
+            )
+            template = replace(replica_set.spec.template, metadata=metadata)
+            return replace(
+                replica_set,
+                spec=replace(replica_set.spec, replicas=deployment.spec.replicas, template=template),
+            )
+    hash_value = template_hash(replace(deployment.spec.template, kschedctl_digest=""))
+    hash_labels = {HASH_LABEL: hash_value}
+    template = deployment.spec.template
+    hashed_metadata = replace(template.metadata, labels={**template.metadata.labels, **hash_labels})
+    selector = deployment.spec.selector or LabelSelector(match_labels=template.metadata.labels)
+    return ReplicaSet(
+        api_version="apps/v1",
+        kind="ReplicaSet",
+        metadata=ObjectMeta(
+            name=f"{deployment.name[: NAME_LIMIT - len(hash_value) - 1]}-{hash_value}",
+            namespace=deployment.namespace,
+            labels=hashed_metadata.labels,
+            owner_references=controller_references(deployment),
+        ),
+        spec=ReplicaSetSpec(
+            replicas=deployment.spec.replicas,
+            selector=replace(selector, match_labels={**selector.match_labels, **hash_labels}),
+            template=replace(template, metadata=hashed_metadata),
+        ),
+    )
+
+
+def with_rollback_template(
+    live: Deployment, template: PodTemplateSpec, replica_sets: Iterable[ReplicaSet]
+) -> Deployment:
+    """Give a Deployment the template of the earlier, still scaled-up ReplicaSet that `template` returns to, if any."""
+    active = [
+        replica_set
+        for replica_set in replica_sets
+        if replica_set.spec.replicas != 0 and is_owned_by_deployment(replica_set, live)
+    ]
+    for replica_set in active if len(active) > 1 else ():
+        earlier_template = replica_set.spec.template
+        # ReplicaSets have no digest, so one that looks like the live template is no evidence of a rollback.
+        if is_same_template(template, earlier_template) and _comparable_template(
+            earlier_template
+        ) != _comparable_template(live.spec.template):
+            return replace(live, spec=replace(live.spec, template=earlier_template))
+    return live
+
+
+def is_same_template(template: PodTemplateSpec, other: PodTemplateSpec) -> bool:
+    """Return whether two pod templates are equal, as far as the input shows."""
+    return not template_changed(other, template)
+
+
+def template_changed(old: PodTemplateSpec, new: PodTemplateSpec) -> bool | None:
+    """Return whether a template changed, or None if only fields that the input lacks can differ."""
+    if [c.image for c in old.spec.containers] != [c.image for c in new.spec.containers]:
+        return True  # the usual change, and cheap to see
+    if new.kschedctl_digest == CHANGED_DIGEST or _comparable_template(old) != _comparable_template(new):
+        return True
+    before, after = _digest(old), _digest(new)
+    if before and after and UNKNOWN_DIGEST not in (before, after):
+        return before != after
+    # A snapshot drops most annotations, so only those on both sides can be compared.
+    annotations = new.metadata.annotations
+    return (
+        any(annotations.get(key, value) != value for key, value in old.metadata.annotations.items()) or None
+    )
+
+
+def with_changed_template(
+    workload: Deployment | StatefulSet | DaemonSet,
+) -> Deployment | StatefulSet | DaemonSet:
+    """Return a workload that starts a rollout when it is applied."""
+    template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST)
+    return replace(workload, spec=replace(workload.spec, template=template))
+
+
+def _digest(template: PodTemplateSpec) -> str:
+    spec = template.spec
+    return template.kschedctl_digest or (
+        compute_digest(spec.written) if isinstance(spec, ManifestPodSpec) else ""
+    )
+
+
+def is_owned_by_deployment(replica_set: ReplicaSet, deployment: Deployment) -> bool:
+    """Return whether the Deployment owns the ReplicaSet, by UID if both have one and otherwise by name."""
+    owner = replica_set.metadata.controller
+    if owner is None or owner.kind != "Deployment" or replica_set.namespace != deployment.namespace:
+        return False
+    if owner.uid and deployment.metadata.uid:
+        return owner.uid == object_uid(deployment)
+    return owner.name == deployment.name
+
+
+def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], object]:
+    """Normalize a template for comparison, since live objects have defaults that manifests lack."""
+    from kschedctl.sources.reduction import reduce_object
+
+    labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
+    spec = default_pod_spec(reduce_object(Pod(spec=without_manifest(template.spec))).spec)
+    # The digest covers local storage, which older snapshots lack.
+    spec = replace(spec, volumes=tuple(volume for volume in spec.volumes if volume.has_source))
+    grace = spec.termination_grace_period_seconds
+    spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace is None else grace)
+    return labels, canonical_spec(spec)

@@ -1,0 +1,34 @@
+"""The locations and text of gate findings in CI formats."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult
+from kschedctl.reports.gate.sentences import advice_rows, source_location_text
+from kschedctl.reports.model import Caveat, SourcePlace
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.writers.headings import sentence_case
+
+_STDIN_NAME: Final = "stdin"
+
+
+def finding_annotation(
+    finding: GateFinding | Caveat, owner: Expectation | ScenarioResult
+) -> tuple[SourcePlace, str]:
+    """Return a finding's location and message.
+
+    Annotations need a real file, so a finding in stdin or kustomize output is attached to its expectation or scenario.
+    """
+    source = finding.source or owner.source
+    if source.file == _STDIN_NAME or (source.file or "").startswith(KUSTOMIZE_PREFIX):
+        return owner.source, f"{finding.message}, at {source_location_text(source)}"
+    template = f" ({source.template})" if source.template else ""
+    return source, finding.message + template
+
+
+def advice_text(scenario: ScenarioResult) -> str:
+    """Format a scenario's fixes and already pending pods as plain lines. Empty if it has neither."""
+    return "\n".join(
+        f"{sentence_case(label)}: {text}" if label else f"  {text}" for label, text in advice_rows(scenario)
+    )

@@ -1,0 +1,37 @@
+"""Embed reports in a page as JSON, and read them back."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+import msgspec
+
+from kschedctl.reports.model import ReportObject
+from kschedctl.safe_text import safe_json
+from kschedctl.sources.content import Buffer
+from kschedctl.writers.html.elements import Markup
+
+_DOCTYPE: Final = b"<!doctype html>"
+_REPORT: Final = re.compile(rb'<script type="application/json" class="report">(.*?)</script>', re.DOTALL)
+
+
+def report_script(report: ReportObject) -> Markup:
+    """Embed a report as JSON."""
+    return json_script("report", msgspec.json.encode(report))
+
+
+def json_script(name: str, content: bytes) -> Markup:
+    """Wrap JSON in an inert script element of class `name`. Escaping `<` keeps input from closing it."""
+    text = safe_json(content.decode()).replace("<", "\\u003c")
+    return Markup(f'<script type="application/json" class="{name}">{text}</script>')
+
+
+def extract_reports(page: Buffer) -> list[Any] | None:
+    """Return a page's embedded reports, or None if the input is not HTML."""
+    if bytes(page[: len(_DOCTYPE)]).lower() != _DOCTYPE:
+        return None
+    try:
+        return [msgspec.json.decode(report_json) for report_json in _REPORT.findall(page)]
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return []

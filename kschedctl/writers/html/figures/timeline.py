@@ -1,0 +1,89 @@
+"""Timelines with one row per pod, colored by state."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from types import MappingProxyType
+from typing import Final
+
+from kschedctl.reports.charts import TimeLane, TimelineChart
+from kschedctl.reports.tone import Tone
+from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.figures.axes import ticks, x_axis
+from kschedctl.writers.html.figures.legend import legend_line
+
+_COLORS_BY_TONE: Final = MappingProxyType(
+    {Tone.YES: (0, 1), Tone.NO: (2, 3), Tone.MIXED: (6, 4), Tone.PLAIN: (8, 5, 9)}
+)
+_WIDTH: Final = 1000
+_HINT: Final = "Hover over a row, or use the arrow keys, to see its events."
+
+
+def render_timeline(chart: TimelineChart) -> Markup:
+    """Render the rows on a shared time axis."""
+    ends = (span.end for lane in chart.lanes for span in lane.spans)
+    duration = max(chart.seconds, *ends, 0.0) or 1.0
+    colors = _colors([tone for _, tone in chart.states])
+    used = {span.state for lane in chart.lanes for span in lane.spans}
+    rows = [
+        _row(lane, chart, colors, duration, is_first=index == 0) for index, lane in enumerate(chart.lanes)
+    ]
+    scale = element("div", element("span"), x_axis(ticks(0, duration), "seconds"))
+    notes = [element("p", chart.note, class_="dim")] if chart.note else []
+    return element(
+        "figure",
+        element("figcaption", chart.title),
+        legend_line(
+            [(label, colors[index], "") for index, (label, _) in enumerate(chart.states) if index in used]
+        ),
+        element("p", _HINT, class_="told", aria_live="polite"),
+        element("div", *rows, scale, class_="lanes"),
+        *notes,
+        class_="story",
+    )
+
+
+def _colors(tones: Sequence[Tone]) -> list[int]:
+    """Give each state a distinct color that suits its tone."""
+    unused_colors = {tone: iter(colors) for tone, colors in _COLORS_BY_TONE.items()}
+    return [next(unused_colors[tone], 10) for tone in tones]
+
+
+def _row(
+    lane: TimeLane, chart: TimelineChart, colors: Sequence[int], duration: float, *, is_first: bool
+) -> Markup:
+    pieces = [element("rect", class_="track", width=_WIDTH, height=10)]
+    for span in lane.spans:
+        start, end = (_WIDTH * seconds / duration for seconds in (span.start, span.end))
+        pieces.append(
+            element(
+                "rect",
+                class_=f"k{colors[span.state]}",
+                x=f"{start:.1f}",
+                width=f"{max(end - start, 2):.1f}",
+                height=10,
+            )
+        )
+    pieces += [
+        element(
+            "rect",
+            class_="mark-line",
+            x=f"{min(_WIDTH * seconds / duration, _WIDTH - 3):.1f}",
+            width=3,
+            height=10,
+        )
+        for seconds in dict.fromkeys(seconds for seconds, _ in lane.told)
+    ]
+    picture = element(
+        "svg", *pieces, viewBox=f"0 0 {_WIDTH} 10", preserveAspectRatio="none", aria_hidden="true"
+    )
+    events_text = "; ".join(f"{seconds:g} s {text}" for seconds, text in lane.told)
+    return element(
+        "div",
+        element("span", lane.label, class_="who"),
+        picture,
+        role="img",
+        tabindex=0 if is_first else -1,
+        aria_label=f"{lane.label}: {events_text}" if events_text else lane.label,
+        class_="lane",
+    )

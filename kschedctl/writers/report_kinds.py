@@ -1,0 +1,84 @@
+"""The registry of report kinds and their output formats."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib import import_module
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from msgspec import Struct
+
+from kschedctl.writers.formats import Format
+from kschedctl.writers.writer_loading import WriterLoaders, writer_loaders
+
+if TYPE_CHECKING:
+    from kschedctl.reports.model import ReportObject
+
+
+class ReportKind(Struct, frozen=True):
+    """A report kind: its type as `module:class` in `type_path`, and a writer loader for each format."""
+
+    type_path: str
+    writers: WriterLoaders[Any]
+
+    def type(self) -> type[ReportObject]:
+        """The report type, imported on demand."""
+        module, _, name = self.type_path.partition(":")
+        return cast("type[ReportObject]", getattr(import_module(module), name))
+
+
+_GATE_WRITERS: Final = MappingProxyType(
+    {
+        Format.JUNIT: "kschedctl.writers.junit:junit_pieces",
+        Format.SARIF: "kschedctl.writers.sarif:sarif_pieces",
+        Format.GITHUB: "kschedctl.writers.github:github_pieces",
+    }
+)
+_SNAPSHOT_MODULE: Final = "kschedctl.reports.snapshot.document"
+
+
+def _standard_kind(folder: str, name: str) -> ReportKind:
+    """Describe a kind that has its own package and supports the standard formats."""
+    module = f"kschedctl.reports.{folder}"
+    return ReportKind(f"{module}.model:{name}", writer_loaders(f"{module}.document"))
+
+
+REPORT_KINDS: Final[Mapping[str, ReportKind]] = MappingProxyType(
+    {
+        "Explanation": _standard_kind("explain", "Explanation"),
+        "ExplanationVersions": _standard_kind("versions", "ExplanationVersions"),
+        "Preemption": _standard_kind("preempt", "Preemption"),
+        "Simulation": _standard_kind("simulate", "Simulation"),
+        "SimulationVersions": _standard_kind("versions", "SimulationVersions"),
+        "Drain": _standard_kind("drain", "Drain"),
+        "Capacity": _standard_kind("capacity", "Capacity"),
+        "NodePlan": _standard_kind("plan", "NodePlan"),
+        "Consolidation": _standard_kind("consolidation", "Consolidation"),
+        "SweepReport": _standard_kind("sweep", "SweepReport"),
+        "SideBySide": _standard_kind("compare", "SideBySide"),
+        "Gate": ReportKind(
+            "kschedctl.reports.gate.model:Gate",
+            writer_loaders(
+                "kschedctl.reports.gate.document", wide=False, names=False, extra_formats=_GATE_WRITERS
+            ),
+        ),
+        "SnapshotInfo": ReportKind(
+            "kschedctl.reports.snapshot.info:SnapshotInfo",
+            writer_loaders(_SNAPSHOT_MODULE, wide=False, names=False),
+        ),
+        "SnapshotDiff": ReportKind(
+            "kschedctl.reports.snapshot.diff:SnapshotDiff",
+            writer_loaders(_SNAPSHOT_MODULE, documents="diff_documents", wide=False, names=False),
+        ),
+        "ConfigurationVerdict": ReportKind(
+            "kschedctl.reports.config.model:ConfigurationVerdict",
+            writer_loaders("kschedctl.reports.config.document", wide=False, names=False),
+        ),
+        "ConformanceReport": ReportKind(
+            "kschedctl.conformance.model:ConformanceReport",
+            writer_loaders(None, extra_formats={Format.TABLE: "kschedctl.conformance.table:table_pieces"}),
+        ),
+    }
+)
+"""Report kinds by their `kind` value."""

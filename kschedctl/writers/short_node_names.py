@@ -1,0 +1,91 @@
+"""Drop the DNS suffix that node names share from a document. `-o wide` keeps full names."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.reports.charts import NodeGrid
+from kschedctl.reports.document import (
+    EVENT_LABEL,
+    RECORDED_LABEL,
+    Fact,
+    ReasonsTable,
+    ReportDocument,
+    Section,
+    TextLines,
+    blocks_for_medium,
+)
+from kschedctl.reports.node_names import LocatedNode, NamedNode, shared_suffix
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.table import LazyRows, Table
+
+# Commands, selector values, label values and paths match as a whole. They never equal a node name, so they stay exact.
+_TOKEN: Final = re.compile(r"\b(?:kubectl|kschedctl) .*|\[[^\[\]]*\]|(?:\bhost )?[\w=/-]+(?:\.[\w=/-]+)*")
+
+
+def with_short_node_names(document: ReportDocument, medium: OutputMedium) -> ReportDocument:
+    """Shorten node names, record the dropped suffix, and pass the nodes on to the reasons tables."""
+    if medium is OutputMedium.WIDE or not document.nodes:
+        return document
+    shortener = _Shortener(document.nodes, medium)
+    return replace(
+        document,
+        verdict=shortener.apply(document.verdict),
+        lead_lines=shortener.apply(document.lead_lines),
+        changes=shortener.apply(document.changes),
+        blocks=shortener.apply(list(blocks_for_medium(document.blocks, medium))),
+        build_charts=lambda: shortener.apply(document.build_charts()),
+        node_suffix=shortener.suffix,
+    )
+
+
+class _Shortener:
+    def __init__(self, nodes: Sequence[LocatedNode], medium: OutputMedium) -> None:
+        self.suffix = shared_suffix([node.name for node in nodes])
+        self._medium = medium
+        self._short = {node.name: node.name.removesuffix(self.suffix) for node in nodes}
+        self._nodes = [NamedNode(self.apply(node.name), node.pool, node.zone) for node in nodes]
+
+    def apply(self, part: Any) -> Any:
+        """Return a copy of any part of a document with short node names."""
+        match part:
+            case str() if self.suffix and self.suffix in part:
+                return self._short.get(part) or _TOKEN.sub(self._shorten, part)
+            case list() | tuple():
+                return type(part)(map(self.apply, part))
+            case Table():
+                return replace(self._fields(part, "columns", "notes"), rows=LazyRows(part.rows, self.apply))
+            case Section():
+                return Section(
+                    self.apply(part.title), self.apply(list(blocks_for_medium(part.blocks, self._medium)))
+                )
+            case ReasonsTable():
+                return replace(self._fields(part, "title", "groups"), nodes=self._nodes)
+            case NodeGrid():
+                return part  # Links and tooltips use full names.
+            case Struct() if self.suffix and not _is_verbatim(part):
+                return self._fields(part, *part.__struct_fields__)
+        return part
+
+    def _shorten(self, token: re.Match[str]) -> str:
+        """Shorten a node name, or the name of a simulated copy such as `NODE-new-1`."""
+        original, marker, number = token[0].rpartition("-new-")
+        if original in self._short and number.isdigit():
+            return self._short[original] + marker + number
+        return self._short.get(token[0], token[0])
+
+    def _fields(self, part: Struct, *names: str) -> Any:
+        return replace(part, **{name: self.apply(getattr(part, name)) for name in names})
+
+
+def _is_verbatim(part: Struct) -> bool:
+    return (
+        part.no_wrap
+        if isinstance(part, TextLines)
+        else isinstance(part, Fact) and part.label in (EVENT_LABEL, RECORDED_LABEL)
+    )

@@ -1,0 +1,38 @@
+"""A rich renderable that avoids breaking names when it wraps."""
+
+from __future__ import annotations
+
+from rich.console import Console, ConsoleOptions, RenderResult
+from rich.measure import Measurement
+from rich.text import Text
+
+from kschedctl.writers.terminal.wrapping import split_at_separators, wrap_text
+
+
+class WrappedText:
+    """Wrapped text. Continuation lines keep their line's indent, plus `hanging` if that breaks no word."""
+
+    def __init__(self, text: str, style: str = "", *, hanging: int = 0) -> None:
+        self.hanging = hanging
+        self.text = text
+        self.style = style
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        lines = []
+        for line in self.text.split("\n"):
+            words = line.lstrip(" ")
+            indent = len(line) - len(words)
+            width = max(options.max_width - indent, 1)
+            first, *rest = wrap_text(words, width)
+            hanging = self.hanging if all(len(word) + self.hanging <= width for word in words.split()) else 0
+            if rest and hanging:
+                rest = wrap_text(words.lstrip()[len(first) :], width - hanging)
+            lines += [" " * indent + first, *(" " * (indent + hanging) + part for part in rest)]
+        yield Text("\n".join(lines), self.style, overflow="fold")
+
+    def __rich_measure__(self, console: Console, options: ConsoleOptions) -> Measurement:
+        longest = max(map(len, self.text.split("\n")))
+        shortest = max(
+            (len(piece) for word in self.text.split() for piece in split_at_separators(word)), default=1
+        )
+        return Measurement(shortest, longest).with_maximum(options.max_width)

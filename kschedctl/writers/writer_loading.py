@@ -1,0 +1,146 @@
+"""Load writers lazily, so that startup imports only the requested format.
+
+Each report kind has a module with `documents(reports, context)` and, for `-o name`, `names(reports)`.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+from importlib import import_module
+from types import MappingProxyType
+from typing import Any, Final, Protocol, TypeVar, cast
+
+from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.safe_text import escape_workflow_commands, safe_text
+from kschedctl.writers.formats import DisplayOptions, Format
+
+R = TypeVar("R", contravariant=True)
+
+
+class Writer(Protocol[R]):
+    """A function that renders reports one at a time."""
+
+    def __call__(
+        self, reports: Iterable[R], look: DisplayOptions, above: Iterable[ReportDocument] = ()
+    ) -> Iterator[str]:
+        """Yield the output in chunks of whole lines. Readable formats print `above` before the reports."""
+
+
+WriterLoaders = Mapping[Format, Callable[[], Writer[R]]]
+"""Writer loaders by format."""
+
+_NO_FORMATS: Final[Mapping[Format, str]] = MappingProxyType({})
+_DOCUMENT_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
+    {
+        Format.TABLE: "kschedctl.writers.terminal.document:table_pieces",
+        Format.WIDE: "kschedctl.writers.terminal.document:wide_pieces",
+        Format.MARKDOWN: "kschedctl.writers.markdown:markdown_pieces",
+        Format.HTML: "kschedctl.writers.html.page:html_pieces",
+    }
+)
+_DATA_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
+    {
+        Format.JSON: "kschedctl.writers.structured:json_pieces",
+        Format.YAML: "kschedctl.writers.structured:yaml_pieces",
+    }
+)
+
+
+def writer_loaders(
+    module: str | None,
+    *,
+    documents: str = "documents",
+    wide: bool = True,
+    names: bool = True,
+    extra_formats: Mapping[Format, str] = _NO_FORMATS,
+) -> WriterLoaders[Any]:
+    """Return the writer loaders for a report kind. JSON and YAML are always included.
+
+    Args:
+        module: The module that lays out the reports, if any.
+        documents: The name of its layout function.
+        wide: Whether to support `-o wide`.
+        names: Whether to support `-o name`.
+        extra_formats: Additional formats, each as the `module:function` that yields its output.
+    """
+    loaders = {
+        output_format: partial(_data_writer, function_path)
+        for output_format, function_path in {**_DATA_FORMATS, **extra_formats}.items()
+    }
+    if module is not None:
+        for output_format, function_path in _DOCUMENT_FORMATS.items():
+            if wide or output_format is not Format.WIDE:
+                make_writer = _html_writer if output_format is Format.HTML else _document_writer
+                loaders[output_format] = partial(make_writer, f"{module}:{documents}", function_path)
+        if names:
+            loaders[Format.NAME] = partial(_name_writer, f"{module}:names")
+    return MappingProxyType(
+        {output_format: loaders[output_format] for output_format in Format if output_format in loaders}
+    )
+
+
+def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
+    documents, pieces = _import_function(documents_path), _import_function(function_path)
+
+    def write(
+        reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
+    ) -> Iterator[str]:
+        def all_documents() -> Iterator[ReportDocument]:
+            yield from above
+            yield from _to_documents(documents, reports, look)
+
+        return cast("Iterator[str]", pieces(all_documents(), look))
+
+    return write
+
+
+def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
+    documents, pieces = _import_function(documents_path), _import_function(function_path)
+
+    def write(
+        reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
+    ) -> Iterator[str]:
+        seen_reports: deque[Any] = deque()
+
+        def recording_reports() -> Iterator[Any]:
+            for report in reports:
+                seen_reports.append(report)
+                yield report
+
+        def all_documents() -> Iterator[ReportDocument]:
+            yield from above
+            yield from _to_documents(documents, recording_reports(), look)
+
+        return cast("Iterator[str]", pieces(all_documents(), look, seen_reports))
+
+    return write
+
+
+def _to_documents(
+    documents: Callable[..., Iterable[ReportDocument]], reports: Iterable[Any], display: DisplayOptions
+) -> Iterable[ReportDocument]:
+    context = DocumentContext(display.now, display.registry)
+    if display.allowed_caveats is None:
+        return documents(reports, context)
+    from kschedctl.reports.strict_caveats import strict_documents
+
+    return strict_documents(reports, lambda watched: documents(watched, context), display.allowed_caveats)
+
+
+def _data_writer(function_path: str) -> Writer[Any]:
+    pieces = _import_function(function_path)
+    return lambda reports, display, above=(): pieces(reports, display)
+
+
+def _name_writer(function_path: str) -> Writer[Any]:
+    names = _import_function(function_path)
+    return lambda reports, display, above=(): (
+        f"{escape_workflow_commands(safe_text(name))}\n" for name in names(reports)
+    )
+
+
+def _import_function(function_path: str) -> Callable[..., Any]:
+    module, _, name = function_path.partition(":")
+    return cast("Callable[..., Any]", getattr(import_module(module), name))

@@ -1,0 +1,90 @@
+import json
+from pathlib import Path
+
+import jsonschema
+import pytest
+
+from kschedctl.reports.compare.model import SideBySide
+from kschedctl.reports.schema import shipped_schema
+
+STORED = Path(__file__).parent / "golden"
+SHOP = ("fixtures/release-shop/manifests", "-c", "fixtures/release-shop/cluster.yaml")
+
+pytestmark = pytest.mark.usefixtures("in_the_root")
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments", "code"),
+    [
+        ("compare-versions", (*SHOP, "--kubernetes-version", "1.34", "--to-version", "1.36", "--anew"), 0),
+        ("compare-change", (*SHOP, "--cordon", "w3"), 0),
+        ("compare-fail", (*SHOP, "--cordon", "w3", "--fail-on-change", "-o", "name"), 1),
+        ("compare-markdown", (*SHOP, "--to-version", "1.34", "--anew", "-o", "markdown"), 0),
+        ("compare-same", (*SHOP, "--to-version", "1.36", "--fail-on-change"), 0),
+    ],
+)
+def test_output_matches_golden_file(run, golden, name, arguments, code):
+    result = run("compare", *arguments)
+
+    assert (result.code, result.err) == (code, "")
+    golden(STORED / f"{name}.txt", result.out)
+
+
+def test_moved_pod_score_lead_equals_sum_of_plugin_differences(run):
+    """On each side, the selected node scores at least as high as the other node, or the other node is rejected."""
+    report = json.loads(run("compare", *SHOP, "--cordon", "w3", "-o", "json").out)
+    jsonschema.validate(report, shipped_schema(SideBySide))
+
+    whys = [why for moved in report["moved"] for why in moved["why"]]
+    assert whys
+    for why in whys:
+        if why["rejected"]:
+            assert (why["ahead"], why["plugins"]) == (None, {})
+        else:
+            assert why["ahead"] >= 0
+            assert sum(why["plugins"].values()) == why["ahead"]
+
+
+def test_compares_against_another_scheduler_config_or_cluster(run, tmp_path):
+    config = tmp_path / "packed.yaml"
+    config.write_text(
+        json.dumps(
+            {
+                "apiVersion": "kubescheduler.config.k8s.io/v1",
+                "kind": "KubeSchedulerConfiguration",
+                "profiles": [
+                    {
+                        "pluginConfig": [
+                            {
+                                "name": "NodeResourcesFit",
+                                "args": {
+                                    "scoringStrategy": {
+                                        "type": "MostAllocated",
+                                        "resources": [{"name": "cpu", "weight": 1}],
+                                    }
+                                },
+                            }
+                        ]
+                    }
+                ],
+            }
+        )
+    )
+    zones = "fixtures/zone-drain/cluster.yaml"
+    report = json.loads(
+        run("compare", "-c", zones, "--to-scheduler-config", str(config), "--anew", "-o", "json").out
+    )
+    now, packed = report["sides"]
+    assert (now["label"], packed["label"]) == ("now", "packed.yaml")
+    assert packed["nodesUsed"] <= now["nodesUsed"]
+    assert not report["same"]
+
+    report = json.loads(run("compare", "-c", zones, "--to-cluster", SHOP[2], "-o", "json").out)
+    assert [side["cluster"]["source"] for side in report["sides"]] == [[zones], [SHOP[2]]]
+
+
+def test_compare_without_a_second_side_exits_2(run):
+    result = run("compare", *SHOP)
+
+    assert (result.code, result.out) == (2, "")
+    assert "nothing to compare with" in result.err

@@ -1,0 +1,54 @@
+"""The line below every verdict: the scheduler, the cluster, and the snapshot's age."""
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from kschedctl import CapacityQuestion, DrainQuestion, SimulationQuestion, capacity, drain, simulate
+from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.explain import explain
+from kschedctl.questions.preempt import preempt
+from kschedctl.reports.header import header_line
+from kschedctl.reports.sentences import format_duration
+
+FIXTURES = Path(__file__).parents[2] / "fixtures"
+POD = str(FIXTURES / "explain-nowhere/pod.yaml")
+TAKEN = datetime(2026, 3, 1, 10, tzinfo=UTC)
+
+
+@pytest.fixture
+def cluster():
+    return Cluster.load(str(FIXTURES / "snapshots/shop.json"))
+
+
+REPORTS = {
+    "explain": lambda cluster: explain(cluster, POD)[0],
+    "preempt": lambda cluster: preempt(cluster, POD)[0],
+    "simulate": lambda cluster: simulate(cluster, SimulationQuestion(manifests=[POD])),
+    "drain": lambda cluster: drain(cluster, DrainQuestion(nodes=["w1"])),
+    "capacity": lambda cluster: capacity(cluster, CapacityQuestion(manifests=[POD])),
+}
+
+
+@pytest.mark.parametrize("report", REPORTS.values(), ids=REPORTS)
+def test_every_report_header_shows_snapshot_age(cluster, report):
+    made = report(cluster)
+
+    assert header_line(made, TAKEN.replace(minute=4)).endswith("shop.json, taken 4 min ago")
+    assert header_line(made, TAKEN).endswith("shop.json, taken 0 s ago")
+    assert header_line(made).endswith("shop.json, taken 2026-03-01T10:00:00Z")
+
+
+def test_header_omits_unknown_snapshot_time():
+    cluster = Cluster.load(str(FIXTURES / "release-shop/cluster.yaml"))
+
+    assert header_line(drain(cluster, DrainQuestion(nodes=["w1"])), TAKEN).endswith("cluster.yaml")
+
+
+@pytest.mark.parametrize(
+    ("seconds", "told"),
+    [(0, "0 s"), (59, "59 s"), (60, "1 min"), (3_599, "59 min"), (86_399, "23 h"), (900_000, "10 d")],
+)
+def test_durations_are_formatted_in_the_largest_whole_unit(seconds, told):
+    assert format_duration(seconds) == told

@@ -1,0 +1,45 @@
+"""Pods that stay pending until a drained node is deleted, and how they are reported."""
+
+from __future__ import annotations
+
+import pytest
+from builders import HOST, made, node, pod
+
+from kschedctl.questions.cluster import Cluster
+from kschedctl.questions.drain import DrainQuestion, drain
+from kschedctl.questions.scheduler import scheduler_of
+from kschedctl.reports.drain.sentences import blocker_rows, next_steps, verdict
+
+_OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}
+
+
+def _drained(**constraint):
+    spread = {
+        "maxSkew": 1,
+        "topologyKey": HOST,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": {"app": "dns"}},
+    } | constraint
+    objects = [node(f"n{i}") for i in range(3)] + [
+        pod(f"dns-{i}", f"n{i}", labels={"app": "dns"}, owner=_OWNER, topologySpreadConstraints=[spread])
+        for i in range(3)
+    ]
+    return drain(Cluster([made(o) for o in objects], scheduler_of()), DrainQuestion(nodes=["n2"]))
+
+
+def test_drained_node_blocks_hostname_spread_until_it_is_deleted():
+    report = _drained()
+    (waiting,) = report.waits_for_removal
+    assert (waiting.pod, waiting.node, waiting.avoided_by_honor) == ("default/dns-2", "n0", True)
+    assert verdict(report) == "n2 can be emptied, but 1 pod stays pending until the node is deleted"
+    assert "still counts the cordoned node" in dict(blocker_rows(report))["waiting"]
+    assert any("nodeTaintsPolicy: Honor" in step for step in next_steps(report))
+
+
+@pytest.mark.parametrize(
+    "constraint", [{"nodeTaintsPolicy": "Honor"}, {"whenUnsatisfiable": "ScheduleAnyway"}]
+)
+def test_no_pod_waits_with_honor_taints_policy_or_schedule_anyway(constraint):
+    report = _drained(**constraint)
+    assert report.possible
+    assert report.waits_for_removal == []
