@@ -2,25 +2,43 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import os
+from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
 
 import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
-from kschedctl.errors import UsageError
+from kschedctl.errors import ClusterError, UsageError
 
-from .context_namespace import context_namespace
 from .kubectl_syntax import move_command_first, normalize_kubectl_options
 
-if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
+if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter, Parameter
 
 PROGRAM: Final = "kschedctl"
 HELP_SETTINGS: Final = {"help_option_names": ["-h", "--help"]}
 _COMMON_FLAGS: Final = ("--cluster", "--context", "--namespace", "--filename", "--kustomize", "--output")
 _LAST_HEADINGS: Final = ("Cluster changes (applied in order)", "Scheduler options", "Profiling options")
+
+
+def context_namespace(options: Mapping[str, Any]) -> str | None:
+    """Return the context's namespace if the parsed options select a live cluster.
+
+    Files and scenarios give the same result on every machine, so the kubeconfig does not apply to them.
+    """
+    connects = any(options.get(name) for name in ("kubeconfig", "kube_context", "as_user", "as_groups"))
+    if "cluster" not in options or options.get("scenario") or (options["cluster"] and not connects):
+        return None
+    from kschedctl.live.kubeconfig import select_context
+    from kschedctl.sources.namespacing import DefaultNamespace
+
+    try:
+        context = select_context(str(options["kubeconfig"] or ""), options["kube_context"], os.environ)
+    except ClusterError:  # reported when the command connects, after any usage error
+        return None
+    return DefaultNamespace(context.namespace) if context.namespace else None
 
 
 class KubectlStyleCommand(TyperCommand):

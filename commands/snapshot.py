@@ -6,9 +6,12 @@ import os
 import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from enum import StrEnum
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
+from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.writers.formats import Format
@@ -18,8 +21,19 @@ from .base_command import HELP_SETTINGS, KubectlStyleCommand, KubectlStyleGroup
 from .errors import ExitCode
 from .messages import print_stderr
 from .option_groups import expand_option_groups
-from .options import Debug, HtmlOutputOptions, ReportOptions, ViewOutputOptions, output_formats
-from .snapshot_options import ConversionTarget, LiveOptions, Redact, RedactOptions
+from .options import (
+    DEFAULT_TIMEOUT,
+    AsGroups,
+    AsUser,
+    Debug,
+    HtmlOutputOptions,
+    Kubeconfig,
+    KubeContext,
+    ReportOptions,
+    Timeout,
+    ViewOutputOptions,
+    output_formats,
+)
 
 if TYPE_CHECKING:
     from kschedctl.sources.load import LoadedObjects
@@ -67,6 +81,53 @@ kschedctl snapshot convert prod.json.gz -o list.json
 kschedctl snapshot convert cluster.yaml --redact names -o anon.json
 """
 RBAC_EXAMPLES = "kschedctl snapshot rbac | kubectl apply -f -"
+
+
+class LiveOptions(Struct, frozen=True):
+    """Cluster options."""
+
+    kubeconfig: Kubeconfig = None
+    kube_context: KubeContext = None
+    as_user: AsUser = None
+    as_groups: AsGroups = None
+    chunk_size: Annotated[
+        int,
+        typer.Option(
+            "--chunk-size", min=0, metavar="N", help="Number of objects per list request; 0 disables paging."
+        ),
+    ] = 500
+    timeout: Timeout = DEFAULT_TIMEOUT
+
+
+class Redact(StrEnum):
+    """Values of `--redact`."""
+
+    NAMES = "names"
+
+
+class RedactOptions(Struct, frozen=True):
+    """Redaction options."""
+
+    redact: Annotated[
+        Redact | None,
+        typer.Option("--redact", help="Replace names with pseudonyms without changing scheduling decisions."),
+    ] = None
+    names_to: Annotated[
+        Path | None,
+        typer.Option(
+            "--names-to",
+            metavar="FILE",
+            help="With --redact, save the mapping between pseudonyms and real names to this file.",
+        ),
+    ] = None
+
+
+class ConversionTarget(StrEnum):
+    """Output formats of `snapshot convert`."""
+
+    SNAPSHOT = "snapshot"
+    LIST = "list"
+    DIRECTORY = "directory"
 
 
 @app.command(cls=KubectlStyleCommand, epilog=TAKE_EXAMPLES)

@@ -8,6 +8,7 @@ from typing import Any, Final
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.configuration import SchedulerConfiguration, args_validation, decode, load
 from kschedctl.framework.configuration.inconsistencies import inconsistencies as inconsistencies_with
@@ -24,7 +25,6 @@ from kschedctl.objects import pod_requests
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.plugins.registry import IN_TREE
 from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.scheduling.policy import Ints
 from kschedctl.scheduling.schedule_one import Scheduler
 
 V1_34: Final = parse_version("1.34")

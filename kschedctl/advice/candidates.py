@@ -9,7 +9,7 @@ from typing import Final
 import numpy as np
 
 from kschedctl.advice.costs import COSTS, cheapest_first
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.attach_limits import attach_limit_fixes
 from kschedctl.advice.fix_generators.devices import device_fixes
 from kschedctl.advice.fix_generators.evictions import eviction_fixes
@@ -24,6 +24,7 @@ from kschedctl.advice.fix_generators.taints import node_name_fixes, taint_fixes,
 from kschedctl.advice.fix_generators.topology_spread import spread_fixes
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, highest_risk
 from kschedctl.advice.risk import Risk
+from kschedctl.cluster.arrays import Ints
 
 _FixGenerator = Callable[[FixContext, Ints], Iterator[FixSteps]]
 

@@ -11,6 +11,7 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.advice.json_patch import to_document
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -23,9 +24,6 @@ from kschedctl.plugins.taint_toleration import TaintToleration
 from kschedctl.scheduling.decision import Decision
 from kschedctl.simulation.session import Session
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _UNSCHEDULABLE_PLUGIN, _TAINT_PLUGIN = NodeUnschedulable.spec.name, TaintToleration.spec.name
 

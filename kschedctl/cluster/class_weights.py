@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import numpy as np
 import numpy.typing as npt
 
-Ints = npt.NDArray[np.int64]
+from kschedctl.cluster.arrays import Ints
 
 
 class ClassWeights:

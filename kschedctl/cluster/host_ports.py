@@ -11,10 +11,11 @@ from typing import TypeAlias
 import numpy as np
 import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Mask
+
 HostPort: TypeAlias = tuple[str, str, int]
 """`(ip, protocol, port)` with defaults filled in."""
 
-Mask = npt.NDArray[np.bool_]
 
 ANY_IP = "0.0.0.0"
 

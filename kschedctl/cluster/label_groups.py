@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 import numpy as np
 
-from kschedctl.cluster.node_labels import Ints, Mask, encode_label_values, requirement_mask
+from kschedctl.cluster.arrays import Ints, Mask
+from kschedctl.cluster.node_labels import encode_label_values, requirement_mask
 from kschedctl.objects.selectors import Selector
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.host_ports import HostPort, UsedPorts
 from kschedctl.cluster.pod_classes import saturated_sum
 
@@ -15,8 +16,6 @@ if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
     from kschedctl.objects.node import Node
 
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 Column = TypeVar("Column", bound=npt.NDArray[np.generic])
 
 

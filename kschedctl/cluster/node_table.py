@@ -10,8 +10,9 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.images import ImageSpread, ImageTable
-from kschedctl.cluster.node_labels import LabelColumn, Mask, NodeLabels
+from kschedctl.cluster.node_labels import LabelColumn, NodeLabels
 from kschedctl.cluster.node_order import snapshot_order, zone_key
 from kschedctl.cluster.resource_index import ResourceIndex, pad_columns
 from kschedctl.objects.node import Node, Taint

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.change_log import ChangeLog
 from kschedctl.cluster.node_table import NodeTable
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.undo_journal import Journal
-
-Ints = npt.NDArray[np.int64]
 
 
 class Nominations(Mapping[str, list[int]]):

@@ -9,9 +9,9 @@ from typing import Final
 
 import msgspec
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.label_groups import LabelGroups
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.pod_demand import DemandCache, PodDemand, resize_key
@@ -20,10 +20,6 @@ from kschedctl.objects.go_semantics import INT64_MAX, clamp_int64, wrap_int64
 from kschedctl.objects.pod import PodSpec, PodStatus
 from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.selectors import Selector
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
-
 
 _MAX_LOOP: Final = 64
 """Up to this many classes, a Python loop is faster than array operations."""

@@ -6,9 +6,9 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.change_log import ChangeLog, LogCursor, PodMove
 from kschedctl.cluster.class_weights import ClassWeights
@@ -18,8 +18,6 @@ from kschedctl.cluster.topology_domains import domain_sums, domain_values_by_nod
 if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
 
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _MAX_CACHE_BYTES: Final = 224 * MIB
 """Enough for 2,500 counts on 5,000 nodes. Actual use is lower, because few counts keep a sum by hostname."""

@@ -9,12 +9,11 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.pod_classes import PodClasses, is_equivalent
 from kschedctl.cluster.pods_by_template import PodsByTemplate
-
-Ints = npt.NDArray[np.int64]
 
 _MAX_LOOP = 64
 """Up to this many pods, a Python loop is faster than array operations."""

@@ -6,9 +6,8 @@ from collections.abc import Sequence
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
-Ints = npt.NDArray[np.int64]
+from kschedctl.cluster.arrays import Ints
 
 _MAX_UNSORTED_PODS: Final = 4096
 _FULL_SCAN_THRESHOLD: Final = 64

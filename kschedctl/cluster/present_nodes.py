@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
+from kschedctl.cluster.arrays import Ints, Mask
 
 
 class PresentNodes(Struct, frozen=True, eq=False):

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.node_labels import LabelColumn
-
-Ints = npt.NDArray[np.int64]
 
 
 def domain_sums(column: LabelColumn, per_node: Ints) -> Ints:

@@ -5,13 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.node_rows import SyntheticRows
 from kschedctl.cluster.pod_class import PodClass
 from kschedctl.cluster.state import ClusterState
-
-Ints = npt.NDArray[np.int64]
 
 _MIN_CLASS_LIMIT: Final = 4096
 _MAX_PRECOMPUTED_DEMANDS: Final = 32

@@ -9,6 +9,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.change_log import LogCursor
 from kschedctl.dra.cel import DeviceSelectors
 from kschedctl.dra.devices import ParsedDevice, ParsedSlice, PoolId
@@ -16,8 +17,6 @@ from kschedctl.dra.node_match import NodeMatcher, NodeSelectionError
 from kschedctl.dra.usage import DeviceUsage, PoolUsage
 from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.node import Node, changed_rows
-
-Ints = npt.NDArray[np.int64]
 
 
 class _DeviceGroup(Struct, eq=False):

@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.extenders.transport import ExtenderCallError, ExtenderVerb, Transport
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from kschedctl.extenders.client import ExtenderClient
     from kschedctl.extenders.replies import FilterReply
 
-Ints = npt.NDArray[np.int64]
 
 EXTENDER_PLUGIN_NAME: Final = "Extender"
 """The pseudo-plugin name recorded when an extender rejects a pod."""

@@ -10,11 +10,12 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.bounded_cache import array_bytes
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.status import Code, Detail, Status
-from kschedctl.framework.verdicts import Codes, Mask, Verdicts
+from kschedctl.framework.verdicts import Codes, Verdicts
 
 
 class FilterPhase:

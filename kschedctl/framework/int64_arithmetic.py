@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
-
-Ints = npt.NDArray[np.int64]
 
 
 def saturating_add(left: Ints, right: Ints | int) -> Ints:

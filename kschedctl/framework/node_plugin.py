@@ -8,13 +8,14 @@ import numpy as np
 import numpy.typing as npt
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.resource_index import ResourceIndex
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin import Plugin, PreFilterResult, PreScoreResult, Scores
 from kschedctl.framework.status import Code
-from kschedctl.framework.verdicts import Mask, Verdicts
+from kschedctl.framework.verdicts import Verdicts
 from kschedctl.objects.node import Node
 
 

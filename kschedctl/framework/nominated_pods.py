@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 
 class NominatedPods(Struct, frozen=True):

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import numpy as np
-import numpy.typing as npt
-
+from kschedctl.cluster.arrays import Ints
 from kschedctl.framework.int64_arithmetic import truncated_divide
 from kschedctl.framework.scoring import MAX_NODE_SCORE
-
-Ints = npt.NDArray[np.int64]
 
 
 def default_normalize_score(scores: Ints) -> Ints:

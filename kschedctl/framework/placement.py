@@ -5,17 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.framework.status import Status
 
 if TYPE_CHECKING:
     from kschedctl.cluster.pod_table import PodRecord
     from kschedctl.objects.pod import PodResourceClaim
-
-Ints = npt.NDArray[np.int64]
 
 
 class Placement(Struct, frozen=True, eq=False):

@@ -18,13 +18,14 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.framework.cluster_event import Interest
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import GroupPostFilterResult, Placement, PlacementTrial, PodGroupInfo
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.rejection_cause import Cause
 from kschedctl.framework.status import Background, Detail, Status
-from kschedctl.framework.verdicts import PASS, Mask, Verdicts
+from kschedctl.framework.verdicts import PASS, Verdicts
 
 if TYPE_CHECKING:
     from kschedctl.cluster.node_rows import Rows

@@ -6,9 +6,9 @@ from collections.abc import Collection, Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import HypotheticalRows, Rows
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.filter_phase import FilterPhase, NominatedPodRejections
@@ -16,7 +16,7 @@ from kschedctl.framework.nominated_pods import NominatedPods, find_nominated_pod
 from kschedctl.framework.plugin import MISSING_STATE, AnyPlugin, PluginContext
 from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.status import Code, Status
-from kschedctl.framework.verdicts import Mask, Verdicts
+from kschedctl.framework.verdicts import Verdicts
 from kschedctl.framework.versions import GroupCycle
 
 if TYPE_CHECKING:
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
     from kschedctl.framework.configuration.profile import Profile
     from kschedctl.framework.versions import FeatureGates, Version
-
-Ints = npt.NDArray[np.int64]
 
 
 class PreFilterPhase(Struct):

@@ -11,6 +11,7 @@ import numpy.typing as npt
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.plugin import AnyPlugin
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
     from kschedctl.framework.runtime import Framework
 
-Ints = npt.NDArray[np.int64]
 
 MAX_NODE_SCORE = 100
 

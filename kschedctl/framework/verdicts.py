@@ -8,9 +8,9 @@ from typing import TypeAlias
 import numpy as np
 import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.framework.status import Code
 
-Mask: TypeAlias = npt.NDArray[np.bool_]
 Codes: TypeAlias = npt.NDArray[np.uint8]
 Reason: TypeAlias = str | Callable[[int], str]
 """A message, or a function that returns the message for one row."""

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.placement import Placement
 from kschedctl.framework.runtime import state_or_missing
@@ -26,8 +25,6 @@ from kschedctl.gangs.status import (
     unschedulable_status,
 )
 from kschedctl.scheduling.apply_decision import place_pod
-
-Ints = npt.NDArray[np.int64]
 
 
 class HierarchyResult(Struct, eq=False):

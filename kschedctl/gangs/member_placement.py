@@ -5,10 +5,9 @@ Placed members stay assumed so that later members see them. The caller undoes th
 
 from __future__ import annotations
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import structs
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.status import Code
 from kschedctl.gangs.context import GroupContext
@@ -24,8 +23,6 @@ from kschedctl.gangs.status import (
 from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.post_filter import SKIP_POST_FILTER, PostFilterMode
-
-Ints = npt.NDArray[np.int64]
 
 REASON_WAITING_FOR_PREEMPTION = "pod group is waiting for preemption to complete"
 REASON_NO_QUORUM = "waiting for minCount pods from a gang to be scheduled"

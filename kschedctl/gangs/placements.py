@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 import numpy as np
-import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.errors import UnsupportedError
 from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.framework.placement import Placement, PlacementTrial
@@ -17,8 +17,6 @@ from kschedctl.gangs.group import QueuedGroup
 from kschedctl.gangs.result import GroupResult, MemberAttempt, PlacementResult
 from kschedctl.gangs.status import GroupStatus, error_status, unschedulable_status
 from kschedctl.scheduling.options import Sampling
-
-Ints = npt.NDArray[np.int64]
 
 GROUP_NOT_FOUND_TEMPLATE = 'podgroup.scheduling.k8s.io "{}" not found'
 NO_PLACEMENTS = "no feasible placements found"

@@ -5,20 +5,17 @@ from __future__ import annotations
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
 from kschedctl.cluster.affinity_terms import AffinityTerms
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.node_labels import LabelColumn
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_counts import PodCount
 from kschedctl.cluster.state import ClusterState
 from kschedctl.cluster.topology_domains import domain_values_by_node
-from kschedctl.framework.verdicts import Mask
 from kschedctl.plugins.existing_affinity_terms import MatchingExistingTerms
-
-Ints = npt.NDArray[np.int64]
 
 PLUGIN_NAME: Final = "InterPodAffinity"
 REASON_AFFINITY: Final = "node(s) didn't match pod affinity rules"

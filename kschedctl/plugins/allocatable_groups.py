@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.node import Node, changed_rows
 from kschedctl.objects.quantity import parse_quantity
-
-Ints = npt.NDArray[np.int64]
 
 
 def allocatable_amounts(node: Node, names: Sequence[str]) -> Mapping[str, int]:

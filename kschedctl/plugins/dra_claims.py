@@ -9,6 +9,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_demand import PodDemand
 from kschedctl.cluster.pod_group_members import GroupMembers, pod_group_key
@@ -56,7 +57,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.plugins.allocatable_groups import AllocatableGroupCache
-from kschedctl.plugins.dra_cycle_state import DeviceClaimState, Ints
+from kschedctl.plugins.dra_cycle_state import DeviceClaimState
 from kschedctl.plugins.dra_node_resources import (
     Rejection,
     check_node_resources,

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.dra.claim_tracker import ClaimTracker
 from kschedctl.dra.devices import DeviceId
@@ -22,8 +22,6 @@ from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.node import Node
 from kschedctl.plugins.allocatable_groups import AllocatableGroupCache, allocatable_amounts
 from kschedctl.plugins.dra_node_selectors import NodeSelectorCache
-
-Ints = npt.NDArray[np.int64]
 
 
 class DeviceClaimState(Struct, dict=True):

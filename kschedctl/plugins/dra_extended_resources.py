@@ -10,6 +10,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_demand import PodDemand
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -22,9 +23,6 @@ from kschedctl.plugins.resource_scoring import ScoredResource
 if TYPE_CHECKING:
     from kschedctl.dra.class_counts import ClassCounts
     from kschedctl.plugins.dra_claims import DeviceClaims
-
-
-Ints = npt.NDArray[np.int64]
 
 
 class DeviceBackedResources:

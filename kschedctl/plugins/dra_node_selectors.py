@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.objects.node import Node, changed_rows
 from kschedctl.objects.selectors import NodeTerm
-
-Mask = npt.NDArray[np.bool_]
 
 _MAX_CACHED_SELECTORS = 256
 """The number of cached selectors. Shared claims recur, but per-pod claims are looked up only once."""

@@ -10,11 +10,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from operator import attrgetter
-from typing import TypeAlias
 from weakref import WeakKeyDictionary
-
-import numpy as np
-import numpy.typing as npt
 
 from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
 from kschedctl.cluster.pod_class import PodClass
@@ -23,9 +19,6 @@ from kschedctl.cluster.pod_counts import PodCount
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.core import Namespace
-
-Ints: TypeAlias = npt.NDArray[np.int64]
-Mask: TypeAlias = npt.NDArray[np.bool_]
 
 
 class TermType(StrEnum):

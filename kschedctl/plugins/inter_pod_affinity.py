@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_counts import PodCount
 from kschedctl.cluster.pod_table import PodRecord
@@ -18,7 +18,7 @@ from kschedctl.framework.plugin import Plugin, PreFilterResult, PreScoreResult, 
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.framework.scoring import MAX_NODE_SCORE
 from kschedctl.framework.status import Background, Code, Detail, Status
-from kschedctl.framework.verdicts import Mask, Verdicts, first_failures
+from kschedctl.framework.verdicts import Verdicts, first_failures
 from kschedctl.framework.versions import VersionBehavior
 from kschedctl.plugins.affinity_counts import (
     PLUGIN_NAME,
@@ -32,8 +32,6 @@ from kschedctl.plugins.affinity_counts import (
 from kschedctl.plugins.affinity_namespaces import TermNamespaces
 from kschedctl.plugins.existing_affinity_terms import ExistingTerms
 from kschedctl.plugins.signatures import SignatureFragments
-
-Ints = npt.NDArray[np.int64]
 
 
 class InterPodAffinity(Plugin[AffinityFilterState, Ints]):

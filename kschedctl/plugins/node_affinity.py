@@ -8,6 +8,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -19,7 +20,7 @@ from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, P
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail, Status
-from kschedctl.framework.verdicts import PASS, Mask, Verdicts, first_failures
+from kschedctl.framework.verdicts import PASS, Verdicts, first_failures
 from kschedctl.objects.constraints import PreferredSchedulingTerm
 from kschedctl.objects.meta import NodeSelector, NodeSelectorTerm
 from kschedctl.objects.pod import PodSpec

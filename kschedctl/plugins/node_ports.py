@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.host_ports import HostPort, ports_conflict
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
@@ -14,7 +15,7 @@ from kschedctl.framework.plugin import Plugin, PreFilterResult
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
-from kschedctl.framework.verdicts import Mask, Verdicts
+from kschedctl.framework.verdicts import Verdicts
 from kschedctl.plugins.queueing_hints.ports import NODE_PORTS_INTERESTS
 from kschedctl.plugins.signatures import SignatureFragments
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Floats, Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -18,10 +18,6 @@ from kschedctl.objects.go_semantics import INT64_MIN, wrap_int64
 from kschedctl.plugins.dra_extended_resources import DeviceBackedResources
 from kschedctl.plugins.resource_scoring import ScoredResource
 from kschedctl.plugins.signatures import SignatureFragments, requests_signature
-
-Floats = npt.NDArray[np.float64]
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _MIN_INT64 = float(INT64_MIN)
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY, ResourceIndex
@@ -20,22 +22,54 @@ from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, P
 from kschedctl.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
-from kschedctl.framework.verdicts import PASS, Mask, Verdicts
+from kschedctl.framework.verdicts import PASS, Verdicts
+from kschedctl.framework.versions import DEFAULT, VersionBehavior
 from kschedctl.objects.pod_requests import (
     is_extended_resource,
 )
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.plugins.dra_extended_resources import DeviceBackedResources
 from kschedctl.plugins.explanations.utilization import utilization_score_gap
-from kschedctl.plugins.placement_score import placement_score
-from kschedctl.plugins.resource_scoring import SCORERS, ScoredResource, scored_requests
+from kschedctl.plugins.resource_scoring import MAX_NODE_SCORE, SCORERS, ScoredResource, scored_requests
 from kschedctl.plugins.signatures import SignatureFragments, requests_signature
+
+if TYPE_CHECKING:
+    from kschedctl.framework.configuration.plugin_args import ResourceSpec
 
 TOO_MANY_PODS = "Too many pods"
 _UNSCHEDULABLE, _UNRESOLVABLE = np.uint8(Code.UNSCHEDULABLE), np.uint8(Code.UNRESOLVABLE)
 
 
 _STRATEGY_DESCRIPTIONS = {"LeastAllocated": "prefers emptier nodes", "MostAllocated": "prefers fuller nodes"}
+
+
+def placement_score(
+    trial: PlacementTrial,
+    resources: Sequence[ResourceSpec],
+    cluster: ClusterState,
+    facts: VersionBehavior = DEFAULT.facts,
+) -> int:
+    """Score fuller placements higher, regardless of the strategy for single nodes.
+
+    `resources` come from the plugin's scoring strategy. `cluster` is the state before the cycle.
+    """
+    total = weights = 0
+    requests = [scored_requests(pod.pod_class.demand, facts) for pod in trial.placed_pods]
+    for resource in resources:
+        column = cluster.resources.column(resource.name)
+        group_request = sum(amounts.get(resource.name, 0) for amounts in requests)
+        if column is None or (column > EPHEMERAL_STORAGE and not group_request):
+            continue
+        rows = trial.placement.rows
+        allocatable = cluster.nodes.allocatable[rows, column]
+        usage = cluster.usage.non_zero if column in (CPU, MEMORY) else cluster.usage.requested
+        capacity = int(allocatable.sum())
+        if not capacity:
+            continue
+        requested = group_request + int(usage[rows, column][allocatable != 0].sum())
+        total += resource.weight * (min(requested, capacity) * MAX_NODE_SCORE // capacity)
+        weights += resource.weight
+    return total // weights if weights else 0
 
 
 class _ResourceRequest(Struct, frozen=True):

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -18,7 +18,7 @@ from kschedctl.framework.plugin import Plugin, PluginContext, PreFilterResult, R
 from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.framework.status import Code, Detail
-from kschedctl.framework.verdicts import Mask, Verdicts, first_failures
+from kschedctl.framework.verdicts import Verdicts, first_failures
 from kschedctl.objects.units import ATTACHMENTS_PREFIX
 from kschedctl.plugins.queueing_hints.volumes import VOLUME_LIMITS_INTERESTS
 from kschedctl.plugins.signatures import SignatureFragments, volumes_signature
@@ -30,8 +30,6 @@ from kschedctl.volumes.cluster_storage import ClusterStorage
 from kschedctl.volumes.csi_nodes import NO_LIMIT, CountedPlugins
 
 REASON = "node(s) exceed max volume count"
-
-Ints = npt.NDArray[np.int64]
 
 
 class _VolumesToAttach(Struct, frozen=True):

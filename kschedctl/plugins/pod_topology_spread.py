@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Floats, Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -40,10 +40,6 @@ from kschedctl.plugins.spread_counts import (
     SpreadRowCounts,
     SpreadScoreState,
 )
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
-Floats = npt.NDArray[np.float64]
 
 
 class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreState]):

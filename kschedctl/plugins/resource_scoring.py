@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_demand import PodDemand
 from kschedctl.cluster.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from kschedctl.framework.configuration.plugin_args import ScoringStrategy
     from kschedctl.framework.versions import VersionBehavior
 
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 MAX_NODE_SCORE = 100
 _SHAPE_SCALE = 10
 """The factor from shape scores (0 to 10) to node scores (0 to 100)."""

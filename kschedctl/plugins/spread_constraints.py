@@ -7,10 +7,10 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.node_labels import LabelColumn
 from kschedctl.cluster.node_table import NodeTable
@@ -27,9 +27,6 @@ from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.plugins.default_selector import default_selector
 from kschedctl.plugins.node_affinity import required_node_mask
-
-Mask = npt.NDArray[np.bool_]
-Ints = npt.NDArray[np.int64]
 
 DO_NOT_SCHEDULE: Final = "DoNotSchedule"
 SCHEDULE_ANYWAY: Final = "ScheduleAnyway"

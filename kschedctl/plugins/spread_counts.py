@@ -5,15 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.class_weights import ClassWeights
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.plugins.spread_constraints import SpreadConstraint
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 PLUGIN_NAME: Final = "PodTopologySpread"
 REASON_SKEW: Final = "node(s) didn't match pod topology spread constraints"

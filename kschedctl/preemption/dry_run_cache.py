@@ -11,9 +11,9 @@ from collections.abc import Callable, Hashable
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.change_log import LogCursor, PodMove
 from kschedctl.cluster.node_rows import Rows
@@ -25,9 +25,6 @@ from kschedctl.framework.plugin_spec import Reads
 from kschedctl.framework.runtime import Framework, PreFilterPhase
 from kschedctl.framework.status import Status
 from kschedctl.preemption.result import Candidates, DryRunResult
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _MAX_CACHE_BYTES: Final = 64 * MIB
 _CACHEABLE_READS: Final = (Reads.USAGE, Reads.ROW)

@@ -22,8 +22,6 @@ from kschedctl.framework.status import Code, Status
 from kschedctl.preemption.node_statuses import ALL_REPRIEVED
 from kschedctl.preemption.result import Candidates, DryRunResult, PreemptionResult
 
-Ints = npt.NDArray[np.int64]
-
 REASON_POLICY_NEVER = "not eligible due to preemptionPolicy=Never."
 REASON_TERMINATING_POD = "not eligible due to a terminating pod on the nominated node."
 REASON_NO_CANDIDATE = "no candidate node for preemption"

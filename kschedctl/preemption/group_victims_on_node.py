@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_group_members import pod_group_key
 from kschedctl.cluster.pod_table import PodRecord
@@ -23,9 +23,6 @@ from kschedctl.preemption.victim_units import (
     sort_units_by_importance,
     victim_units,
 )
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 NodeVictims = tuple[tuple[int, ...], frozenset[int]]
 """A node's victims, most important first, and those that violate a PodDisruptionBudget."""

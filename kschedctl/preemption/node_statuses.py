@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.framework.filter_phase import FilterPhase
 from kschedctl.framework.status import Code, Status
 from kschedctl.framework.verdicts import Verdicts
 from kschedctl.framework.versions import VersionBehavior
-
-Ints = npt.NDArray[np.int64]
 
 _MAX_BIT_PATTERN = 1 << 60
 """Bit patterns above this are renumbered to avoid overflow. Doing so imports numpy.ma, which is slow."""

@@ -6,18 +6,15 @@ from collections.abc import Iterable, Sequence
 from itertools import chain, pairwise
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.pod_table import PodTable
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.versions import VersionBehavior
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.preemption.pdb_index import PdbIndex
 from kschedctl.preemption.victim_order import PotentialVictims
-
-Mask = npt.NDArray[np.bool_]
-Ints = npt.NDArray[np.int64]
 
 
 class PdbDisruptions(Struct, frozen=True):

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.start_times import NO_START_TIME, start_times
 from kschedctl.cluster.state import ClusterState
 from kschedctl.preemption.result import Candidates
-
-Ints = npt.NDArray[np.int64]
 
 _PRIORITY_OFFSET = 2**31
 """An offset that makes every priority positive, so that adding a victim never lowers the sum."""

@@ -8,9 +8,9 @@ from __future__ import annotations
 from functools import partial
 
 import numpy as np
-import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import HypotheticalRows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -28,9 +28,6 @@ from kschedctl.preemption.node_statuses import all_reprieved_status, row_statuse
 from kschedctl.preemption.pdb_violations import pdb_violating_victims
 from kschedctl.preemption.result import Candidates, DryRunResult
 from kschedctl.preemption.victim_order import PotentialVictims, ranked_victims, sort_by_importance
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 NO_VICTIMS = Status(Code.UNRESOLVABLE, ("No preemption victims found for incoming pod",))
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.start_times import NO_START_TIME, start_times
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.versions import VersionBehavior
 from kschedctl.objects.go_sort import INSERTION_LIMIT, go_sort
-
-Ints = npt.NDArray[np.int64]
 
 
 class PotentialVictims(Struct, frozen=True):

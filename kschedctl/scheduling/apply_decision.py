@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -19,7 +18,6 @@ from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.schedule_one import Scheduler
 from kschedctl.scheduling.unknown_nodes import unknown_node_error
 
-Ints = npt.NDArray[np.int64]
 MAX_PERMIT_WAIT_SECONDS: Final = 900.0
 """kube-scheduler's upper limit on a Permit timeout, in seconds."""
 

@@ -13,15 +13,12 @@ from collections.abc import Sequence
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.scheduling.row_results import MAX_CHANGED_ROWS, RowResults
 from kschedctl.scheduling.tie_break import preorder_rank
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _MAX_QUEUE_LENGTH: Final = 256
 """The maximum number of nodes queued by one scan."""

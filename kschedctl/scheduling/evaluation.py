@@ -7,9 +7,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.framework.filter_phase import FilterPhase
 from kschedctl.framework.runtime import Framework, PreFilterPhase
@@ -22,8 +22,6 @@ if TYPE_CHECKING:
     from kschedctl.cluster.state import ClusterState
     from kschedctl.scheduling.best_nodes import BestNodes
 
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 ScoreFn = Callable[["PodRecord", "ClusterState", Ints], ScorePhase]
 """A function that scores a pod on the feasible nodes, given as int64 (F,) rows."""

@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.node_table import NodeTable
@@ -38,9 +38,6 @@ from kschedctl.scheduling.row_results import RowResults, has_error, passing_rows
 from kschedctl.scheduling.score_groups import ScoreGroups, group_score_plugins
 from kschedctl.scheduling.shared_results import SharedResults
 from kschedctl.scheduling.static_node_results import StaticNodeResults
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _MAX_CACHE_BYTES = 192 * MIB
 """Enough for 2,000 templates on 5,000 nodes. Actual use is lower, because each entry also counts shared arrays."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from enum import StrEnum
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.extenders.chain import Extenders
 from kschedctl.framework.configuration import DefaultPreemptionArgs, SchedulerConfiguration
@@ -18,13 +18,23 @@ from kschedctl.preemption.evaluator import CandidateLimits, preempt
 from kschedctl.preemption.result import PreemptionResult
 from kschedctl.scheduling.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduling.seeded_random import RandomPurpose, seeded_rng
 from kschedctl.scheduling.tie_break import break_tie
 
-Ints = npt.NDArray[np.int64]
-
-
 PreemptFn = Callable[..., PreemptionResult]
+
+
+class RandomPurpose(StrEnum):
+    """The purpose of a random draw."""
+
+    NODE = "node"
+    """The choice among nodes tied for the highest total score."""
+    OFFSET = "offset"
+    """The offset at which the search for preemption candidates starts."""
+
+
+def seeded_rng(seed: int, purpose: RandomPurpose, pod: PodRecord) -> random.Random:
+    """Return a generator that is the same for every call with this seed, purpose and pod name."""
+    return random.Random(f"{seed} {purpose} {pod.full_name}")
 
 
 class SchedulingPolicy(Struct, frozen=True):

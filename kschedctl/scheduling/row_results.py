@@ -12,9 +12,9 @@ from collections.abc import Callable, MutableSequence, Sequence
 from typing import Any, Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.change_log import ChangeLog, LogCursor, PodMove
 from kschedctl.cluster.node_rows import Rows
@@ -28,9 +28,6 @@ from kschedctl.framework.scoring import MAX_NODE_SCORE, score_without_error
 from kschedctl.framework.status import Code
 from kschedctl.framework.verdicts import Verdicts
 from kschedctl.plugins.resource_fast_path import ARRAY_OPS, SCALAR_OPS, ResourceFormula, ResourceTable
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 MAX_CHANGED_ROWS: Final = 128
 """Above this many entries in `RowResults.changed_rows`, a full scan is cheaper for its readers."""

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import structs
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.extenders.chain import Extenders
@@ -28,8 +27,6 @@ from kschedctl.scheduling.unknown_nodes import fail_if_unknown_node
 
 if TYPE_CHECKING:
     from kschedctl.scheduling.evaluation_cache import EvaluationCache
-
-Ints = npt.NDArray[np.int64]
 
 
 class Scheduler:

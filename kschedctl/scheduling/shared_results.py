@@ -7,8 +7,8 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.bounded_cache import MIB, BoundedCache
 from kschedctl.cluster.node_table import NodeTable
 from kschedctl.cluster.pod_table import PodRecord
@@ -18,8 +18,6 @@ from kschedctl.framework.runtime import Framework
 from kschedctl.scheduling.best_nodes import BestNodesCache
 from kschedctl.scheduling.row_results import RowResults
 from kschedctl.scheduling.static_node_results import StaticNodeResults
-
-Ints = npt.NDArray[np.int64]
 
 _MAX_CACHE_BYTES = 64 * MIB
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -17,9 +17,6 @@ from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.framework.runtime import Framework
 from kschedctl.framework.scoring import score_without_error
 from kschedctl.scheduling.row_results import has_error, passing_rows
-
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 
 class StaticNodeResults(Struct):

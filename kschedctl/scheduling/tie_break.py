@@ -7,11 +7,9 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.scheduling.options import TieBreak
-
-Ints = npt.NDArray[np.int64]
 
 
 def heap_winner(tied: Ints, count: int) -> int:

@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.preemption.result import Candidate
 from kschedctl.scheduling.apply_decision import (
-    Ints,
     apply_post_filter_changes,
     decision_after_rejection,
     evict_and_retry,

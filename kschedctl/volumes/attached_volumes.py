@@ -12,12 +12,12 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 from msgspec import Struct, field
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.volumes.attachments import AttachmentError, attachable_volumes, may_attach
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.csi_nodes import CountedPlugins
-from kschedctl.volumes.topology import Ints, Mask
 
 
 class PodAttachments(Struct, frozen=True):

@@ -6,8 +6,8 @@ from collections import defaultdict
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.volumes.attached_volumes import AttachedVolumes
-from kschedctl.volumes.topology import Ints, Mask
 
 
 class AttachmentOverlay:

@@ -8,6 +8,7 @@ from enum import Enum, auto
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.objects.go_sort import go_sort
 from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
@@ -25,7 +26,7 @@ from kschedctl.volumes.csi_nodes import CsiNodeColumns
 from kschedctl.volumes.pod_volumes import PodVolumes
 from kschedctl.volumes.provisioning import Provisioning, ProvisionOptions
 from kschedctl.volumes.static_matching import NO_VOLUME, VolumePool
-from kschedctl.volumes.topology import Ints, Mask, NodeLabelColumns, NodeTopology, affinity_terms
+from kschedctl.volumes.topology import NodeLabelColumns, NodeTopology, affinity_terms
 
 
 class ConflictReason(Enum):

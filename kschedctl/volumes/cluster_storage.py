@@ -7,6 +7,7 @@ from functools import cached_property
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.node_labels import NodeLabels
 from kschedctl.cluster.state import ClusterState
 from kschedctl.volumes.assumed_bindings import AssumedBindings, BindingPlan
@@ -14,7 +15,6 @@ from kschedctl.volumes.attached_volumes import AttachedVolumes
 from kschedctl.volumes.binding import VolumeBinder
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.csi_nodes import CountedPlugins, CsiNodeColumns
-from kschedctl.volumes.topology import Mask
 from kschedctl.volumes.volume_users import VolumeUsers
 
 

@@ -7,6 +7,7 @@ from typing import Final, TypeAlias
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.objects.storage import CsiNode
 from kschedctl.volumes.csi_migration import (
     COUNTED_PLUGINS,
@@ -14,7 +15,6 @@ from kschedctl.volumes.csi_migration import (
     PORTWORX,
     InTreePlugin,
 )
-from kschedctl.volumes.topology import Ints, Mask
 
 NO_LIMIT: Final = np.iinfo(np.int64).min
 """A sentinel below every int32, because a negative count is still a limit."""

@@ -9,17 +9,11 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim, StorageClass
 from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.topology import (
-    NOWHERE,
-    Ints,
-    Mask,
-    NodeTopology,
-    allowed_topology_terms,
-    selector_terms,
-)
+from kschedctl.volumes.topology import NOWHERE, NodeTopology, allowed_topology_terms, selector_terms
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
 NO_CAPACITY: Final = -1

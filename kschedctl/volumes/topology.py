@@ -9,15 +9,12 @@ from __future__ import annotations
 from typing import Protocol, TypeAlias
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_labels import LabelColumn
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.selectors import Requirement, SelectorError, lenient_node_terms, parse_label_selector
 from kschedctl.objects.storage import StorageClass
-
-Mask: TypeAlias = npt.NDArray[np.bool_]
-Ints: TypeAlias = npt.NDArray[np.int64]
 
 TopologyTerms: TypeAlias = tuple[tuple[Requirement, ...], ...]
 """Requirements on node labels, ANDed within a term; the terms are ORed."""

@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_table import PodTable
 from kschedctl.volumes.claims import ClaimKey, claim_uses
 from kschedctl.volumes.legacy_disks import LegacyDisk, legacy_disks
-from kschedctl.volumes.topology import Ints
 
 
 class VolumeUsers:

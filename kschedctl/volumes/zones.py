@@ -7,13 +7,14 @@ from enum import Enum, auto
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.objects.selectors import Requirement
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, REGION, TOPOLOGY_LABELS, ZONE, ZONE_SEPARATOR
 from kschedctl.volumes.catalog import StorageCatalog
 from kschedctl.volumes.claims import ClaimKey, PodWithVolumes, claim_class_name, claim_uses
 from kschedctl.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
-from kschedctl.volumes.topology import Mask, NodeLabelColumns
+from kschedctl.volumes.topology import NodeLabelColumns
 
 _GA_LABEL_BY_BETA = {BETA_ZONE: ZONE, BETA_REGION: REGION}
 

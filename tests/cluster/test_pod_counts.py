@@ -8,7 +8,7 @@ import pytest
 from builders import enter, node, pod, session
 
 from kschedctl.cluster import pod_counts
-from kschedctl.cluster.pod_counts import Ints
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.state import ClusterState
 from kschedctl.simulation.session import Session
 

@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 from hypothesis import given
 
-from kschedctl.scheduling.node_heap import NodeHeap
+from kschedctl.scheduling.batching import NodeHeap
 from kschedctl.scheduling.tie_break import heap_winner
 
 

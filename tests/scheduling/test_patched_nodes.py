@@ -9,7 +9,6 @@ from typing import Any
 import dra_builders as dra
 import hypothesis.strategies as st
 import numpy as np
-import numpy.typing as npt
 import pytest
 import storage_builders as storage
 from builders import HOST, ZONE, Data, enter, made, node, pod, session, taint
@@ -17,6 +16,7 @@ from hypothesis import given, settings
 from msgspec.structs import replace
 from random_clusters import random_objects, random_pod
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.meta import TopLevel
@@ -24,8 +24,6 @@ from kschedctl.objects.node import ContainerImage, Node, Taint
 from kschedctl.scheduling.apply_decision import place_pod
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.simulation.session import Session
-
-Ints = npt.NDArray[np.int64]
 
 GPU = "example.com/gpu"
 NODES = 6

@@ -6,7 +6,7 @@ from storage_builders import claim, volume
 
 from kschedctl.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
 from kschedctl.volumes.claims import claim_key, claim_uid
-from kschedctl.volumes.reservations import Reservations
+from kschedctl.volumes.static_matching import Reservations
 
 CLAIMS = [claim(name) for name in "abc"]
 VOLUMES = [

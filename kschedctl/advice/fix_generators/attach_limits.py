@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, Reference
 from kschedctl.advice.json_patch import add_op
+from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.storage import CsiNode
 from kschedctl.plugins.node_volume_limits import NodeVolumeLimits
 

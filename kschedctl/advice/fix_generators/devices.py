@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import ClaimSource, resource_claim_source
 from kschedctl.advice.fix_step import FixStep
 from kschedctl.advice.json_patch import add_op, remove_op
+from kschedctl.cluster.arrays import Ints
 from kschedctl.dra.requests import MAX_DEVICES
 from kschedctl.objects.dra import ResourceClaim
 

@@ -10,8 +10,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_context import FixContext, Ints, Mask
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, PodEviction, Reference
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.cluster.node_rows import HypotheticalRows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.plugin_spec import Reads

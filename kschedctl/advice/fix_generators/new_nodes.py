@@ -10,10 +10,11 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.advice.fix_context import FixContext, Ints, Mask
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.taints import untolerated_taints
 from kschedctl.advice.fix_step import FixStep, ObjectCreation
 from kschedctl.advice.risk import Risk
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter_labels import NODE_POOL

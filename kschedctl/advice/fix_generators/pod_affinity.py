@@ -7,9 +7,10 @@ from itertools import combinations, islice
 from typing import Final
 
 from kschedctl.advice.costs import COSTS, cheapest_first
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
 from kschedctl.advice.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE

@@ -8,13 +8,14 @@ from typing import Final
 import numpy as np
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.evictions import single_evictions_per_node
 from kschedctl.advice.fix_generators.new_nodes import add_nodes_like
 from kschedctl.advice.fix_generators.resources import lower_request_step
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
 from kschedctl.advice.json_patch import remove_op, replace_op
 from kschedctl.advice.risk import risk_of_reduction
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.pod_groups import PodGroup, Workload
 from kschedctl.scheduling.group_summary import GroupSummary

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.costs import COSTS, cheapest_first
-from kschedctl.advice.fix_context import FixContext, Ints, Mask
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.unusable_pvcs import (
     delete_conflicting_claim,
     missing_claim_fixes,
@@ -20,6 +20,7 @@ from kschedctl.advice.fix_generators.unusable_pvcs import (
 )
 from kschedctl.advice.fix_generators.valid_pvcs import valid_claim_fixes
 from kschedctl.advice.fix_step import FixStep, FixSteps
+from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.volumes.claims import ClaimUse, claim_uses
 from kschedctl.volumes.cluster_storage import ClusterStorage
 from kschedctl.volumes.pod_volumes import VolumeClaimProblem, claim_problem

@@ -9,11 +9,12 @@ import msgspec
 import numpy as np
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import selects_pool
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.advice.risk import Risk
+from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.tolerations import is_tolerated

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_context import FixContext, Ints
+from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import (
     ClaimSource,
     claim_from_stateful_set,
@@ -28,6 +28,7 @@ from kschedctl.advice.fix_generators.pvc_helpers import (
 from kschedctl.advice.fix_step import FixStep, ObjectCreation, ObjectReplacement, Reference
 from kschedctl.advice.json_patch import add_with_parents, to_document
 from kschedctl.advice.typos import closest_name
+from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.volumes.catalog import StorageCatalog

@@ -11,11 +11,11 @@ import numpy as np
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
 from kschedctl.autoscaling.results import NewNode
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.runtime import Framework
 from kschedctl.framework.status import Status
-from kschedctl.framework.verdicts import Mask
 from kschedctl.scheduling.apply_decision import assume_and_reserve
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.evaluation import Evaluation, evaluate_filters

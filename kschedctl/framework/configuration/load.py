@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.framework.configuration.args_validation import validate_fit_args
 from kschedctl.framework.configuration.defaults import args_with_defaults, with_defaults
-from kschedctl.framework.configuration.merge import merge_plugins
+from kschedctl.framework.configuration.merge import MergedPlugins, merge_plugins
 from kschedctl.framework.configuration.multi_point import (
     check_plugin_counts,
     expand_multi_point_plugins,
@@ -28,14 +28,41 @@ from kschedctl.framework.configuration.types import (
     KubeSchedulerConfiguration,
     KubeSchedulerProfile,
     PluginRef,
+    PluginSet,
 )
-from kschedctl.framework.configuration.unknown_plugins import unknown_plugin_names, without_unknown_plugins
 from kschedctl.framework.configuration.validation import ConfiguredArgs, MergedProfile, validate
 from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.framework.registry import Registry
 from kschedctl.framework.versions import FeatureGates, Version
 from kschedctl.objects.go_semantics import quote
 from kschedctl.objects.selectors import aggregate_errors
+
+_FALLBACK_PLUGINS: Final = {ExtensionPoint.QUEUE_SORT: "PrioritySort", ExtensionPoint.BIND: "DefaultBinder"}
+"""Fallback plugins for mandatory extension points whose configured plugin is unknown."""
+
+
+def unknown_plugin_names(plugins: MergedPlugins, known_names: Collection[str]) -> Iterator[str]:
+    """Yield the enabled plugin names that are not in `known_names`, in set order."""
+    for plugin_set in (plugins.multi_point, *plugins.points.values()):
+        yield from (entry.name for entry in plugin_set.enabled if entry.name not in known_names)
+
+
+def without_unknown_plugins(plugins: MergedPlugins, known_names: Collection[str]) -> MergedPlugins:
+    """Remove the plugins that are not in `known_names` from a profile's merged sets."""
+    if not any(True for _ in unknown_plugin_names(plugins, known_names)):
+        return plugins
+    points = {
+        point: _keep_known_plugins(plugin_set, known_names) for point, plugin_set in plugins.points.items()
+    }
+    for point, name in _FALLBACK_PLUGINS.items():
+        if not points[point].enabled:
+            points[point] = PluginSet(enabled=(PluginRef(name=name),), disabled=points[point].disabled)
+    return MergedPlugins(points=points, multi_point=_keep_known_plugins(plugins.multi_point, known_names))
+
+
+def _keep_known_plugins(plugin_set: PluginSet, known_names: Collection[str]) -> PluginSet:
+    enabled = tuple(entry for entry in plugin_set.enabled if entry.name in known_names)
+    return PluginSet(enabled=enabled, disabled=plugin_set.disabled)
 
 
 def load_configuration(

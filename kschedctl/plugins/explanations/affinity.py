@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.cluster.affinity_terms import AffinityTerm
 from kschedctl.cluster.node_rows import Rows
@@ -28,8 +27,6 @@ from kschedctl.plugins.affinity_namespaces import TermNamespaces
 from kschedctl.plugins.existing_affinity_terms import MatchingExistingTerms, TermType
 from kschedctl.plugins.explanations.formatting import pod_text, selector_text, term_text
 from kschedctl.plugins.explanations.single_row import select_row
-
-Ints = npt.NDArray[np.int64]
 
 
 def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterator[Detail]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Mask
 from kschedctl.cluster.node_rows import Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -21,7 +22,6 @@ from kschedctl.plugins.spread_counts import (
     REASON_MISSING_LABEL,
     REASON_SKEW,
     HardConstraintCounts,
-    Mask,
     SoftConstraintCounts,
     SpreadRowCounts,
     SpreadScoreState,

@@ -13,13 +13,13 @@ from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.explain.closest_node import closest_node, nearest_nodes
 from kschedctl.reports.explain.events import scheduler_event
 from kschedctl.reports.explain.implicit_behavior import implicit_behavior_notes
-from kschedctl.reports.explain.model import Explanation, FaultReport, NotStarted, Ties
+from kschedctl.reports.explain.model import Comparison, Explanation, FaultReport, NotStarted, ScoreGap, Ties
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.plugin_context import background_report
 from kschedctl.reports.explain.pod_group_report import group_report
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.preemption import preemption_report
-from kschedctl.reports.explain.rejection_reasons import group_reasons
+from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_key
 from kschedctl.reports.explain.request_breakdown import request_breakdowns
 from kschedctl.reports.explain.resource_consumers import (
     device_consumers,
@@ -27,7 +27,6 @@ from kschedctl.reports.explain.resource_consumers import (
     unrequested_devices,
 )
 from kschedctl.reports.explain.resource_shortage import resource_shortages
-from kschedctl.reports.explain.runner_up_comparison import compare_with_runner_up
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
 from kschedctl.scheduling.decision import Decision, Outcome
 from kschedctl.scheduling.options import TieBreak
@@ -35,6 +34,43 @@ from kschedctl.simulation.tracked_pod import decision_reason
 
 _MAX_NODES_WITH_CONSUMERS: Final = 8
 """How many of the closest nodes have their pods listed."""
+
+
+def compare_with_runner_up(decision: Decision) -> Comparison | None:
+    """Compare the selected node with the best node that scores lower, if there is one."""
+    score_phase, selected, framework = decision.scores, decision.selected, decision.framework
+    if (
+        score_phase is None
+        or framework is None
+        or selected is None
+        or len(score_phase.feasible) < 2
+        or decision.unknown_nodes  # plugins never saw the nodes that an extender introduced
+    ):
+        return None
+    names = decision.cluster.nodes.names
+    rows, totals = score_phase.feasible.tolist(), score_phase.totals.tolist()
+    best = rows.index(selected)
+    lower_positions = [
+        position for position in range(len(rows)) if position != best and totals[position] < totals[best]
+    ]
+    if not lower_positions:
+        return None
+    next_best = min(
+        lower_positions, key=lambda position: (-totals[position], natural_key(names[rows[position]]))
+    )
+    gaps = []
+    for column in score_phase.columns:
+        score_gap = int(column.weighted[best] - column.weighted[next_best])
+        if score_gap:
+            reason = ""  # extenders do not explain their scores
+            if framework.has_plugin(column.plugin):
+                plugin = framework.plugin(column.plugin)
+                reason = plugin.score_gap(
+                    decision.pod, decision.cluster, score_phase.feasible, selected, rows[next_best]
+                )
+            gaps.append(ScoreGap(plugin=column.plugin, points=score_gap, why=reason))
+    gaps.sort(key=lambda gap: -gap.points)
+    return Comparison(selected=names[selected], runner_up=names[rows[next_best]], gaps=gaps)
 
 
 class ReportHeader(Struct, frozen=True):

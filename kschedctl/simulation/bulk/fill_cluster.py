@@ -10,6 +10,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.pod_group_members import pod_group_key
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -19,7 +20,6 @@ from kschedctl.scheduling.node_search import rows_allowed_by_pre_filter
 from kschedctl.simulation.bulk.node_copies import (
     MAX_HYPOTHETICAL_ROWS,
     NODE_LOCAL_READS,
-    Ints,
     ReplicaGroup,
     count_leading_true,
     count_sets_that_fit,

@@ -13,6 +13,7 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.cluster.arrays import Ints
 from kschedctl.cluster.node_rows import HypotheticalRows, Rows
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
@@ -24,8 +25,6 @@ from kschedctl.framework.scoring import score_without_error
 from kschedctl.scheduling.node_search import rows_allowed_by_pre_filter
 from kschedctl.scheduling.options import Sampling, TieBreak
 from kschedctl.simulation.session import Session
-
-Ints = npt.NDArray[np.int64]
 
 MAX_HYPOTHETICAL_ROWS: Final = 4096
 """The target number of hypothetical rows per pass."""

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
 from kschedctl.autoscaling.instance_types.model import ARCH
 from kschedctl.autoscaling.results import NoScaleUpCode
+from kschedctl.cluster.arrays import Floats, Ints
 from kschedctl.cluster.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
@@ -32,13 +33,7 @@ from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning import mix_proposals
 from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch
-from kschedctl.whatif.node_planning.lower_bound import (
-    Floats,
-    Ints,
-    PackingProblem,
-    cost_lower_bound,
-    meets_requirements,
-)
+from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound, meets_requirements
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements, ReserveHeadroom
 from kschedctl.whatif.simulate import SimulationResult, simulate

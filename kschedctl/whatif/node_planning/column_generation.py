@@ -12,9 +12,8 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Floats, Ints
 from kschedctl.whatif.node_planning.lower_bound import (
-    Floats,
-    Ints,
     PackingProblem,
     add_column,
     add_row,

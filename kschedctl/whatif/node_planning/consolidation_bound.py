@@ -7,10 +7,11 @@ from collections.abc import Mapping
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Floats
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.simulation.session import Session, as_unbound
-from kschedctl.whatif.node_planning.lower_bound import Floats, PackingProblem, cost_lower_bound
+from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
 from kschedctl.whatif.node_planning.node_fit import (
     pods_per_node,
     request_matrix,

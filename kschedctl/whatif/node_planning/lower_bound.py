@@ -10,15 +10,11 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Floats, Ints, Mask
 from kschedctl.errors import UsageError
-
-Floats = npt.NDArray[np.float64]
-Ints = npt.NDArray[np.int64]
-Mask = npt.NDArray[np.bool_]
 
 _MAX_BRANCHES: Final = 200
 """Limit the search by branch count, not by time, so that every machine gets the same result."""

@@ -9,7 +9,8 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.whatif.node_planning.lower_bound import Floats, Ints, PackingProblem, meets_requirements
+from kschedctl.cluster.arrays import Floats, Ints
+from kschedctl.whatif.node_planning.lower_bound import PackingProblem, meets_requirements
 
 _EPSILON: Final = 1e-9
 _UNLIMITED: Final = 2**31

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from kschedctl.cluster.arrays import Floats, Ints, Mask
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.state import ClusterState
 from kschedctl.framework.plugin_spec import Reads
@@ -14,7 +15,6 @@ from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduling.evaluation import evaluate_filters
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.node_planning.lower_bound import Floats, Ints, Mask
 
 _TOPOLOGY_PLUGINS = ("PodTopologySpread", "VolumeBinding", "VolumeZone")
 """Plugins whose unresolvable rejections do not end when other pods move."""

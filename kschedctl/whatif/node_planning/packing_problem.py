@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
+from kschedctl.cluster.arrays import Floats, Mask
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
@@ -24,7 +25,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.node_planning.lower_bound import Floats, Mask, PackingProblem
+from kschedctl.whatif.node_planning.lower_bound import PackingProblem
 from kschedctl.whatif.node_planning.node_fit import (
     free_capacity_per_node,
     is_one_per_node,

@@ -13,6 +13,7 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Floats, Ints, Mask
 from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.cluster.resource_index import CPU, MEMORY
 from kschedctl.framework.extension_points import ExtensionPoint
@@ -20,7 +21,6 @@ from kschedctl.objects.selectors import SelectorError
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY, ConstraintBuilder
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.node_planning.lower_bound import Floats, Ints, Mask
 
 _FIT_PLUGIN: Final = "NodeResourcesFit"
 _BALANCE_PLUGIN: Final = "NodeResourcesBalancedAllocation"

@@ -5,14 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import cached_property
 
-import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.framework.status import Status
 from kschedctl.scheduling.decision import Decision
-
-Ints = npt.NDArray[np.int64]
 
 
 class NodesAlike(Struct, frozen=True):

@@ -9,6 +9,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
+from kschedctl.cluster.arrays import Ints
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node, Taint
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
@@ -18,7 +19,6 @@ from kschedctl.simulation.scheduling_cycle import run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.transaction.arguments import check_quantities
-from kschedctl.whatif.transaction.diagnosis import Ints
 
 
 class NodeChanges(ABC):

@@ -11,6 +11,7 @@ from typing import Any, Self
 
 from msgspec.structs import replace
 
+from kschedctl.cluster.arrays import Ints
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -26,7 +27,7 @@ from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.transaction.arguments import pod_from_manifest
-from kschedctl.whatif.transaction.diagnosis import Diagnosis, Ints, diagnosis_from_decision
+from kschedctl.whatif.transaction.diagnosis import Diagnosis, diagnosis_from_decision
 from kschedctl.whatif.transaction.node_changes import NodeChanges
 from kschedctl.whatif.transaction.results import Filled, PlacementAnswer, Removed
 

@@ -3,7 +3,7 @@
 import pytest
 from builders import decide, node, pod, profile, session
 
-from kschedctl.reports.explain.runner_up_comparison import compare_with_runner_up
+from kschedctl.reports.explain.build import compare_with_runner_up
 
 SSD = {
     "weight": 40,

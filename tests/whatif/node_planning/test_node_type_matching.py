@@ -3,8 +3,8 @@
 import pytest
 
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.node_planning.consolidation import NodeTypeMatcher
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from kschedctl.whatif.node_planning.node_type_matching import NodeTypeMatcher
 from whatif.builders import node, objects
 
 TYPE = "node.kubernetes.io/instance-type"
