@@ -126,8 +126,8 @@ def capacity(
 
     Exit codes: 0 at least one replica (or --target) fits, 1 too few fit, 2 error or no verdict.
     """
-    from kschedctl.questions.capacity import CapacityQuestion
-    from kschedctl.questions.capacity import capacity as run_request
+    from kschedctl.operations.capacity import CapacityQuestion
+    from kschedctl.operations.capacity import capacity as run_request
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.evaluation.references import resolve_reference
 

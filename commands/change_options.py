@@ -14,7 +14,7 @@ from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 from .option_order import interleave_values
 
 if TYPE_CHECKING:
-    from kschedctl.questions.cluster import Cluster
+    from kschedctl.operations.cluster import Cluster
     from kschedctl.whatif.changes.change_context import ChangeContext
     from kschedctl.whatif.changes.changes import Change
 
@@ -168,7 +168,7 @@ class PreparedChanges(Struct, frozen=True):
         """
         if not self.texts:
             return cluster
-        from kschedctl.questions.apply_changes import with_changes_applied
+        from kschedctl.operations.apply_changes import with_changes_applied
 
         changes = self.options.parse(self.texts, namespace)
         return with_changes_applied(

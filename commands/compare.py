@@ -138,8 +138,8 @@ def compare(
     Exit codes: 0 the runs were compared, 1 a check blocks one, or they differ and --fail-on-change is set, 2 error
     or no verdict.
     """
-    from kschedctl.questions.compare import ComparisonQuestion
-    from kschedctl.questions.compare import compare as run_request
+    from kschedctl.operations.compare import ComparisonQuestion
+    from kschedctl.operations.compare import compare as run_request
 
     from .inputs import load_cluster
     from .output import display_options, emit_chunks, exit_code, writer_for

@@ -10,7 +10,7 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.framework.versions import DEFAULT
+from kschedctl.scheduler.framework.versions import DEFAULT
 from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
@@ -31,7 +31,7 @@ from .options import (
 )
 
 if TYPE_CHECKING:
-    from kschedctl.framework.configuration import SchedulerConfiguration
+    from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 
 WRITERS = REPORT_KINDS["ConfigurationVerdict"].writers
 
@@ -148,8 +148,8 @@ def translate(options: VersionOptions, output_options: TranslateOutputOptions, f
 
     Exit codes: 0 fully converted, 1 a setting has no equivalent, 2 the file could not be read.
     """
-    from kschedctl.framework.versions import parse_feature_gates
-    from kschedctl.questions.translate_config import translation_of
+    from kschedctl.operations.translate_config import translation_of
+    from kschedctl.scheduler.framework.versions import parse_feature_gates
     from kschedctl.writers import configuration as write
 
     from .output import emit

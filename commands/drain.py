@@ -128,8 +128,8 @@ def drain(
     Exit codes: 0 the nodes drain and all replacement pods are scheduled, 1 the drain is blocked or leaves pods
     pending, 2 error or no verdict.
     """
-    from kschedctl.questions.drain import DrainQuestion
-    from kschedctl.questions.drain import drain as run_request
+    from kschedctl.operations.drain import DrainQuestion
+    from kschedctl.operations.drain import drain as run_request
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
     from .inputs import load_cluster

@@ -12,7 +12,7 @@ def parse_seconds(text: str) -> float:
     try:
         seconds = float(text)
     except ValueError:
-        from kschedctl.framework.configuration.duration import parse_duration
+        from kschedctl.scheduler.framework.configuration.duration import parse_duration
 
         try:
             seconds = parse_duration(text) / 1e9

@@ -29,7 +29,7 @@ from .options import (
 )
 
 if TYPE_CHECKING:
-    from kschedctl.questions.node_details import NodeDetailSelection
+    from kschedctl.operations.node_details import NodeDetailSelection
 
 WRITERS = REPORT_KINDS["Explanation"].writers
 
@@ -66,7 +66,7 @@ class NodeOptions(Struct, frozen=True):
 
     def selected_nodes(self) -> NodeDetailSelection | None:
         """Return the nodes to report in detail, or None if there are none."""
-        from kschedctl.questions.node_details import NodeDetailSelection
+        from kschedctl.operations.node_details import NodeDetailSelection
 
         patterns = self.node or ()
         if not self.versus:
@@ -139,8 +139,8 @@ def explain(
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error or no verdict.
     """
     from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
-    from kschedctl.questions.explain import explain_request
-    from kschedctl.questions.scheduler import parse_version_pair
+    from kschedctl.operations.explain import explain_request
+    from kschedctl.operations.scheduler import parse_version_pair
     from kschedctl.reports.explain.pending_overview import explain_headline
 
     from .output import observer_for, writer_for

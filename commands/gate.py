@@ -31,7 +31,7 @@ from .options import (
 )
 
 if TYPE_CHECKING:
-    from kschedctl.questions.cluster import Cluster
+    from kschedctl.operations.cluster import Cluster
 
 WRITERS = REPORT_KINDS["Gate"].writers
 
@@ -84,7 +84,7 @@ def gate(
     Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
     run or has no verdict.
     """
-    from kschedctl.questions.gate import gate as run_gate
+    from kschedctl.operations.gate import gate as run_gate
 
     from .inputs import check_stdin, load_cluster, scheduling_options
     from .output import display_options, emit_chunks, exit_code, writer_for

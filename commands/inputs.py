@@ -15,17 +15,17 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
 from kschedctl.errors import ClusterError, UsageError
-from kschedctl.extenders.transport import Transport
-from kschedctl.framework.configuration import SchedulerConfiguration
-from kschedctl.framework.versions import parse_feature_gates
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import Observer
-from kschedctl.plugins.out_of_tree import load_plugin
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.scheduler import WrittenScheduler, parse_version_pair, read_scheduler_settings
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.scheduler import WrittenScheduler, parse_version_pair, read_scheduler_settings
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.extenders.transport import Transport
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.scheduler.framework.versions import parse_feature_gates
+from kschedctl.scheduler.plugins.out_of_tree import load_plugin
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.sources.load import LoadedObjects, concat_loaded, load
 from kschedctl.sources.namespacing import explicit_namespace
 
@@ -33,7 +33,7 @@ from .messages import print_stderr
 from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 
 if TYPE_CHECKING:
-    from kschedctl.framework.timings import Timings
+    from kschedctl.scheduler.framework.timings import Timings
 
 _REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
@@ -241,7 +241,7 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
     recording = options.extender_recording
     if not options.allow_extenders and recording is None:
         return None
-    from kschedctl.extenders.recording import RecordingTransport, ReplayTransport
+    from kschedctl.scheduler.extenders.recording import RecordingTransport, ReplayTransport
 
     if not options.allow_extenders:
         assert recording is not None
@@ -249,7 +249,7 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
             hint = "Add --allow-extenders to call the extenders and record their responses."
             raise UsageError(f"extender recording {recording} not found", hint=hint)
         return ReplayTransport(recording)
-    from kschedctl.extenders.http import HttpTransport, extender_hosts
+    from kschedctl.scheduler.extenders.http import HttpTransport, extender_hosts
 
     if configuration.extenders:
         addresses = ", ".join(extender_hosts(configuration.extenders))

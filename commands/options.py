@@ -13,8 +13,8 @@ from msgspec import Struct
 from msgspec.structs import fields, force_setattr
 
 from kschedctl.errors import UsageError
-from kschedctl.framework.versions import DEFAULT, SUPPORTED
-from kschedctl.scheduling.options import Sampling, TieBreak
+from kschedctl.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.scheduler.framework.versions import DEFAULT, SUPPORTED
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.writers.formats import Format
 

@@ -29,7 +29,7 @@ from .options import (
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
-    from kschedctl.questions.cluster import Cluster
+    from kschedctl.operations.cluster import Cluster
     from kschedctl.reports.consolidation.model import Consolidation
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.whatif.capacity.headroom import Headroom
@@ -209,9 +209,9 @@ def _run_plan(
     ignore_pending: bool,
 ) -> NodePlan | Consolidation:
     """Plan a scale-down with `--shrink`, and a scale-up otherwise."""
-    from kschedctl.questions.consolidate import ConsolidationQuestion, consolidate
-    from kschedctl.questions.plan import PlanQuestion
-    from kschedctl.questions.plan import plan as plan_nodes
+    from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
+    from kschedctl.operations.plan import PlanQuestion
+    from kschedctl.operations.plan import plan as plan_nodes
     from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
     catalogue, trials, stdin = prices.catalogue, prices.trials, sys.stdin.buffer

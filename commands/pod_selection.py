@@ -13,8 +13,8 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
-from kschedctl.questions.explain import explain_not_started
-from kschedctl.questions.pod_selection import (
+from kschedctl.operations.explain import explain_not_started
+from kschedctl.operations.pod_selection import (
     PodEvaluationRequest,
     overview_of,
     request_for_existing,
@@ -40,11 +40,11 @@ from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOp
 from .output import ReportedAnswers, display_options, emit_chunks
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pod_table import PodRecord
-    from kschedctl.framework.timings import Timings
     from kschedctl.observer import Observer
-    from kschedctl.questions.cluster import Cluster
+    from kschedctl.operations.cluster import Cluster
     from kschedctl.reports.versions.model import ExplanationVersions
+    from kschedctl.scheduler.cache.pod_table import PodRecord
+    from kschedctl.scheduler.framework.timings import Timings
 
 A = TypeVar("A", bound=Report)
 
@@ -152,7 +152,7 @@ def explain_with_versions(
     allowed: Sequence[str] = (),
 ) -> list[ExplanationVersions]:
     """Select pods as `select_pods` does and explain them with two scheduler versions."""
-    from kschedctl.questions.version_comparison import (
+    from kschedctl.operations.version_comparison import (
         explain_in_versions,
         manifest_api_changes,
         pending_requests_by_version,

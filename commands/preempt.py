@@ -67,7 +67,7 @@ def preempt(
 
     Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error or no verdict.
     """
-    from kschedctl.questions.preempt import evaluate_preemption
+    from kschedctl.operations.preempt import evaluate_preemption
     from kschedctl.reports.explain.pending_overview import preempt_headline
 
     from .output import observer_for, writer_for

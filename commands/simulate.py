@@ -33,7 +33,7 @@ from .options import (
 )
 
 if TYPE_CHECKING:
-    from kschedctl.questions.simulate import SimulationQuestion
+    from kschedctl.operations.simulate import SimulationQuestion
     from kschedctl.reports.simulate.model import Simulation
     from kschedctl.whatif.scenarios.scenario import Scenario
 
@@ -138,9 +138,9 @@ def simulate(
 
     Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error or no verdict.
     """
-    from kschedctl.questions.scheduler import parse_version_pair
-    from kschedctl.questions.simulate import simulate as run_request
-    from kschedctl.questions.version_comparison import simulate_in_versions
+    from kschedctl.operations.scheduler import parse_version_pair
+    from kschedctl.operations.simulate import simulate as run_request
+    from kschedctl.operations.version_comparison import simulate_in_versions
 
     from .inputs import load_clusters
     from .output import display_options, emit_chunks, exit_code, writer_for
@@ -153,7 +153,7 @@ def simulate(
     paths = candidates.paths(manifests)
     loaded_scenario = _load_scenario(scenario)
     if loaded_scenario is not None:
-        from kschedctl.questions.gate import allowed_by
+        from kschedctl.operations.gate import allowed_by
 
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
     versions = parse_version_pair(scheduler.kubernetes_version)
@@ -172,7 +172,7 @@ def simulate(
             paths, candidates.namespace, changes, change_args, simulation_options, replay
         )
         if loaded_scenario is not None:
-            from kschedctl.questions.gate import question_of
+            from kschedctl.operations.gate import question_of
 
             request = request.over(question_of(loaded_scenario))
         if versions is not None:
@@ -218,7 +218,7 @@ def _build_request(
     replay: ReplayOptions,
 ) -> SimulationQuestion:
     """Build the request from the options."""
-    from kschedctl.questions.simulate import SimulationQuestion
+    from kschedctl.operations.simulate import SimulationQuestion
 
     return SimulationQuestion(
         **changes.simulation(change_args, paths, namespace),

@@ -179,7 +179,7 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
     found = snapshot_info(loaded, inputs)
     if found.pods.pending:
         from kschedctl.advice.pending_events import simulated_messages
-        from kschedctl.questions.cluster import Cluster
+        from kschedctl.operations.cluster import Cluster
         from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
 
         recorded = recorded_messages(loaded)
@@ -189,7 +189,7 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
         if simulated is not None:
             found = replace(found, self_check=self_check(recorded, simulated))
     if report.includes_node_details:
-        from kschedctl.questions.node_capacity import loaded_node_capacities
+        from kschedctl.operations.node_capacity import loaded_node_capacities
 
         found = replace(found, rooms=loaded_node_capacities(loaded, inputs))
     emit_chunks(write_report([found], display_options(report)), report)

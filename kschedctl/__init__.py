@@ -19,26 +19,26 @@ from kschedctl._version import __version__ as __version__
 
 if TYPE_CHECKING:
     from kschedctl.errors import KschedError, SuggestionWarning
-    from kschedctl.framework.registry import Registry
     from kschedctl.objects.node import Taint
     from kschedctl.observer import Observer
+    from kschedctl.operations.capacity import CapacityQuestion, capacity
+    from kschedctl.operations.cluster import Cluster
+    from kschedctl.operations.compare import ComparisonQuestion, compare
+    from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
+    from kschedctl.operations.drain import DrainQuestion, drain
+    from kschedctl.operations.explain import explain, explain_existing, explain_pending, explain_pod
+    from kschedctl.operations.gate import gate
+    from kschedctl.operations.plan import PlanQuestion, plan
+    from kschedctl.operations.preempt import preempt, preempt_existing, preempt_pending, preempt_pod
+    from kschedctl.operations.scheduler import scheduler_of
+    from kschedctl.operations.simulate import SimulationQuestion, simulate
+    from kschedctl.operations.sweep import SweepQuestion, clusters_at, sweep
+    from kschedctl.operations.transaction import Transaction, pods_in
+    from kschedctl.operations.translate_config import translation_of
     from kschedctl.parallel import Workers
-    from kschedctl.plugins.registry import IN_TREE
-    from kschedctl.questions.capacity import CapacityQuestion, capacity
-    from kschedctl.questions.cluster import Cluster
-    from kschedctl.questions.compare import ComparisonQuestion, compare
-    from kschedctl.questions.consolidate import ConsolidationQuestion, consolidate
-    from kschedctl.questions.drain import DrainQuestion, drain
-    from kschedctl.questions.explain import explain, explain_existing, explain_pending, explain_pod
-    from kschedctl.questions.gate import gate
-    from kschedctl.questions.plan import PlanQuestion, plan
-    from kschedctl.questions.preempt import preempt, preempt_existing, preempt_pending, preempt_pod
-    from kschedctl.questions.scheduler import scheduler_of
-    from kschedctl.questions.simulate import SimulationQuestion, simulate
-    from kschedctl.questions.sweep import SweepQuestion, clusters_at, sweep
-    from kschedctl.questions.transaction import Transaction, pods_in
-    from kschedctl.questions.translate_config import translation_of
-    from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+    from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+    from kschedctl.scheduler.framework.registry import Registry
+    from kschedctl.scheduler.plugins.registry import IN_TREE
     from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
     from kschedctl.whatif.capacity.headroom import Headroom
     from kschedctl.whatif.changes.changes import (
@@ -118,26 +118,26 @@ __all__ = [
 
 _EXPORTS: Final = {
     "errors": ("KschedError", "SuggestionWarning"),
-    "framework.registry": ("Registry",),
+    "scheduler.framework.registry": ("Registry",),
     "objects.node": ("Taint",),
     "observer": ("Observer",),
     "parallel": ("Workers",),
-    "plugins.registry": ("IN_TREE",),
-    "questions.capacity": ("CapacityQuestion", "capacity"),
-    "questions.cluster": ("Cluster",),
-    "questions.compare": ("ComparisonQuestion", "compare"),
-    "questions.consolidate": ("ConsolidationQuestion", "consolidate"),
-    "questions.drain": ("DrainQuestion", "drain"),
-    "questions.explain": ("explain", "explain_existing", "explain_pending", "explain_pod"),
-    "questions.gate": ("gate",),
-    "questions.plan": ("PlanQuestion", "plan"),
-    "questions.preempt": ("preempt", "preempt_existing", "preempt_pending", "preempt_pod"),
-    "questions.scheduler": ("scheduler_of",),
-    "questions.simulate": ("SimulationQuestion", "simulate"),
-    "questions.sweep": ("SweepQuestion", "clusters_at", "sweep"),
-    "questions.transaction": ("Transaction", "pods_in"),
-    "questions.translate_config": ("translation_of",),
-    "scheduling.options": ("SchedulingOptions", "Sampling", "TieBreak"),
+    "scheduler.plugins.registry": ("IN_TREE",),
+    "operations.capacity": ("CapacityQuestion", "capacity"),
+    "operations.cluster": ("Cluster",),
+    "operations.compare": ("ComparisonQuestion", "compare"),
+    "operations.consolidate": ("ConsolidationQuestion", "consolidate"),
+    "operations.drain": ("DrainQuestion", "drain"),
+    "operations.explain": ("explain", "explain_existing", "explain_pending", "explain_pod"),
+    "operations.gate": ("gate",),
+    "operations.plan": ("PlanQuestion", "plan"),
+    "operations.preempt": ("preempt", "preempt_existing", "preempt_pending", "preempt_pod"),
+    "operations.scheduler": ("scheduler_of",),
+    "operations.simulate": ("SimulationQuestion", "simulate"),
+    "operations.sweep": ("SweepQuestion", "clusters_at", "sweep"),
+    "operations.transaction": ("Transaction", "pods_in"),
+    "operations.translate_config": ("translation_of",),
+    "scheduler.cycle.options": ("SchedulingOptions", "Sampling", "TieBreak"),
     "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
     "whatif.capacity.headroom": ("Headroom",),
     "simulation.modes": ("EffectsModel", "FailMode", "RolloutMode"),

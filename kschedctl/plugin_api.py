@@ -12,14 +12,16 @@
 """
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.node_rows import Rows
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.cluster_event import Action, ClusterEvent, Interest, Resource
-from kschedctl.framework.configuration.plugin_args import PluginArgs
-from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.node_plugin import Never, NodeInfo, NodePlugin
-from kschedctl.framework.plugin import (
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
+from kschedctl.scheduler.framework.configuration.plugin_args import PluginArgs
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.node_plugin import Never, NodeInfo, NodePlugin
+from kschedctl.scheduler.framework.plugin import (
     PERMITTED,
     PermitResult,
     Plugin,
@@ -27,12 +29,10 @@ from kschedctl.framework.plugin import (
     PreFilterResult,
     PreScoreResult,
 )
-from kschedctl.framework.plugin_spec import PluginSpec, Reads
-from kschedctl.framework.rejection_cause import Cause
-from kschedctl.framework.status import Code, Detail, Status
-from kschedctl.framework.verdicts import PASS, Verdicts
-from kschedctl.objects.pod_requests import to_resource_units
-from kschedctl.objects.quantity import parse_quantity
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.scheduler.framework.status import Code, Detail, Status
+from kschedctl.scheduler.framework.verdicts import PASS, Verdicts
 
 __all__ = [
     "PASS",

@@ -25,8 +25,8 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.apply_decision import evict_and_retry
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 

@@ -10,20 +10,20 @@ import msgspec
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.extenders.transport import Transport
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.status import Status
-from kschedctl.framework.versions import Version, feature_gates
-from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.plugins.out_of_tree import config_with_plugins
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.options import SchedulingOptions, TieBreak
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.scheduler.extenders.transport import Transport
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.status import Status
+from kschedctl.scheduler.framework.versions import Version, feature_gates
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.plugins.out_of_tree import config_with_plugins
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 Data = dict[str, Any]

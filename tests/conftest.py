@@ -99,7 +99,7 @@ def _disable_short_timers():
     """Keep a slow machine from timing out a connection or moving a sweep to other processes."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("kschedctl.live.connection._CONNECT_SECONDS", clock.NEVER)
-        patch.setattr("kschedctl.extenders.http._seconds_left", lambda deadline: clock.NEVER)
+        patch.setattr("kschedctl.scheduler.extenders.http._seconds_left", lambda deadline: clock.NEVER)
         patch.setattr("kschedctl.parallel.monotonic", lambda: 0.0)
         yield
 

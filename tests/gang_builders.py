@@ -7,12 +7,12 @@ from typing import Any
 
 from builders import Data, enter, pod, session
 
-from kschedctl.framework.versions import Version
-from kschedctl.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.gangs.decision import GroupDecision, MemberDecision
-from kschedctl.gangs.queue_run import QueueRun
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.options import Sampling, TieBreak
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.scheduler.framework.versions import Version
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.gangs.decision import GroupDecision, MemberDecision
+from kschedctl.scheduler.gangs.queue_run import QueueRun
 
 API = {"1.36": "scheduling.k8s.io/v1alpha2", "1.37": "scheduling.k8s.io/v1beta1"}
 GATES = {

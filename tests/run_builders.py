@@ -8,14 +8,20 @@ from typing import Any
 from builders import Data, made, session
 
 from kschedctl.admission.chain import AdmissionChain
-from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.versions import Version, get_version
 from kschedctl.objects.kinds import KINDS
-from kschedctl.run.api_server import ApiServer
-from kschedctl.run.event_log import EventType, RunEvent
-from kschedctl.run.event_loop import RunOptions, SchedulerRun
-from kschedctl.run.timed_changes import TimedChange, create_object, delete_object, find_object, put_object
-from kschedctl.scheduling.options import Sampling, TieBreak
+from kschedctl.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.versions import Version, get_version
+from kschedctl.scheduler.queue.api_server import ApiServer
+from kschedctl.scheduler.queue.event_log import EventType, RunEvent
+from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
+from kschedctl.scheduler.queue.timed_changes import (
+    TimedChange,
+    create_object,
+    delete_object,
+    find_object,
+    put_object,
+)
 
 V1_36 = get_version("1.36")
 

@@ -8,12 +8,6 @@ from typing import Any
 import msgspec
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.object_store import ObjectStore
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import Version, feature_gates
-from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -27,12 +21,18 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeAttachment,
 )
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.apply_decision import place_pod as place
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.options import SchedulingOptions, TieBreak
-from kschedctl.scheduling.schedule_one import Scheduler
-from kschedctl.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import place_pod as place
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import Version, feature_gates
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
 
 Data = dict[str, Any]
 

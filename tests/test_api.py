@@ -20,11 +20,11 @@ from kschedctl.errors import ConfigurationError, InputError, UsageError
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain, explain_existing, explain_pending, explain_pod
-from kschedctl.questions.preempt import preempt_pending
-from kschedctl.questions.scheduler import scheduler_of
-from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain, explain_existing, explain_pending, explain_pod
+from kschedctl.operations.preempt import preempt_pending
+from kschedctl.operations.scheduler import scheduler_of
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.whatif.changes.changes import Cordon
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"

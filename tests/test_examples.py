@@ -15,10 +15,10 @@ from builders import node, pod
 
 from kschedctl import IN_TREE, scheduler_of
 from kschedctl import testing as kit
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain
 from kschedctl.plugin_api import AdmittedPod, NodeInfo
-from kschedctl.plugins.out_of_tree import load_plugin
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain
+from kschedctl.scheduler.plugins.out_of_tree import load_plugin
 from kschedctl.testing import check_plugin, try_plugin
 
 PLUGIN_PAGE = (Path(__file__).parents[1] / "docs/reference/plugin-api.md").read_text(encoding="utf-8")
@@ -95,7 +95,7 @@ def test_documented_plugin_loads_from_a_file():
 
 @pytest.mark.parametrize("name", MODULES)
 def test_module_docstring_examples_run(name, capsys):
-    text = inspect.getdoc(importlib.import_module(f"kschedctl.questions.{name}"))
+    text = inspect.getdoc(importlib.import_module(f"kschedctl.operations.{name}"))
     example = re.search(r"^    from kschedctl(?:.*\n)(?:(?:    .*)?\n)*", text, re.MULTILINE)
     names = run(textwrap.dedent(example[0]))
     assert names["answer"].kind in {

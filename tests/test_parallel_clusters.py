@@ -44,7 +44,7 @@ async def serve():
         await server.finished()
 
 if role == "doomed":
-    from kschedctl.questions import sweep_trials
+    from kschedctl.operations import sweep_trials
     run, lives = sweep_trials._run_scenario, iter(range(3))
     die = lambda: os.kill(os.getpid(), signal.SIGKILL)
     sweep_trials._run_scenario = lambda *a: die() if next(lives, None) is None else run(*a)

@@ -37,22 +37,41 @@ def test_imports_respect_layer_contracts():
 
 
 def test_there_are_no_import_cycles():
-    """Type-only imports count too, except the one from `cluster.pod_counts` to `cluster.state`."""
+    """Type-only imports count too, except the one from `cache.pod_counts` to `cache.state`."""
     imports = build_graph("kschedctl", cache_dir=None)
-    imports.remove_import(importer="kschedctl.cluster.pod_counts", imported="kschedctl.cluster.state")
-    modules = imports.modules - {"kschedctl"}  # it imports the questions lazily
+    imports.remove_import(
+        importer="kschedctl.scheduler.cache.pod_counts", imported="kschedctl.scheduler.cache.state"
+    )
+    modules = imports.modules - {"kschedctl"}  # it imports the operations lazily
     sorter = TopologicalSorter({m: imports.find_modules_directly_imported_by(m) & modules for m in modules})
     sorter.prepare()  # raises CycleError, which lists the cycle
 
 
-def test_architecture_lists_the_enforced_layers():
+def enforced_layers(contract):
     contracts = ConfigParser()
     contracts.read(ROOT / ".importlinter")
-    lines = contracts["importlinter:contract:layers"]["layers"].strip().splitlines()
-    layers = [set(line.split(" | ")) for line in reversed(lines) if not line.startswith("#")]
-    cells = re.findall(r"^\| (`[^|]+) \|", ARCHITECTURE, re.MULTILINE)
-    named = [set(re.findall(r"`(\w+)`", cell)) for cell in cells]
-    assert named == [*layers, {"commands"}]
+    lines = contracts[f"importlinter:contract:{contract}"]["layers"].strip().splitlines()
+    return [set(line.split(" | ")) for line in reversed(lines) if not line.startswith("#")]
+
+
+def architecture_section(heading):
+    return ARCHITECTURE.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
+
+def documented_layers(heading):
+    cells = re.findall(r"^\| (`[^|]+) \|", architecture_section(heading), re.MULTILINE)
+    return [set(re.findall(r"`(\w+)`", cell)) for cell in cells]
+
+
+def test_architecture_lists_the_enforced_layers():
+    assert documented_layers("Layers") == [*enforced_layers("layers"), {"commands"}]
+    assert documented_layers("Scheduler layers") == enforced_layers("scheduler")
+
+
+def test_architecture_layout_shows_every_package():
+    patterns = ("kschedctl/*/__init__.py", "kschedctl/scheduler/*/__init__.py")
+    packages = {path.parent.name for pattern in patterns for path in ROOT.glob(pattern)}
+    assert packages <= set(re.findall(r"(\w+)/", architecture_section("Layout")))
 
 
 def test_every_module_has_a_docstring():

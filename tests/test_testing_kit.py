@@ -14,7 +14,7 @@ from kschedctl.plugin_api import (
     Reads,
     Verdicts,
 )
-from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.testing import check_plugin, node, pod, try_plugin
 
 P = ExtensionPoint

@@ -10,11 +10,10 @@ from kschedctl import Change, Cluster
 from kschedctl._compat.caveats import with_caveats_of_run
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import adds_nodes
-from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.observer import SILENT, Observer
-from kschedctl.questions.explain import explain_request
-from kschedctl.questions.pod_selection import PodEvaluationRequest
-from kschedctl.questions.preempt import evaluate_preemption
+from kschedctl.operations.explain import explain_request
+from kschedctl.operations.pod_selection import PodEvaluationRequest
+from kschedctl.operations.preempt import evaluate_preemption
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.explain.build import ReportHeader
@@ -22,7 +21,8 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.simulate.model import Simulation
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.github import github_pieces

@@ -14,9 +14,9 @@ from kschedctl.advice.fix_step import FixStep, PodPatch
 from kschedctl.advice.json_patch import Operation, apply_patch, remove_op, replace_op, to_document
 from kschedctl.advice.search import Suggestion
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.claims import ClaimUse, claim_uses
-from kschedctl.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import ClaimUse, claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 
 
 def as_empty_dir(situation: FixContext, use: ClaimUse) -> Iterator[FixStep]:

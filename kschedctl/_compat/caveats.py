@@ -33,16 +33,16 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.pod import Pod
-from kschedctl.questions import prepared
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.options import SimulationOptions
-from kschedctl.questions.scheduler import scheduler_of
+from kschedctl.operations import prepared
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.sources.completeness import skipped_directories_note
-from kschedctl.volumes.multi_attach import ClaimUsers
 from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.whatif.manifests import ManifestSet
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions

@@ -2,6 +2,8 @@
 
 A module that no longer exists becomes an empty stand-in. Both stand-ins and modules that only lost some names get a
 module `__getattr__`, so a successor is imported only when an old name is used.
+
+A path under one of the `MOVED_PACKAGES` is an alias: it gives the same module object as the new path.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any, Final, cast
 
-from kschedctl._compat.moved import MOVED
+from kschedctl._compat.moved import MOVED, MOVED_PACKAGES
 from kschedctl._compat.patches import patch_module
 from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS
 
@@ -81,9 +83,18 @@ def _old_attribute(module: ModuleType, name: str) -> Any:
     if location is None:
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
     warnings.warn(
-        f"{module.__name__}.{name} is deprecated{_replacement(*location)}", DeprecationWarning, stacklevel=2
+        f"{_released_path(old)}.{name} is deprecated{_replacement(*location)}",
+        DeprecationWarning,
+        stacklevel=2,
     )
     return getattr(*location)
+
+
+def _released_path(module: str) -> str:
+    for old, new in MOVED_PACKAGES.items():
+        if f"{module}.".startswith(f"{new}."):
+            return f"{_ROOT}.{old}{module.removeprefix(new)}"
+    return f"{_ROOT}.{module}"
 
 
 def _replacement(module: ModuleType, name: str) -> str:
@@ -98,7 +109,12 @@ class _Finder:
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
         root, _, module = fullname.partition(".")
-        if root != _ROOT or (module not in _MODULES and module not in _PACKAGES):
+        if root != _ROOT:
+            return None
+        package, dot, rest = module.partition(".")
+        if package in MOVED_PACKAGES:
+            return _alias_spec(fullname, f"{_ROOT}.{MOVED_PACKAGES[package]}{dot}{rest}")
+        if module not in _MODULES and module not in _PACKAGES:
             return None
         spec = PathFinder.find_spec(fullname, path, target)
         if (
@@ -108,6 +124,33 @@ class _Finder:
         if module in _MODULES:
             spec.loader = cast(Any, _ForwardingLoader(spec.loader))
         return spec
+
+
+def _alias_spec(old: str, new: str) -> ModuleSpec | None:
+    from importlib.util import find_spec  # only old paths pay for this import
+
+    spec = find_spec(new)
+    if spec is None:
+        return None
+    is_package = spec.submodule_search_locations is not None
+    return ModuleSpec(old, cast(Any, _AliasLoader(new)), origin=spec.origin, is_package=is_package)
+
+
+class _AliasLoader:
+    """Loads a module of a moved package. The import system returns what a loader leaves in `sys.modules`."""
+
+    def __init__(self, new_name: str) -> None:
+        self._new_name = new_name
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = import_module(self._new_name)
+        # Loading a submodule again would bind it in its package, over a function of the same name.
+        for name, loaded in sys.modules.copy().items():
+            if name.startswith(f"{self._new_name}."):
+                sys.modules.setdefault(module.__name__ + name.removeprefix(self._new_name), loaded)
 
 
 class _StandInLoader:

@@ -8,24 +8,26 @@ from typing import Any, Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.cluster.arrays import Ints
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.configuration import SchedulerConfiguration, args_validation, decode, load
-from kschedctl.framework.configuration.inconsistencies import inconsistencies as inconsistencies_with
-from kschedctl.framework.configuration.plugin_args import NodeResourcesFitArgs
-from kschedctl.framework.configuration.profile import Profile
-from kschedctl.framework.extension_points import ExtensionPoint, PointsByPlugin
-from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.plugin_spec import PluginSpec
-from kschedctl.framework.registry import Registry
-from kschedctl.framework.runtime import Framework
-from kschedctl.framework.versions import FeatureGates, Version, parse_version
-from kschedctl.framework.versions.default_plugin import DefaultPlugin
 from kschedctl.objects import pod_requests
 from kschedctl.objects.pod import PodSpec, PodStatus
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, args_validation, decode, load
+from kschedctl.scheduler.framework.configuration.inconsistencies import (
+    inconsistencies as inconsistencies_with,
+)
+from kschedctl.scheduler.framework.configuration.plugin_args import NodeResourcesFitArgs
+from kschedctl.scheduler.framework.configuration.profile import Profile
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.framework.versions import FeatureGates, Version, parse_version
+from kschedctl.scheduler.framework.versions.default_plugin import DefaultPlugin
+from kschedctl.scheduler.plugins.registry import IN_TREE
 
 V1_34: Final = parse_version("1.34")
 V1_36: Final = parse_version("1.36")

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from kschedctl._compat.runners import Created
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.run.event_loop import SchedulerRun
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.queue.event_loop import SchedulerRun
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
 from kschedctl.simulation.replacement import replacement_pod

@@ -9,10 +9,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.meta import TopLevel
-from kschedctl.run.timed_changes import to_api_pod
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.replacement import replacement_for

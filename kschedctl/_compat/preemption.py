@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import astuple, replace
 
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation import preemption

@@ -11,7 +11,6 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.document import (
     Block,
@@ -37,6 +36,7 @@ from kschedctl.reports.simulate.model import EvictedVictim, Load, PendingGroup, 
 from kschedctl.reports.simulate.utilization_tables import _share_cell, utilization_blocks
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.writers import markdown
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.terminal import document as terminal

@@ -15,7 +15,7 @@ from msgspec import Struct
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.rollout import WorkloadRollout
 from kschedctl.simulation.controllers.workloads import WorkloadController

@@ -9,23 +9,23 @@ from typing import Any, Final
 
 OLD_MEMBERS: Final = {
     "advice.fix_generators.claim_sources": {"ClaimSource.told": "label"},
-    "cluster.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
-    "framework.configuration.plugin_args": {"PluginArgs.plugin": "framework:plugin_of_args"},
-    "framework.plugin": {"PluginContext.version": "gates.version"},
-    "framework.versions.version": {
+    "scheduler.cache.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
+    "scheduler.framework.configuration.plugin_args": {"PluginArgs.plugin": "framework:plugin_of_args"},
+    "scheduler.framework.plugin": {"PluginContext.version": "gates.version"},
+    "scheduler.framework.versions.version": {
         "Version.V1_34": "framework:V1_34",
         "Version.V1_36": "framework:V1_36",
         "Version.value": "minor",
     },
-    "questions.cluster": {
+    "operations.cluster": {
         "Cluster.absent_kinds": "caveats:kinds_caveats",
         **{
             f"Cluster.{name}_caveats": f"caveats:{name}_caveats"
             for name in ("kinds", "pod", "refusal", "scheduler", "version")
         },
     },
-    "run.event_loop": {"SchedulerRun.start": "members:start"},
-    "scheduling.schedule_one": {
+    "scheduler.queue.event_loop": {"SchedulerRun.start": "members:start"},
+    "scheduler.cycle.schedule_one": {
         "Scheduler.candidate_limits": "_policy.candidate_limits",
         "Scheduler.choose": "framework:choose",
         "Scheduler.sampling_target": "_policy.target",
@@ -116,32 +116,32 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "admission.validation.topology_spread": _validators("spread_constraints"),
     "admission.validation.volumes": _validators("volumes"),
     "advice.fix_commands": {"PatchTarget.commands": (_lacks(2, "target"), "advice:pod_commands")},
-    "framework.configuration.args_validation": {
+    "scheduler.framework.configuration.args_validation": {
         "validate_fit_args": (_passes_object_with("facts", 1, "version"), "framework:validate_fit_args")
     },
-    "framework.configuration.decode": {
+    "scheduler.framework.configuration.decode": {
         "decode_configuration": (_lacks(2, "args_types"), "framework:decode_configuration")
     },
-    "framework.configuration.inconsistencies": {
+    "scheduler.framework.configuration.inconsistencies": {
         "inconsistencies": (_lacks(1, "registry"), "framework:inconsistencies")
     },
-    "framework.configuration.load": {
+    "scheduler.framework.configuration.load": {
         "load_configuration": (_lacks(3, "registry"), "framework:load_configuration")
     },
-    "framework.configuration.profile": {
+    "scheduler.framework.configuration.profile": {
         "SchedulerConfiguration": (
             lambda args, kwargs: isinstance(args[2], tuple | list) if args[2:] else "registry" not in kwargs,
             "framework:scheduler_configuration",
         )
     },
-    "framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
+    "scheduler.framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
     "live.errors": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
         name: (_passes("in_place_pod_level"), f"framework:{name}")
         for name in ("pod_requests_with_status", "pod_non_zero_requests")
     },
-    "questions.pod_selection": {"overview_of": _renamed("asked", "question")},
-    "scheduling.schedule_one": {
+    "operations.pod_selection": {"overview_of": _renamed("asked", "question")},
+    "scheduler.cycle.schedule_one": {
         "Scheduler.__init__": (_passes("plugins", 3, (Mapping,)), "framework:init_scheduler")
     },
     "simulation.api_state": {

@@ -21,12 +21,12 @@ from kschedctl.admission.validation.document import pod_document
 from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.metadata import validate_object_name, validate_shared_metadata
 from kschedctl.admission.validation.pod_spec import validate_pod
-from kschedctl.framework.versions import feature_gates, parse_version
 from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.meta import KubeObject, LabelSelector, ObjectMeta, ResourceList
 from kschedctl.objects.pod import PodResourceClaim, PodSpec
 from kschedctl.objects.pod_volumes import Volume
+from kschedctl.scheduler.framework.versions import feature_gates, parse_version
 
 _VERSION: Final = parse_version("1.36")
 _GATES: Final = AdmissionGates.from_gates(feature_gates(_VERSION).enabled, _VERSION.facts.admission)

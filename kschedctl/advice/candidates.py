@@ -24,7 +24,7 @@ from kschedctl.advice.fix_generators.taints import node_name_fixes, taint_fixes,
 from kschedctl.advice.fix_generators.topology_spread import spread_fixes
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, highest_risk
 from kschedctl.advice.risk import Risk
-from kschedctl.cluster.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints
 
 _FixGenerator = Callable[[FixContext, Ints], Iterator[FixSteps]]
 

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.verifier import FixVerifier, Verification
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.replacement import running_pod

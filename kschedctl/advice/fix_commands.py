@@ -14,9 +14,9 @@ from kschedctl.advice.json_patch import Operation, pointer, to_document
 from kschedctl.advice.manifests import ManifestFiles
 from kschedctl.advice.search import Suggestion
 from kschedctl.advice.template_patches import template_document, translate_patches
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
 from kschedctl.workloads import Ownership
 from kschedctl.workloads.pod_template import template_path

@@ -11,17 +11,17 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.advice.json_patch import to_document
-from kschedctl.cluster.arrays import Ints, Mask
-from kschedctl.cluster.node_rows import Rows
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.runtime import PreFilterPhase
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.plugins.node_unschedulable import NodeUnschedulable
-from kschedctl.plugins.taint_toleration import TaintToleration
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.runtime import PreFilterPhase
+from kschedctl.scheduler.plugins.node_unschedulable import NodeUnschedulable
+from kschedctl.scheduler.plugins.taint_toleration import TaintToleration
 from kschedctl.simulation.session import Session
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership
 

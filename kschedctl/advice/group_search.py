@@ -26,10 +26,10 @@ from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
 from kschedctl.advice.group_verifier import GroupVerifier
 from kschedctl.advice.search import FixSearch, Suggestion
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.gangs.decision import GroupOutcome
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.group_summary import GroupSummary
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.group_summary import GroupSummary
+from kschedctl.scheduler.gangs.decision import GroupOutcome
 from kschedctl.simulation.group_cycle import pending_members
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod

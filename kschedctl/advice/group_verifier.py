@@ -10,9 +10,9 @@ import msgspec
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.verifier import FixVerifier, Verification
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.gangs.decision import GroupOutcome
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.gangs.decision import GroupOutcome
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod

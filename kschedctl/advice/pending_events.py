@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import KschedError
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod

@@ -7,10 +7,10 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 from kschedctl.workloads import Workload, WorkloadKey

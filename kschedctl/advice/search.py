@@ -17,9 +17,9 @@ from kschedctl.advice.risk import Risk
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier, Verification
 from kschedctl.advice.workload_verifier import WorkloadProgress, WorkloadVerifier
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.session import Session
 
 

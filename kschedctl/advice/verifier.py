@@ -22,12 +22,12 @@ from kschedctl.advice.fix_step import (
 )
 from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.patch_composition import compose_patches
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.replacement import running_pod

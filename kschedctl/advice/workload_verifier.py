@@ -20,11 +20,11 @@ from kschedctl.advice.risk import Risk
 from kschedctl.advice.rollout_surge import pod_revision
 from kschedctl.advice.template_patches import template_document, translate_patches
 from kschedctl.advice.verifier import FixVerifier, Verification
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.errors import KschedError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts

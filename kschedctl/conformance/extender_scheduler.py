@@ -9,14 +9,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.conformance.scripted_extender import ScriptedExtender
-from kschedctl.extenders.transport import ExtenderVerb
-from kschedctl.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.extenders.transport import ExtenderVerb
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 
 _REAL_CYCLE_OPTIONS = SchedulingOptions(
     tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, preemption=False

@@ -6,10 +6,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.framework.scoring import ScorePhase
-from kschedctl.framework.status import Status
-from kschedctl.preemption.result import PreemptionResult
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.scoring import ScorePhase
+from kschedctl.scheduler.framework.status import Status
+from kschedctl.scheduler.preemption.result import PreemptionResult
 
 GoldenResult = dict[str, Any]
 

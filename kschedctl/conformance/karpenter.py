@@ -17,7 +17,6 @@ from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.autoscaling.karpenter.requirements import ValueSet
 from kschedctl.autoscaling.karpenter.resources import in_scheduler_units, sum_amounts
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
-from kschedctl.cluster.start_times import parse_start_time
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
@@ -25,6 +24,7 @@ from kschedctl.objects.meta import KubeObject, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.start_times import parse_start_time
 from kschedctl.simulation.store import Store
 
 _RECORDED_AT: Final = parse_start_time("2026-01-02T00:00:00Z")

@@ -6,9 +6,6 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.start_times import parse_start_time
-from kschedctl.cluster.state import ClusterState
 from kschedctl.conformance.extender_scheduler import ExtenderScheduler
 from kschedctl.conformance.golden_format import GoldenResult, golden_result
 from kschedctl.conformance.pod_groups import UPSTREAM_OPTIONS, has_groups, replay_groups
@@ -20,19 +17,22 @@ from kschedctl.conformance.timeline import (
     timeline_configuration,
     without_sampling,
 )
-from kschedctl.dra.cluster_devices import ClusterDevices
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import feature_gates
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.apply_decision import (
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.start_times import parse_start_time
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import (
     apply_post_filter_changes,
     evict_and_retry,
     place_pod,
     reserve_on_unknown_node,
     update_nomination_after_failure,
 )
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 GOLDEN_OPTIONS = SchedulingOptions(tie_break=TieBreak.FIRST, score_single=True)

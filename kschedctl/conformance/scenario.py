@@ -18,11 +18,11 @@ from kschedctl.conformance.karpenter import KarpenterScenario, RecordedSettings
 from kschedctl.conformance.karpenter_facts import group_by_decision, stable_facts
 from kschedctl.conformance.timeline import TimelineScenario, parse_timeline_scenario
 from kschedctl.errors import InputError, Place, UnsupportedError
-from kschedctl.framework.versions import Version, parse_version
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.framework.versions import Version, parse_version
 from kschedctl.sources.content import Input
 from kschedctl.sources.untrusted_json import parse_json
 

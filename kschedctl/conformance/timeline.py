@@ -12,16 +12,16 @@ from msgspec.structs import replace as with_fields
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
-from kschedctl.cluster.state import ClusterState
 from kschedctl.conformance.golden_format import GoldenResult
-from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.objects.pod import PodStatus
-from kschedctl.run.api_server import is_terminal
-from kschedctl.run.event_log import RunEvent
-from kschedctl.run.event_loop import RunOptions, SchedulerRun
-from kschedctl.run.timed_changes import TimedChange
-from kschedctl.run.timeline_entries import apply_entry
-from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.scheduler.queue.api_server import is_terminal
+from kschedctl.scheduler.queue.event_log import RunEvent
+from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
+from kschedctl.scheduler.queue.timed_changes import TimedChange
+from kschedctl.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.simulation.session import Session
 
 TIMELINE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)

@@ -10,11 +10,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.cluster.affinity_terms import AffinityTerm, AffinityTerms
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.configuration import PodTopologySpreadArgs
-from kschedctl.framework.configuration.plugin_args import SYSTEM_DEFAULTING
 from kschedctl.objects import storage
 from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, PodDisruptionBudget, PriorityClass, Service
@@ -27,17 +22,22 @@ from kschedctl.objects.dra import (
 )
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.plugins.dynamic_resources import DynamicResources
-from kschedctl.plugins.inter_pod_affinity import InterPodAffinity
-from kschedctl.plugins.node_volume_limits import NodeVolumeLimits
-from kschedctl.plugins.pod_topology_spread import PodTopologySpread
-from kschedctl.plugins.volume_binding import VolumeBinding
-from kschedctl.plugins.volume_restrictions import VolumeRestrictions
-from kschedctl.plugins.volume_zone import VolumeZone
-from kschedctl.scheduling.schedule_one import Scheduler
-from kschedctl.volumes.attachments import AttachmentError, attachable_volumes, may_attach
-from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.csi_migration import COUNTED_PLUGINS
+from kschedctl.scheduler.cache.affinity_terms import AffinityTerm, AffinityTerms
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.configuration import PodTopologySpreadArgs
+from kschedctl.scheduler.framework.configuration.plugin_args import SYSTEM_DEFAULTING
+from kschedctl.scheduler.plugins.dynamic_resources import DynamicResources
+from kschedctl.scheduler.plugins.inter_pod_affinity import InterPodAffinity
+from kschedctl.scheduler.plugins.node_volume_limits import NodeVolumeLimits
+from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.scheduler.plugins.volume_binding import VolumeBinding
+from kschedctl.scheduler.plugins.volume_restrictions import VolumeRestrictions
+from kschedctl.scheduler.plugins.volume_zone import VolumeZone
+from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes, may_attach
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.csi_migration import COUNTED_PLUGINS
 
 _CONTROLLERS: Final[Mapping[tuple[str, str], type[TopLevel]]] = {
     ("v1", "ReplicationController"): ReplicationController,
@@ -169,8 +169,8 @@ def _backed(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, unknown
         return
     if not unknown and not cluster.objects.all(DeviceClass):
         return
-    from kschedctl.dra.cluster_devices import ClusterDevices
-    from kschedctl.dra.device_classes import may_be_device_backed  # loaded only where devices are
+    from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
+    from kschedctl.scheduler.dra.device_classes import may_be_device_backed  # loaded only where devices are
 
     classes = ClusterDevices.for_cluster(cluster).class_index(
         scheduler.configuration.version.facts.devices.extended

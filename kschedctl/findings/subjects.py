@@ -22,17 +22,17 @@ from kschedctl.findings.unread_kinds import (
     why_unschedulable,
 )
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.replacement import replacement_pod, running_pod
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 if TYPE_CHECKING:
-    from kschedctl.cluster.pod_table import PodRecord
-    from kschedctl.framework.configuration import SchedulerConfiguration
     from kschedctl.objects.meta import TopLevel
-    from kschedctl.scheduling.decision import Decision
-    from kschedctl.scheduling.options import SchedulingOptions
+    from kschedctl.scheduler.cache.pod_table import PodRecord
+    from kschedctl.scheduler.cycle.decision import Decision
+    from kschedctl.scheduler.cycle.options import SchedulingOptions
+    from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.simulator import Simulator
     from kschedctl.sources.snapshot import Header

@@ -10,14 +10,14 @@ from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.findings.required_kinds import Effects, Reading, readings_of
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import KINDS, Kind, kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header

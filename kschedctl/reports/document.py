@@ -18,8 +18,8 @@ from kschedctl.reports.table import Table
 from kschedctl.reports.tone import Tone
 
 if TYPE_CHECKING:
-    from kschedctl.framework.registry import Registry
     from kschedctl.reports.charts import Chart
+    from kschedctl.scheduler.framework.registry import Registry
 
 _MAX_FACTS: Final = 5
 CAVEAT_LABEL: Final = "caveat"

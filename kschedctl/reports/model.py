@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from kschedctl.errors import Place
-from kschedctl.framework.status import Code as StatusCode
+from kschedctl.scheduler.framework.status import Code as StatusCode
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from kschedctl.framework.cluster_event import Action, Interest, Resource
-from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.versions import SUPPORTED
+from kschedctl.scheduler.framework.cluster_event import Action, Interest, Resource
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.versions import SUPPORTED
 
 _MAX_EVENTS: Final = 3
 
@@ -118,10 +118,14 @@ def requeue_cause_text(event: str) -> str:
 
 @cache
 def _past_tense_by_event() -> Mapping[str, str]:
-    from kschedctl.run.event_factory import (
+    from kschedctl.scheduler.queue.event_factory import (
         ClusterEventFactory,  # imported lazily because explain does not need it
     )
-    from kschedctl.run.scheduling_queue import BACKOFF_COMPLETE, FORCE_ACTIVATE, UNSCHEDULABLE_TIMEOUT
+    from kschedctl.scheduler.queue.scheduling_queue import (
+        BACKOFF_COMPLETE,
+        FORCE_ACTIVATE,
+        UNSCHEDULABLE_TIMEOUT,
+    )
 
     texts = {
         BACKOFF_COMPLETE: "its backoff expired",

@@ -7,10 +7,8 @@ from typing import get_args
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.state import ClusterState
 from kschedctl.errors import Place
 from kschedctl.findings.finding import Finding, Weight
-from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.objects.apps import Job
 from kschedctl.reports.model import (
     Caveat,
@@ -23,7 +21,9 @@ from kschedctl.reports.model import (
     WeightName,
     WorkloadSummary,
 )
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.workloads import Workload, replica_count
 from kschedctl.workloads.job import concurrent_pods
 from kschedctl.workloads.workload import user_facing_key

@@ -14,15 +14,15 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
 from kschedctl.simulation.pvc_binding import assumed_volume_objects, sync_unbound_claim
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, running_pod
@@ -466,7 +466,7 @@ class ApiState(Store):
         updates: dict[tuple[type[TopLevel], Key], TopLevel | None] = {}
         objects = list(assumed_volume_objects(self, cluster))
         if self._kinds[ResourceClaim] or self._kinds[DeviceClass]:
-            from kschedctl.dra.cluster_devices import ClusterDevices  # slow to import
+            from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # slow to import
 
             updates = {(ResourceClaim, key): None for key in self._kinds[ResourceClaim]}
             objects += ClusterDevices.for_cluster(cluster).claims()

@@ -8,14 +8,18 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.pod_group_members import GangKey, GroupMembers, workload_gang_key
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.gangs.decision import GroupOutcome
 from kschedctl.objects.pod_groups import Workload
-from kschedctl.plugins.gang_scheduling import PERMIT_TIMEOUT_SECONDS, REASON_TOO_FEW_AT_PERMIT, GangScheduling
-from kschedctl.scheduling.apply_decision import place_pod
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.group_summary import GroupSummary, MemberSummary
+from kschedctl.scheduler.cache.pod_group_members import GangKey, GroupMembers, workload_gang_key
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.apply_decision import place_pod
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.group_summary import GroupSummary, MemberSummary
+from kschedctl.scheduler.gangs.decision import GroupOutcome
+from kschedctl.scheduler.plugins.gang_scheduling import (
+    PERMIT_TIMEOUT_SECONDS,
+    REASON_TOO_FEW_AT_PERMIT,
+    GangScheduling,
+)
 from kschedctl.simulation.session import Session
 
 _PERMIT_TIMEOUT_MESSAGE = (

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.cluster.pod_group_members import GroupMembers
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.pod_creation import PodCreation, uses_quota
 from kschedctl.simulation.session import Session
@@ -19,7 +19,7 @@ from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 if TYPE_CHECKING:
-    from kschedctl.run.event_loop import SchedulerRun
+    from kschedctl.scheduler.queue.event_loop import SchedulerRun
 
 _Change = tuple[TopLevel | None, TopLevel | None]
 

@@ -9,19 +9,19 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.node_rows import Rows
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.configuration import SchedulerConfiguration, load_configuration
-from kschedctl.framework.plugin import AnyPlugin, PluginContext
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.plugins.node_affinity import NodeAffinity
-from kschedctl.plugins.node_ports import NodePorts
-from kschedctl.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, load_configuration
+from kschedctl.scheduler.framework.plugin import AnyPlugin, PluginContext
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.plugins.node_affinity import NodeAffinity
+from kschedctl.scheduler.plugins.node_ports import NodePorts
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _FILTERS: Final[tuple[type[AnyPlugin], ...]] = (NodeResourcesFit, NodeAffinity, NodePorts)
 """The scheduler filters that the kubelet also runs, in the kubelet's order and with default arguments."""

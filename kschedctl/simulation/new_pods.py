@@ -7,10 +7,10 @@ from functools import cached_property
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.run.timed_changes import to_api_pod
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.pod_hooks import PodHooks

@@ -11,12 +11,12 @@ from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.limit_range import apply_limit_ranges, limit_range_problems
 from kschedctl.admission.readmission import readmit
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.pod_group_members import GroupMembers
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, ApiState
 from kschedctl.simulation.kubelet import is_retried_after_rejection
 from kschedctl.simulation.pod_hooks import PodHooks

@@ -11,7 +11,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.errors import EndlessError
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.run.timed_changes import to_api_pod
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import BlockReason, Stage
 

@@ -8,7 +8,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.meta import (
     NodeSelector,
     NodeSelectorRequirement,
@@ -30,16 +29,17 @@ from kschedctl.objects.storage import (
     VolumeNodeAffinity,
 )
 from kschedctl.objects.well_known import BETA_ZONE, ZONE
-from kschedctl.simulation.store import Store
-from kschedctl.volumes.claims import (
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.volumes.claims import (
     CLASS_ANNOTATION,
     claim_class_name,
     requested_storage,
     volume_capacity,
     volume_class_name,
 )
-from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.provisioning import NO_PROVISIONER
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+from kschedctl.simulation.store import Store
 
 DEFAULT_CLASS_ANNOTATION: Final = "storageclass.kubernetes.io/is-default-class"
 BIND_COMPLETED_ANNOTATION: Final = "pv.kubernetes.io/bind-completed"

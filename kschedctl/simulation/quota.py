@@ -14,12 +14,12 @@ from kschedctl.admission.quota import (
     missing_required_resources,
     total_usage,
 )
-from kschedctl.cluster.object_admission import NewObjectAdmitter
-from kschedctl.cluster.object_store import ObjectStore
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
+from kschedctl.scheduler.cache.object_admission import NewObjectAdmitter
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
 

@@ -17,16 +17,6 @@ from kschedctl.admission.feature_gates import AdmissionGates, GroupGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
-from kschedctl.cluster.build import build_cluster
-from kschedctl.cluster.mutation.mutator import PodMutator
-from kschedctl.cluster.object_store import ObjectStore
-from kschedctl.cluster.pod_classes import PodClasses
-from kschedctl.cluster.pod_group_members import GroupMembers
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.extenders.transport import Transport
-from kschedctl.framework.configuration import SchedulerConfiguration
-from kschedctl.framework.versions import FeatureGates
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.karpenter import NodePool
@@ -35,9 +25,19 @@ from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.well_known import REGION, ZONE
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cache.build import build_cluster
+from kschedctl.scheduler.cache.mutation.mutator import PodMutator
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_classes import PodClasses
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.extenders.transport import Transport
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.scheduler.framework.versions import FeatureGates
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
 
@@ -279,7 +279,7 @@ class Session:
 
 def _release_claims_on_removal(cluster: ClusterState) -> None:
     """Release ResourceClaims whenever a pod is removed. The device code is imported only if claims exist."""
-    from kschedctl.dra.cluster_devices import ClusterDevices
+    from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
 
     ClusterDevices.for_cluster(cluster)
 
@@ -314,7 +314,7 @@ def _new_scheduler(
     """Create the scheduler, with plugin timing if the options request it."""
     if options is None or options.timings is None:
         return Scheduler(configuration, options, transport)
-    from kschedctl.scheduling.timed_scheduler import TimedScheduler
+    from kschedctl.scheduler.cycle.timed_scheduler import TimedScheduler
 
     return TimedScheduler(configuration, options, transport, options.timings)
 

@@ -11,11 +11,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.errors import EndlessError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_autoscalers import NodeAutoscalers

@@ -10,13 +10,13 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from msgspec import Struct, field
 
-from kschedctl.cluster.undo_journal import Journal
 from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
+from kschedctl.scheduler.cache.undo_journal import Journal
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, PodsByWorkload, Workload, WorkloadKey, workload_key
 
 T = TypeVar("T", bound=TopLevel)

@@ -10,9 +10,9 @@ from msgspec import Struct, field
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.results import NoScaleUpReason
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey

@@ -7,19 +7,19 @@ from typing import Any, Final
 
 import numpy as np
 
-from kschedctl.cluster.node_rows import Rows
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.errors import PluginError
-from kschedctl.framework.extension_points import ExtensionPoint as P
-from kschedctl.framework.node_plugin import NodePlugin
-from kschedctl.framework.plugin import AnyPlugin, Plugin
-from kschedctl.framework.plugin_spec import Reads
-from kschedctl.framework.runtime import PreFilterPhase
-from kschedctl.framework.scoring import MAX_NODE_SCORE
-from kschedctl.framework.status import Status
-from kschedctl.framework.verdicts import Verdicts
-from kschedctl.scheduling.apply_decision import place_pod
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import place_pod
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
+from kschedctl.scheduler.framework.node_plugin import NodePlugin
+from kschedctl.scheduler.framework.plugin import AnyPlugin, Plugin
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.runtime import PreFilterPhase
+from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
+from kschedctl.scheduler.framework.status import Status
+from kschedctl.scheduler.framework.verdicts import Verdicts
 from kschedctl.simulation.session import Session
 from kschedctl.testing.sample_cluster import CANDIDATES, SAMPLE, Data, add_pending_pod, session_with_plugins
 

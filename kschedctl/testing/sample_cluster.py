@@ -8,17 +8,17 @@ from typing import Any, Final
 import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.versions import DEFAULT, Version, feature_gates, get_version
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.plugins.out_of_tree import config_with_plugins
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.versions import DEFAULT, Version, feature_gates, get_version
+from kschedctl.scheduler.plugins.out_of_tree import config_with_plugins
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 Data = dict[str, Any]

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.meta import TopLevel
-from kschedctl.plugins.pod_topology_spread import PodTopologySpread
-from kschedctl.plugins.spread_counts import HardConstraintCounts
+from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.scheduler.plugins.spread_counts import HardConstraintCounts
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod

@@ -8,11 +8,11 @@ from functools import cached_property, partial
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.framework.configuration import SchedulerConfiguration
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
 from kschedctl.simulation.controllers.helm import install_release

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from kschedctl.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings
+from kschedctl.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings
 
 _PLUGIN_METRIC: Final = "scheduler_plugin_execution_duration_seconds"
 _EXTENSION_POINT_METRIC: Final = "scheduler_framework_extension_point_duration_seconds"

@@ -14,10 +14,10 @@ from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.framework.versions import feature_gates, get_version, parse_version
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.framework.versions import feature_gates, get_version, parse_version
 
 CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
 FILES = sorted(CORPUS.glob("**/*.jsonl.gz"))

@@ -6,9 +6,9 @@ from builders import pod as plain
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain_pod
-from kschedctl.questions.scheduler import scheduler_of
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain_pod
+from kschedctl.operations.scheduler import scheduler_of
 
 from .builders import pod
 

@@ -8,9 +8,9 @@ from builders import admission_context, admission_gates
 
 from kschedctl.admission.feature_gates import GroupGates
 from kschedctl.admission.pod_groups import new_group_problems
-from kschedctl.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
+from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 
 from .test_validation import LABEL_SYNTAX, SUBDOMAIN_SYNTAX
 

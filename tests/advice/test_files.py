@@ -11,8 +11,8 @@ from builders import node, pod
 from kschedctl import Cluster
 from kschedctl.advice.json_patch import apply_patch
 from kschedctl.advice.search_limits import FULL_LIMITS
-from kschedctl.questions.explain import explain_request
-from kschedctl.questions.pod_selection import request_for_existing, requests_from_manifests
+from kschedctl.operations.explain import explain_request
+from kschedctl.operations.pod_selection import request_for_existing, requests_from_manifests
 
 _SLICE = {
     "apiVersion": "resource.k8s.io/v1",

@@ -14,14 +14,14 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.search import suggest_fixes
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.conformance.replay import RECORDED_AT
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import feature_gates
-from kschedctl.framework.versions.v1_36 import VERSION
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.decision import Outcome
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import feature_gates
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 

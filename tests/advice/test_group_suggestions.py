@@ -10,10 +10,10 @@ from gang_builders import GATES, composite, group, members
 
 from kschedctl.advice.group_search import group_suggestions
 from kschedctl.advice.search_limits import FULL_LIMITS
-from kschedctl.cluster.pod_group_members import GroupMembers
-from kschedctl.framework.versions.v1_35 import VERSION as V1_35
-from kschedctl.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 
 _TOPOLOGY = {"TopologyAwareWorkloadScheduling": True}
 _OWNED = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}

@@ -30,8 +30,8 @@ from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _CLUSTERS = 300

@@ -13,8 +13,8 @@ from kschedctl.advice.costs import COSTS
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.risk import RISK_BY_KIND
 from kschedctl.advice.typos import closest_name
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.reports.suggest import general_advice
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from tests.consistency import cli
 from tests.consistency import manifests as m
 

@@ -12,8 +12,8 @@ from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.search import suggest_fixes
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import UnsupportedError, UsageError
-from kschedctl.scheduling.options import TieBreak
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cycle.options import TieBreak
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _REPLICA_SET = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}

@@ -15,11 +15,11 @@ from typing import Any
 
 from msgspec import Struct
 
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import DEFAULT, feature_gates
 from kschedctl.objects.meta import TopLevel
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.sources.load import load
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix

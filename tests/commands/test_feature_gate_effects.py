@@ -115,7 +115,7 @@ def test_feature_gates_without_effect_are_not_reported(told, candidate):
 
 
 def test_large_cluster_reports_that_feature_gate_may_change_result(told, monkeypatch):
-    monkeypatch.setattr("kschedctl.questions.feature_gate_effects._MAX_GATES_TIMES_OBJECTS", 0)
+    monkeypatch.setattr("kschedctl.operations.feature_gate_effects._MAX_GATES_TIMES_OBJECTS", 0)
     tolerant = pod("p", tolerations=[_LEVEL])
 
     (note,) = told([_TAINTED], tolerant, "--kubernetes-version", "1.35")

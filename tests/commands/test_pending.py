@@ -10,8 +10,8 @@ import pytest
 import yaml
 from builders import node, pod
 
-from kschedctl.dra import search
-from kschedctl.questions.preempt import evaluate_preemption
+from kschedctl.operations.preempt import evaluate_preemption
+from kschedctl.scheduler.dra import search
 
 STORED = Path(__file__).parent / "golden"
 VERBS = ["explain", "preempt"]
@@ -273,7 +273,7 @@ def test_graph_flag_evaluates_no_pod_twice(asked, monkeypatch, tmp_path):
         made.append(one.pod.name)
         return evaluate_preemption(one, **options)
 
-    monkeypatch.setattr("kschedctl.questions.preempt.evaluate_preemption", counted)
+    monkeypatch.setattr("kschedctl.operations.preempt.evaluate_preemption", counted)
     result = asked(MIXED, "preempt", "--graph", "g.dot")
     assert (tmp_path / "g.dot").read_text().startswith("digraph evictions {")
     assert len(made) == len(set(made)) > 1

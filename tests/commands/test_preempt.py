@@ -246,9 +246,9 @@ class TestGraph:
 
 
 def test_python_api_result_equals_json_output(run):
-    from kschedctl.questions.cluster import Cluster
-    from kschedctl.questions.preempt import preempt
-    from kschedctl.scheduling.options import SchedulingOptions
+    from kschedctl.operations.cluster import Cluster
+    from kschedctl.operations.preempt import preempt
+    from kschedctl.scheduler.cycle.options import SchedulingOptions
 
     folder = f"fixtures/{CASES['cascade']}"
     cluster = Cluster.load(f"{folder}/cluster.yaml", options=SchedulingOptions())

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.preempt import preempt
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.preempt import preempt
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Aftermath, BudgetCharge, Displaced
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 
 FIXTURE = Path(__file__).parents[2] / "fixtures" / "preempt-cascade"
 

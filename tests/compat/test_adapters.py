@@ -15,9 +15,9 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.volumes.claims import claim_uses
-from kschedctl.volumes.cluster_storage import ClusterStorage
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 import kschedctl
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from tests.whatif.builders import controlled, made, node, objects, pod, replica, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.conformance.golden_files import golden_files
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import feature_gates
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 FILES = golden_files([])

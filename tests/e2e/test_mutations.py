@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from tests.consistency import manifests as m
-from tests.mutation.clusters import container, hpa
+from tests.scheduler.cache.mutation.clusters import container, hpa
 
 from .cluster import Pods
 from .control_plane import HOST

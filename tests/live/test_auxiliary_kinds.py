@@ -6,7 +6,7 @@ from kschedctl import Cluster, SimulationQuestion, simulate
 from kschedctl.objects.kinds import KINDS
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.whatif.changes.changes import Autoscale
-from tests.mutation.clusters import hpa, nodes, running, scaled_object
+from tests.scheduler.cache.mutation.clusters import hpa, nodes, running, scaled_object
 from tests.whatif.builders import CONFIGURATION, objects
 
 from .server import Reply

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import pytest
 
 from kschedctl.live import Connection, read_cluster, take_snapshot
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain_pending
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain_pending
 from kschedctl.sources.reduction import reduce_object
 
 from .server import DATA

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from kschedctl.live import read_cluster, take_snapshot
-from kschedctl.questions.cluster import Cluster
+from kschedctl.operations.cluster import Cluster
 
 from .server import Reply, items
 

@@ -4,9 +4,9 @@ from copy import copy
 
 import pytest
 
-from kschedctl.dra import semver
-from kschedctl.framework.versions import DEFAULT
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.scheduler.dra import semver
+from kschedctl.scheduler.framework.versions import DEFAULT
 
 
 @pytest.mark.parametrize("value", [parse_quantity("0"), semver.parse("1.2.3"), DEFAULT], ids=str)

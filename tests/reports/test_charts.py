@@ -8,7 +8,6 @@ import pytest
 from builders import node, pod
 
 from commands import main
-from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.charts import BarChart, CurveChart, NodeGrid, StackedBars, TreeChart
 from kschedctl.reports.compare.charts import build_charts as compare_figures
 from kschedctl.reports.compare.model import SideBySide
@@ -23,6 +22,7 @@ from kschedctl.reports.simulate.charts import build_charts as simulate_figures
 from kschedctl.reports.simulate.model import QueueReport, QueueSample, Simulation, TimelineEvent
 from kschedctl.reports.simulate.timeline_charts import queue_length_charts, timeline_charts
 from kschedctl.reports.tone import Tone
+from kschedctl.scheduler.plugins.registry import IN_TREE
 
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}
 QUICK, SHOP = "fixtures/quickstart", "fixtures/release-shop/cluster.yaml"

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from kschedctl import CapacityQuestion, DrainQuestion, SimulationQuestion, capacity, drain, simulate
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain
-from kschedctl.questions.preempt import preempt
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain
+from kschedctl.operations.preempt import preempt
 from kschedctl.reports.header import header_line
 from kschedctl.reports.sentences import format_duration
 

@@ -13,10 +13,10 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain_pod
-from kschedctl.questions.preempt import preempt_pod
-from kschedctl.questions.scheduler import scheduler_of
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain_pod
+from kschedctl.operations.preempt import preempt_pod
+from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.reports.explain.sentences import verdict
 from kschedctl.reports.preempt.sentences import verdict as preempt_verdict
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict

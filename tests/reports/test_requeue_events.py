@@ -3,10 +3,10 @@
 import pytest
 from builders import session
 
-from kschedctl.framework.cluster_event import Action, Resource
-from kschedctl.framework.versions import SUPPORTED
 from kschedctl.reports.requeue_events import requeue_cause_text, requeue_event_texts, retry_clause
-from kschedctl.run.event_factory import RESOURCE_BY_TYPE, ClusterEventFactory
+from kschedctl.scheduler.framework.cluster_event import Action, Resource
+from kschedctl.scheduler.framework.versions import SUPPORTED
+from kschedctl.scheduler.queue.event_factory import RESOURCE_BY_TYPE, ClusterEventFactory
 
 
 @pytest.mark.parametrize(

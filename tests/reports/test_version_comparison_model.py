@@ -4,12 +4,12 @@ import pytest
 from builders import made
 from msgspec.structs import replace
 
-from kschedctl.framework.versions import feature_gates, get_version
 from kschedctl.objects.meta import TopLevel
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.simulate import SimulationQuestion, simulate
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.simulate import SimulationQuestion, simulate
 from kschedctl.reports.versions.api_changes import api_changes
 from kschedctl.reports.versions.build import compare_simulations
+from kschedctl.scheduler.framework.versions import feature_gates, get_version
 from kschedctl.sources.load import load
 
 

@@ -15,7 +15,7 @@ from kschedctl.whatif.capacity import autoscaler_growth
 from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.consistency.autoscalers import AUTOSCALERS, karpenter
-from tests.mutation.clusters import deployment, running
+from tests.scheduler.cache.mutation.clusters import deployment, running
 
 SIMULATE = "simulate -c cluster.json -f web.json"
 

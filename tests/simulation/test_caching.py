@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from kschedctl.run.queueing_hints import PluginQueueingHints
-from kschedctl.scheduling.evaluation_cache import EvaluationCache
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cycle.evaluation_cache import EvaluationCache
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
 from tests.builders import node, pod
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

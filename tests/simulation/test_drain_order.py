@@ -3,7 +3,7 @@
 import pytest
 
 import kschedctl
-from tests.mutation.clusters import running
+from tests.scheduler.cache.mutation.clusters import running
 from tests.whatif.builders import controlled, node, pod, replica, workload
 
 UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}

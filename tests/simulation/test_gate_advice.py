@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.consistency import cli
-from tests.mutation.clusters import EKS, container, deployment, manifest, nodes, running
+from tests.scheduler.cache.mutation.clusters import EKS, container, deployment, manifest, nodes, running
 from tests.whatif.builders import node, pod
 
 from .files import caveats, scenario

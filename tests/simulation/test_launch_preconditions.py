@@ -10,7 +10,7 @@ from tests.autoscaling.cluster_autoscaler.clusters import asg, group, member, st
 from tests.autoscaling.karpenter.clusters import EC2_TYPES, cluster, new_nodes, node_class, pool, reason, web
 from tests.autoscaling.test_instance_types import ec2
 from tests.consistency import cli
-from tests.mutation.clusters import container, counts, manifest, running
+from tests.scheduler.cache.mutation.clusters import container, counts, manifest, running
 from tests.simulation.files import caveats, scenario
 from tests.whatif.builders import workload
 

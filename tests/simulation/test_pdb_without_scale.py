@@ -3,7 +3,7 @@
 import pytest
 
 from tests.consistency import cli
-from tests.mutation.clusters import manifest
+from tests.scheduler.cache.mutation.clusters import manifest
 from tests.whatif.builders import controlled, node, pod
 
 WEB = {"app": "web"}

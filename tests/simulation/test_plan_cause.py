@@ -1,7 +1,7 @@
 """A plan says why the existing nodes are not enough, without displacing the nodes to add."""
 
 from tests.consistency import cli
-from tests.mutation.clusters import container, deployment, nodes, running
+from tests.scheduler.cache.mutation.clusters import container, deployment, nodes, running
 
 PLAN = "plan -c c.json --catalogue k.json"
 CATALOG = {

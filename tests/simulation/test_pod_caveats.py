@@ -2,7 +2,14 @@
 
 import pytest
 
-from tests.mutation.clusters import container, deployment, messages, nodes, running, scaled_object
+from tests.scheduler.cache.mutation.clusters import (
+    container,
+    deployment,
+    messages,
+    nodes,
+    running,
+    scaled_object,
+)
 
 from .files import caveats
 

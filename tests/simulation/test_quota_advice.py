@@ -3,7 +3,7 @@
 import pytest
 
 from tests.consistency import cli
-from tests.mutation.clusters import container, deployment, manifest, nodes
+from tests.scheduler.cache.mutation.clusters import container, deployment, manifest, nodes
 
 from .files import scenario
 

@@ -3,7 +3,7 @@
 import pytest
 from builders import ZONE, node, pod
 
-from kschedctl.questions import rollout_notes
+from kschedctl.operations import rollout_notes
 
 LABELS = {"app": "web"}
 SPREAD = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.consistency import cli
-from tests.mutation.clusters import deployment, manifest, nodes
+from tests.scheduler.cache.mutation.clusters import deployment, manifest, nodes
 from tests.whatif.builders import pod
 
 from .files import caveats, scenario

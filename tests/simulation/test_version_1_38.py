@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kschedctl.framework.versions import DEFAULT, NEWEST
+from kschedctl.scheduler.framework.versions import DEFAULT, NEWEST
 from tests.consistency import cli
 from tests.simulation.files import caveats, scenario
 from tests.whatif.builders import controlled, node, pod, workload

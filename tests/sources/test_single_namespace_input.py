@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.questions.cluster import Cluster
+from kschedctl.operations.cluster import Cluster
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot
 

@@ -7,12 +7,12 @@ from typing import Any
 
 from builders import Data, made, node, pod
 
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import DEFAULT, feature_gates
 from kschedctl.objects.meta import TopLevel
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.scheduler.loop import DecisionInspector

@@ -9,18 +9,18 @@ from builders import profile
 from call_limit import max_calls
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.errors import UsageError
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import DEFAULT, feature_gates
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.apply_decision import place_pod
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import place_pod
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.bulk import fill_cluster, node_copies
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, CapacityResult, FillRequest

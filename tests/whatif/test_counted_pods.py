@@ -11,10 +11,10 @@ from builders import node, profile
 from random_clusters import SHAPES, random_objects
 
 from kschedctl import Cluster, ComparisonQuestion, compare, scheduler_of
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import DEFAULT, feature_gates
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.options import Sampling, SchedulingOptions
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.session import Session

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from kschedctl.errors import UsageError
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin

@@ -3,7 +3,7 @@
 import pytest
 from builders import node, pod, session
 
-from kschedctl.scheduling.options import Sampling, TieBreak
+from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 
 RS = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}

@@ -4,9 +4,9 @@ import pytest
 from builders import made, node, pod, session
 from gang_builders import GATES, group, members
 
-from kschedctl.framework.versions import get_version
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 V1_37 = get_version("1.37")

@@ -9,9 +9,9 @@ import kschedctl.conformance
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
 from kschedctl.conformance.scenario import GoldenCase, read_cases
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import feature_gates
-from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod

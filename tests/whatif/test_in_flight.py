@@ -7,7 +7,7 @@ import pytest
 from builders import profile
 from random_clusters import random_objects, random_pod
 
-from kschedctl.run.event_log import EventType
+from kschedctl.scheduler.queue.event_log import EventType
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 
 from .builders import node, owned_replica_set, placements, pod, replica, run, workload

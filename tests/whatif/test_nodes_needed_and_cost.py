@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from kschedctl.errors import InputError, UsageError
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.scenarios.check_results import ExpectationResult

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from builders import HOST, made, node, pod
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.drain import DrainQuestion, drain
-from kschedctl.questions.scheduler import scheduler_of
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.drain import DrainQuestion, drain
+from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.reports.drain.sentences import blocker_rows, next_steps, verdict
 
 _OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}

@@ -13,19 +13,19 @@ import pytest
 from builders import enter, made
 from random_clusters import random_objects, random_pod
 
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
 from kschedctl.conformance.scenario import read_cases
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import DEFAULT, feature_gates
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain
-from kschedctl.scheduling.apply_decision import evict_and_retry, place_pod
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"

@@ -8,7 +8,7 @@ from builders import decide, node, pod, session
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.evaluation.preemption_cascade import simulate_cascade
 from kschedctl.workloads.controllers import MIRROR_ANNOTATION
 

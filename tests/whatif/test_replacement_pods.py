@@ -9,7 +9,7 @@ import pytest
 from builders import node, pod, session
 
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.options import Sampling, TieBreak
+from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.sources.load import load

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kschedctl.errors import InputError, UsageError
-from kschedctl.run.queued_pod import Subqueue
+from kschedctl.scheduler.queue.queued_pod import Subqueue
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.scheduler.arrivals import Arrival, ReplayTime
 from kschedctl.simulation.scheduler.replay import QueueResult, ReplaySettings

@@ -7,7 +7,7 @@ from dra_builders import allocated, claim, device_class, devices, exactly, make,
 
 from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.meta import TopLevel
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.whatif.disruption.drain import drain

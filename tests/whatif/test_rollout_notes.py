@@ -6,8 +6,8 @@ import pytest
 import yaml
 from builders import node, pod
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.simulate import SimulationQuestion, simulate
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.simulate import SimulationQuestion, simulate
 from kschedctl.simulation.modes import RolloutMode
 
 

@@ -4,8 +4,8 @@ from collections.abc import Callable
 import pytest
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_class import PodClass
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.pod_class import PodClass
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, FillRequest
 from kschedctl.whatif.changes.replicas import ReplicaSource

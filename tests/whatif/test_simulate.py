@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.tracked_pod import PodOrigin
 

@@ -13,18 +13,22 @@ from builders import made
 from random_clusters import random_objects, random_pod
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.node_usage import NodeUsage
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.versions import feature_gates
-from kschedctl.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.apply_decision import evict_and_retry, place_pod, update_nomination_after_failure
-from kschedctl.scheduling.decision import Outcome
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.node_usage import NodeUsage
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import (
+    evict_and_retry,
+    place_pod,
+    update_nomination_after_failure,
+)
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.versions import feature_gates
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop
 from kschedctl.simulation.session import Session
 from tests.whatif.builders import without_controllers

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kschedctl.objects.node import Taint
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, Scale, TaintNodes
 from kschedctl.whatif.simulate import SimulationResult

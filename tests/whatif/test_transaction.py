@@ -23,8 +23,8 @@ from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.questions import transaction as documented
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.operations import transaction as documented
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.transaction.transaction import Transaction

@@ -1,9 +1,9 @@
 import pytest
 
-from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.workloads import expand, with_generated_claims
 from kschedctl.workloads.daemon_set import pinned_node
 

@@ -8,9 +8,9 @@ from typing import Final
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, Reference
 from kschedctl.advice.json_patch import add_op
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.storage import CsiNode
-from kschedctl.plugins.node_volume_limits import NodeVolumeLimits
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.node_volume_limits import NodeVolumeLimits
 
 _MAX_NODES: Final = 3
 _INCREMENTS: Final = (1, 2, 4)

@@ -12,7 +12,7 @@ from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.pod import PodResourceClaim
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.volumes.claims import ClaimUse
+from kschedctl.scheduler.volumes.claims import ClaimUse
 from kschedctl.workloads.stateful_set import expand_stateful_set, pod_ordinal
 
 

@@ -12,14 +12,14 @@ from msgspec.structs import replace
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, PodEviction, Reference
-from kschedctl.cluster.arrays import Ints, Mask
-from kschedctl.cluster.node_rows import HypotheticalRows
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.plugin_spec import Reads
-from kschedctl.framework.runtime import PreFilterPhase
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import HypotheticalRows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.runtime import PreFilterPhase
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.workloads.deletion_order import replica_deletion_order
 from kschedctl.workloads.replica_bounds import bounds_by_target

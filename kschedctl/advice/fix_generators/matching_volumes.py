@@ -11,7 +11,6 @@ from kschedctl.advice.fix_generators.claim_sources import ClaimSource
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
 from kschedctl.advice.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
 from kschedctl.advice.risk import Risk, risk_of_reduction
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.meta import (
     NodeSelector,
     NodeSelectorRequirement,
@@ -31,8 +30,9 @@ from kschedctl.objects.storage import (
     VolumeNodeAffinity,
 )
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.volumes.claims import claim_class_name
-from kschedctl.volumes.provisioning import NO_PROVISIONER
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 
 _MAX_SIZES: Final = 2
 _MAX_NODES: Final = 2

@@ -14,7 +14,6 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.taints import untolerated_taints
 from kschedctl.advice.fix_step import FixStep, ObjectCreation
 from kschedctl.advice.risk import Risk
-from kschedctl.cluster.arrays import Ints, Mask
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -23,12 +22,13 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import HOSTNAME, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
-from kschedctl.plugins.node_affinity import required_node_mask
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
+from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.topology import affinity_terms
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import add_nodes
-from kschedctl.volumes.claims import claim_uses
-from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.topology import affinity_terms
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, POOL_KEYS
 from kschedctl.workloads.controllers import is_daemon_set_pod
 

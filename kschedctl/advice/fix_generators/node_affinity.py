@@ -15,12 +15,12 @@ from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, 
 from kschedctl.advice.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import Requirement, lenient_node_terms
-from kschedctl.plugins.node_affinity import required_node_mask
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODES: Final = 24

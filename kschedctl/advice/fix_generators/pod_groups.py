@@ -15,10 +15,10 @@ from kschedctl.advice.fix_generators.resources import lower_request_step
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
 from kschedctl.advice.json_patch import remove_op, replace_op
 from kschedctl.advice.risk import risk_of_reduction
-from kschedctl.cluster.arrays import Ints
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.pod_groups import PodGroup, Workload
-from kschedctl.scheduling.group_summary import GroupSummary
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.group_summary import GroupSummary
 
 _NODE_TYPE_LABELS: Final = (
     "kubernetes.io/os",

@@ -11,11 +11,11 @@ from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, 
 from kschedctl.advice.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.state import ClusterState
 
 _MAX_CLASSES = 4
 _MAX_USER_PRIORITY = 1_000_000_000

@@ -18,12 +18,12 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeResourceRequirements,
 )
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import ClaimUse
+from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION, sync_unbound_claim
 from kschedctl.simulation.store import Store
-from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.claims import ClaimUse
-from kschedctl.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
-from kschedctl.volumes.provisioning import NO_PROVISIONER
 
 _MAX_CLASSES: Final = 3
 

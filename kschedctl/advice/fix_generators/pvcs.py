@@ -20,10 +20,10 @@ from kschedctl.advice.fix_generators.unusable_pvcs import (
 )
 from kschedctl.advice.fix_generators.valid_pvcs import valid_claim_fixes
 from kschedctl.advice.fix_step import FixStep, FixSteps
-from kschedctl.cluster.arrays import Ints, Mask
-from kschedctl.volumes.claims import ClaimUse, claim_uses
-from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.pod_volumes import VolumeClaimProblem, claim_problem
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.volumes.claims import ClaimUse, claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.pod_volumes import VolumeClaimProblem, claim_problem
 
 _MAX_COMBINATIONS: Final = 24
 _MAX_SETS: Final = 4

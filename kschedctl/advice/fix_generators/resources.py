@@ -12,11 +12,11 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.advice.risk import Risk, risk_of_reduction
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.scheduler.cache.arrays import Ints
 
 _UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _HUGEPAGES_PREFIXES = ("hugepages-",)

@@ -14,12 +14,12 @@ from kschedctl.advice.fix_generators.node_affinity import selects_pool
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.advice.risk import Risk
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
-from kschedctl.plugins.node_affinity import required_node_mask
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 
 _MAX_NODES: Final = 3

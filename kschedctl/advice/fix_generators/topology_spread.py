@@ -13,11 +13,11 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label, label_node_step
 from kschedctl.advice.fix_step import FixStep, PodPatch
 from kschedctl.advice.json_patch import Operation, add_op, add_with_parents, remove_op
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.meta import LabelSelector
-from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY
-from kschedctl.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY
+from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _FIELD: Final = "topologySpreadConstraints"

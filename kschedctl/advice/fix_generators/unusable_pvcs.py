@@ -24,8 +24,8 @@ from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.errors import InputError
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.claims import ClaimUse, claim_class_name
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
 from kschedctl.workloads.generated_claims import ephemeral_claim
 
 

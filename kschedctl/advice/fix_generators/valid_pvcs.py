@@ -28,12 +28,12 @@ from kschedctl.advice.fix_generators.pvc_helpers import (
 from kschedctl.advice.fix_step import FixStep, ObjectCreation, ObjectReplacement, Reference
 from kschedctl.advice.json_patch import add_with_parents, to_document
 from kschedctl.advice.typos import closest_name
-from kschedctl.cluster.arrays import Ints
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
-from kschedctl.volumes.catalog import StorageCatalog
-from kschedctl.volumes.claims import ClaimUse, claim_class_name
-from kschedctl.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 
 _CLASS_NOTE: Final = "recreates the unbound PVC on different storage"
 

@@ -18,10 +18,10 @@ from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, too_ma
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, ClusterAutoscaler, node_zone
 from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, PoolLimit
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.status import Status
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.status import Status
 
 _NOT_TRIGGERED_PREFIX: Final = "pod didn't trigger scale-up: "
 _MAX_NODES_MESSAGE: Final = "max total nodes in cluster reached"

@@ -11,15 +11,15 @@ import numpy as np
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
 from kschedctl.autoscaling.results import NewNode
-from kschedctl.cluster.arrays import Mask
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.runtime import Framework
-from kschedctl.framework.status import Status
-from kschedctl.scheduling.apply_decision import assume_and_reserve
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.evaluation import Evaluation, evaluate_filters
-from kschedctl.scheduling.evaluation_cache import EvaluationCache
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import assume_and_reserve
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.evaluation import Evaluation, evaluate_filters
+from kschedctl.scheduler.cycle.evaluation_cache import EvaluationCache
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.framework.status import Status
 
 NodeLauncher = Callable[[Sequence[NewNode], bool], tuple[list[str], list[PodRecord]]]
 """Adds nodes to the scheduler's cache. Returns their names and, if requested, their pending DaemonSet pods."""

@@ -18,8 +18,6 @@ from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import GroupEntry
 from kschedctl.autoscaling.cluster_autoscaler.node_templates import group_templates
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.framework.versions import Version
-from kschedctl.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node
@@ -31,6 +29,8 @@ from kschedctl.objects.node_group_members import (
     short_group_name,
 )
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.scheduler.framework.versions import Version
+from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 
 NOT_READY: Final = "not ready for scale-up"
 _BACKOFF: Final = "in backoff after failed scale-up"

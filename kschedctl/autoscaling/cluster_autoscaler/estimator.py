@@ -10,10 +10,10 @@ import numpy as np
 from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
 from kschedctl.autoscaling.results import NewNode
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.status import Code
-from kschedctl.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.status import Code
+from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 
 
 def estimate_nodes(

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, node_capacity
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.pod_table import PodRecord
 
 
 class ExpansionOption(Struct, frozen=True, eq=False):

@@ -9,7 +9,6 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.autoscaling.results import NewNode
-from kschedctl.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
@@ -17,6 +16,7 @@ from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMat
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import BETA_ZONE, ZONE
+from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 
 _UNREADY_TAINTS: Final = frozenset(
     f"node.kubernetes.io/{name}"

@@ -10,9 +10,9 @@ from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
 
 _FITS_EXISTING_MESSAGE: Final = (
     "fits an existing node in its model, which ignores gangs, custom profiles and expendable pods"

@@ -23,9 +23,9 @@ from kschedctl.autoscaling.cluster_autoscaler.node_groups import ClusterAutoscal
 from kschedctl.autoscaling.cluster_autoscaler.pending_pods import select_unschedulable_pods
 from kschedctl.autoscaling.results import NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.node_group_members import GKE_POOL
 from kschedctl.objects.phrases import join_with_or, plural
+from kschedctl.scheduler.cache.pod_table import PodRecord
 
 
 def run_scale_up(

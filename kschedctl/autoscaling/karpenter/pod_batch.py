@@ -14,9 +14,6 @@ from kschedctl.autoscaling.karpenter.requirements import ABSENT
 from kschedctl.autoscaling.karpenter.resources import host_ports, pod_request_amounts
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
 from kschedctl.autoscaling.karpenter.volumes import driver_claims, volume_alternatives, volume_problem
-from kschedctl.cluster.object_store import ObjectStore
-from kschedctl.cluster.start_times import parse_start_time
-from kschedctl.framework.configuration.duration import parse_duration
 from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.core import PodDisruptionBudget, Service
@@ -26,8 +23,11 @@ from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement, Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
-from kschedctl.plugins.default_selector import default_selector_from_metadata
-from kschedctl.volumes.claims import claim_uses
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.start_times import parse_start_time
+from kschedctl.scheduler.framework.configuration.duration import parse_duration
+from kschedctl.scheduler.plugins.default_selector import default_selector_from_metadata
+from kschedctl.scheduler.volumes.claims import claim_uses
 
 
 class PodData:

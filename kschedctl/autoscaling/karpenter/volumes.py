@@ -16,8 +16,8 @@ from kschedctl.objects.meta import NodeSelectorRequirement
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.volumes.claims import ClaimKey, claim_uses, is_fully_bound
-from kschedctl.volumes.csi_migration import PLUGIN_BY_PROVISIONER
+from kschedctl.scheduler.volumes.claims import ClaimKey, claim_uses, is_fully_bound
+from kschedctl.scheduler.volumes.csi_migration import PLUGIN_BY_PROVISIONER
 
 DriverClaims: TypeAlias = frozenset[tuple[str, ClaimKey]]
 """PVCs, each with its CSI driver."""

@@ -13,13 +13,13 @@ from kschedctl.findings.subjects import (
     ClusterInput,
     CreatedPods,
 )
-from kschedctl.framework.versions import NEWEST
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.dra import DeviceClass, ResourceSlice
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import CsiNode
+from kschedctl.scheduler.framework.versions import NEWEST
 from kschedctl.simulation.stages import Stage
 
 FEATURE_NOT_SIMULATED = register(

@@ -9,11 +9,11 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     SinglePod,
 )
-from kschedctl.framework.configuration import DefaultPreemptionArgs
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.node_search import num_feasible_nodes_to_find
-from kschedctl.scheduling.options import Sampling
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
+from kschedctl.scheduler.cycle.options import Sampling
+from kschedctl.scheduler.framework.configuration import DefaultPreemptionArgs
 from kschedctl.simulation.stages import Stage
 
 ALL_NODES_SCORED = register(

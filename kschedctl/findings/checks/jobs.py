@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -17,6 +16,7 @@ from kschedctl.findings.subjects import (
 from kschedctl.objects.apps import Job
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.workloads import workload_key

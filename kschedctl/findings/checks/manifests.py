@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -23,6 +22,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.helm_hooks import HelmRelease

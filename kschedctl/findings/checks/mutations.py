@@ -6,8 +6,6 @@ from collections.abc import Iterator
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.cluster.mutation.vertical_autoscaler import pending_increases
-from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -18,6 +16,8 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import selector_labels
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
+from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey

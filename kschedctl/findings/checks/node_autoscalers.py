@@ -17,7 +17,7 @@ from kschedctl.findings.subjects import (
 from kschedctl.findings.unread_kinds import Gaps
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 

@@ -14,12 +14,12 @@ from kschedctl.findings.subjects import (
     ClusterInput,
     CreatedPods,
 )
-from kschedctl.framework.versions import FeatureGates, GroupCycle
-from kschedctl.framework.versions.served_apis import unserved_api_error
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
+from kschedctl.scheduler.framework.versions import FeatureGates, GroupCycle
+from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.workload import groups_named_by

@@ -12,14 +12,14 @@ from kschedctl.admission.quota import (
     total_usage,
     usage_outside_input,
 )
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     SinglePod,
 )
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import workload_key
 

@@ -11,16 +11,16 @@ from kschedctl.findings.subjects import (
     ClusterInput,
     CreatedPods,
 )
-from kschedctl.framework.configuration import (
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.framework.configuration import (
     NodeAffinityArgs,
     PodTopologySpreadArgs,
     Profile,
 )
-from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.recorded_message import filter_reasons, recorded_scheduler_message
-from kschedctl.objects.pod import Pod
-from kschedctl.plugins.node_affinity import REASON_ENFORCED
-from kschedctl.plugins.registry import IN_TREE
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.recorded_message import filter_reasons, recorded_scheduler_message
+from kschedctl.scheduler.plugins.node_affinity import REASON_ENFORCED
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.stages import Stage
 
 SCHEDULER_DIFFERS = register(

@@ -16,7 +16,6 @@ from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, security_violations
 from kschedctl.admission.update_validation import strategy_problem, update_problem
-from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -32,6 +31,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.embedded_template import embedded_template_path

@@ -8,20 +8,20 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     ClusterInput,
     CreatedPods,
 )
-from kschedctl.framework.configuration import SchedulerConfiguration, load_configuration
-from kschedctl.framework.plugin_spec import PluginSpec
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
-from kschedctl.plugins.registry import IN_TREE
-from kschedctl.scheduling.options import SchedulingOptions
-from kschedctl.scheduling.schedule_one import Scheduler
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, load_configuration
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 

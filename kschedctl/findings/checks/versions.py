@@ -10,7 +10,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     ClusterInput,
 )
-from kschedctl.framework.versions import DEFAULT, is_version, parse_version
+from kschedctl.scheduler.framework.versions import DEFAULT, is_version, parse_version
 from kschedctl.simulation.stages import Stage
 
 _DIFFERS: Final = "the cluster runs another version"

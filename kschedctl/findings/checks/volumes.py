@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -17,11 +15,13 @@ from kschedctl.findings.subjects import (
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.volumes.multi_attach import ClaimUsers, requires_attachment
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, is_unreachable, tolerates_forever
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
-from kschedctl.volumes.multi_attach import ClaimUsers, requires_attachment
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 

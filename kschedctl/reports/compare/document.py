@@ -6,10 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.framework.fit_error import without_post_filter
-from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
-from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.compare.build import ABSENT, paired_balances
 from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
@@ -22,6 +19,9 @@ from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
+from kschedctl.scheduler.framework.fit_error import without_post_filter
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _ROW_LIMITS: Final = {OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 50}
 _MAX_PLUGINS: Final = 3

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.framework.configuration import SchedulerConfiguration, inconsistencies
 from kschedctl.reports.model import API_VERSION, ReportObject, doc
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, inconsistencies
 
 
 class ConfigurationVerdict(ReportObject, frozen=True, kw_only=True):

@@ -8,7 +8,6 @@ from itertools import groupby
 
 from msgspec import Struct
 
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget
 from kschedctl.reports.header import cluster_facts
@@ -17,6 +16,7 @@ from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.sentences import kubelet_rejection_rows, not_created_rows
 from kschedctl.reports.upgrade.document import upgrade_verdict
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_PDBS = 5
 _NOT_RESCHEDULED = {

@@ -28,8 +28,8 @@ from kschedctl.reports.explain.resource_consumers import (
 )
 from kschedctl.reports.explain.resource_shortage import resource_shortages
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.options import TieBreak
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.options import TieBreak
 from kschedctl.simulation.tracked_pod import decision_reason
 
 _MAX_NODES_WITH_CONSUMERS: Final = 8

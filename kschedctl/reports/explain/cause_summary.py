@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from itertools import filterfalse
 from typing import Final
 
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.explain.rejection_reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.reports.node_names import nodes_phrase
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 SHORTAGE_CODES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
 _MAX_CLAUSES: Final = 3

@@ -8,9 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
-from kschedctl.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.reports.charts import (
     Bar,
     BarChart,
@@ -28,6 +26,8 @@ from kschedctl.reports.explain.sentences import ranked_nodes
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
 from kschedctl.reports.tone import Tone
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _MAX_SCORED_NODES: Final = 12
 _MAX_DOMAINS: Final = 40

@@ -10,9 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.framework.registry import Registry
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
     Block,
@@ -53,6 +51,8 @@ from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Gated": Tone.MIXED})
 _WITHOUT_GROUP: Final = ("pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated")

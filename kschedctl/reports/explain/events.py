@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.reports.explain.model import Event
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
 
 NOTE_LIMIT: Final = 1024
 _TRUNCATION_SUFFIX: Final = " ..."

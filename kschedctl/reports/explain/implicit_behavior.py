@@ -12,10 +12,10 @@ from kschedctl.objects.pod_requests import is_extended_resource, to_resource_uni
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.reports.explain.implicit_scoring import implicit_scoring_notes
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.volumes.claims import claim_uses
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.scheduler.volumes.claims import claim_uses
 
 _MAX_NAMES: Final = 3
 _MIN_SIMILARITY: Final = 0.8

@@ -8,7 +8,6 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.framework.rejection_cause import Cause
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
@@ -30,6 +29,7 @@ from kschedctl.reports.model import (
     doc,
 )
 from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.scheduler.framework.rejection_cause import Cause
 
 OutcomeName = Literal[
     "Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
-from kschedctl.framework.rejection_cause import is_redundant_cordon_taint
 from kschedctl.reports.document import Block, FactList, Section, TextLines
 from kschedctl.reports.model import ReportObject, doc
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import is_redundant_cordon_taint
 
 
 class PluginPoints(ReportObject, frozen=True, kw_only=True):

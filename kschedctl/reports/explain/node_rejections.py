@@ -8,12 +8,12 @@ from itertools import chain, repeat
 
 from msgspec import Struct
 
-from kschedctl.framework.rejection_cause import Cause
-from kschedctl.framework.status import Detail, Status
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeVerdict
 from kschedctl.reports.model import rejection_code
 from kschedctl.reports.sentences import join_names
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.scheduler.framework.status import Detail, Status
 
 _Details = Mapping[str, Mapping[int, tuple[Detail, ...]]]
 """Details by plugin and row. Equal details are the same object."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from weakref import WeakKeyDictionary
 
-from kschedctl.cluster.node_table import NodeTable
-from kschedctl.framework.scoring import ScorePhase
 from kschedctl.reports.explain.model import Failure, NodeReport, NodeVerdict, PluginScore
 from kschedctl.reports.explain.node_rejections import examined_rows, group_node_rejections
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.scoring import ScorePhase
 from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
 
 _Locations = dict[str, tuple[str | None, str | None]]

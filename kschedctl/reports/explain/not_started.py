@@ -8,8 +8,6 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
 from kschedctl.reports.document import DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.header import header_line
@@ -18,7 +16,9 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
-from kschedctl.volumes.multi_attach import ClaimUsers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 
 _INITIALIZING: Final = "PodInitializing"
 _IMAGE_HINT: Final = "check the image name, registry access and imagePullSecrets"

@@ -16,8 +16,8 @@ from kschedctl.reports.preempt.model import OutcomeName
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.unknown_nodes import fail_if_unknown_node
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.unknown_nodes import fail_if_unknown_node
 
 
 class PodOutcome(Struct, frozen=True):

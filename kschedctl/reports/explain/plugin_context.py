@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from kschedctl.framework.status import Background
 from kschedctl.reports.model import ReportObject, doc
+from kschedctl.scheduler.framework.status import Background
 
 
 class BackgroundReport(ReportObject, frozen=True, kw_only=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Literal, cast
 
 from kschedctl.reports.model import ReportObject, doc
-from kschedctl.scheduling.group_summary import GroupSummary
+from kschedctl.scheduler.cycle.group_summary import GroupSummary
 
 GroupKindName = Literal["PodGroup", "CompositePodGroup", "Workload"]
 GroupOutcomeName = Literal["Scheduled", "Unschedulable", "WaitingForPreemption", "Error", "Gated"]

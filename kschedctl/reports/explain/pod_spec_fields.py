@@ -12,14 +12,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
-from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.sources.line_map import FieldPath
-from kschedctl.volumes.claims import claim_uses
 
 _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
     {

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
-from kschedctl.preemption.pdb_index import PdbIndex
-from kschedctl.preemption.result import Candidate, PreemptionResult
 from kschedctl.reports.explain.model import (
     PreemptionCandidate,
     PreemptionFailure,
@@ -16,7 +14,9 @@ from kschedctl.reports.explain.model import (
 )
 from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.model import rejection_code
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.preemption.pdb_index import PdbIndex
+from kschedctl.scheduler.preemption.result import Candidate, PreemptionResult
 
 
 def preemption_report(decision: Decision) -> PreemptionReport | None:

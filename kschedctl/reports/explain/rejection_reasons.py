@@ -10,10 +10,10 @@ from typing import Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport, ReasonGroup
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
 
 _DIGITS: Final = re.compile(r"([0-9]+)")
 NODE_EXCLUDING_CAUSES: Final = (

@@ -11,8 +11,8 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import container_totals, parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.reports.explain.model import NodeReport
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _FIT_PLUGIN: Final = NodeResourcesFit.spec.name
 

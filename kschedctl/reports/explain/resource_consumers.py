@@ -7,10 +7,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.affinity_terms import parse_affinity_terms
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.start_times import parse_start_time
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_devices, plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
@@ -20,10 +16,14 @@ from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDe
 from kschedctl.reports.explain.rejection_reasons import NODE_EXCLUDING_CAUSES, group_by_failures
 from kschedctl.reports.explain.request_breakdown import request_parts_text
 from kschedctl.reports.sentences import format_duration, join_names
-from kschedctl.scheduling.decision import Decision
-from kschedctl.volumes.attachments import AttachmentError, attachable_volumes, may_attach
-from kschedctl.volumes.cluster_storage import ClusterStorage
-from kschedctl.volumes.csi_migration import COUNTED_PLUGINS
+from kschedctl.scheduler.cache.affinity_terms import parse_affinity_terms
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.start_times import parse_start_time
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes, may_attach
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.csi_migration import COUNTED_PLUGINS
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _CONSUMABLE_CAUSES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.VOLUME_ATTACH_LIMIT)

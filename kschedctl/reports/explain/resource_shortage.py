@@ -7,12 +7,12 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
-from kschedctl.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.reports.explain.model import NodeReport, Room, RoomVerdict
 from kschedctl.reports.explain.rejection_reasons import group_by_failures
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _FIT_PLUGIN: Final = NodeResourcesFit.spec.name
 

@@ -6,8 +6,6 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.objects.phrases import plural
-from kschedctl.plugins.affinity_counts import REASON_AFFINITY
-from kschedctl.preemption.evaluator import REASON_POLICY_NEVER
 from kschedctl.reports.explain.cause_summary import cause_text
 from kschedctl.reports.explain.model import (
     Explanation,
@@ -30,6 +28,8 @@ from kschedctl.reports.sentences import (
     join_names,
     subject_text,
 )
+from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
+from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 _MAX_VICTIMS: Final = 2
 

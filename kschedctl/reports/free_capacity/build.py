@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.node import Node
 from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.largest_pods import largest_pods
 from kschedctl.whatif.changes.utilization import (
     POOL_KEYS,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from kschedctl.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 if TYPE_CHECKING:
     from kschedctl.reports.explain.model import ReasonGroup

@@ -13,11 +13,11 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_spec_fields import responsible_spec_field
 from kschedctl.reports.explain.rejection_reasons import eligible_first
 from kschedctl.reports.simulate.pending_inspection import Inspection
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.sources.line_map import FieldPath
-from kschedctl.volumes.claims import claim_uses
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.pod_template import template_path

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.framework.rejection_cause import CauseCode
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
@@ -36,6 +35,7 @@ from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 
 

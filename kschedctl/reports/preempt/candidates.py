@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from kschedctl.cluster.pod_table import PodTable
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.objects.phrases import plural
-from kschedctl.preemption.result import Candidate
 from kschedctl.reports.preempt.model import CandidateNode, Loss
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cache.pod_table import PodTable
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.preemption.result import Candidate
 
 
 def candidate_nodes(decision: Decision) -> list[CandidateNode]:

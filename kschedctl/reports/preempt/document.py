@@ -8,7 +8,6 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.preemption.pick_node import CRITERIA
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -33,6 +32,7 @@ from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.table import Cell, CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
+from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
 _TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Preempts": Tone.MIXED, "Gated": Tone.MIXED})
 _WIDE_WIDTH: Final = 160

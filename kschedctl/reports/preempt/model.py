@@ -8,7 +8,6 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.framework.rejection_cause import Cause
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.free_capacity.model import NodeRoom
@@ -26,6 +25,7 @@ from kschedctl.reports.model import (
     Verdict,
     doc,
 )
+from kschedctl.scheduler.framework.rejection_cause import Cause
 
 OutcomeName = Literal[
     "Scheduled",

@@ -6,14 +6,14 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, field
 
-from kschedctl.framework.rejection_cause import Cause
-from kschedctl.framework.status import Detail
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain.model import FailureDetail
 from kschedctl.reports.explain.node_rejections import failure_detail
 from kschedctl.reports.explain.rejection_reasons import natural_key, range_text, shortage_text
 from kschedctl.reports.model import rejection_code
 from kschedctl.reports.preempt.model import NoCandidates
+from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.scheduler.framework.status import Detail
 from kschedctl.whatif.evaluation.preemption import NonCandidateNode, NonCandidateReason
 
 

@@ -9,10 +9,10 @@ from functools import cached_property
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time, start_times
-from kschedctl.cluster.state import ClusterState
 from kschedctl.reports.preempt.model import BudgetCharge, Displaced, EvictedPod
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time, start_times
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.evaluation.preemption import PdbCharge
 from kschedctl.whatif.evaluation.preemption_cascade import CascadeVictim
 from kschedctl.workloads.controllers import is_static_pod

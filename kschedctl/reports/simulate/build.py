@@ -37,9 +37,9 @@ from kschedctl.reports.simulate.queue_statistics import queue_report
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import pod_summary
-from kschedctl.run.event_log import RunEvent
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.schedule_one import with_every_failure
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.scheduler.queue.event_log import RunEvent
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage

@@ -12,9 +12,9 @@ from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import reason_groups
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.scheduling.decision import Decision
-from kschedctl.scheduling.evaluation import Evaluation
-from kschedctl.scheduling.schedule_one import with_every_failure
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.evaluation import Evaluation
+from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
-from kschedctl.cluster.pod_group_members import GroupKey, GroupMembers
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.reports.document import Block
 from kschedctl.reports.model import ReportObject, doc
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 

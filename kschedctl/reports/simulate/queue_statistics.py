@@ -10,7 +10,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.requeue_events import requeue_event_texts, retry_clause
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import PriorityWaits, QueuedPodReport, QueueReport, QueueSample
-from kschedctl.run.queued_pod import Subqueue
+from kschedctl.scheduler.queue.queued_pod import Subqueue
 from kschedctl.simulation.scheduler.replay import PodWait, QueueLength, QueueResult, StillQueuedPod
 
 _MAX_SAMPLES: Final = 500

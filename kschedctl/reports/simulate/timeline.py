@@ -8,13 +8,13 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA
 from kschedctl.reports.requeue_events import requeue_cause_text
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import TimelineEvent
+from kschedctl.scheduler.framework.fit_error import without_post_filter
 
 _MAX_NAMES: Final = 3
 _MAX_BRIEF_ROWS: Final = 60

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.framework.fit_error import without_post_filter
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Curve, CurveChart, TimeLane, TimelineChart, TimeSpan
 from kschedctl.reports.requeue_events import requeue_cause_text
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import QueueReport, TimelineEvent
 from kschedctl.reports.tone import Tone
+from kschedctl.scheduler.framework.fit_error import without_post_filter
 
 _STATES: Final = (
     ("scheduled", Tone.YES),

@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from kschedctl.framework.rejection_cause import Cause, CauseCode
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.explain.cause_summary import (
@@ -20,6 +19,7 @@ from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import FALLBACK_CLAUSE
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 ADVICE_BY_OUTCOME: Final[Mapping[str, str]] = {
     "NoProfile": "Check that a scheduler with that name runs in the cluster; without one, the pod stays Pending. "

@@ -7,8 +7,6 @@ from typing import Any
 
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.disabled_fields import dropped_fields
-from kschedctl.framework.versions import FeatureGates
-from kschedctl.framework.versions.served_apis import unserved_api_error
 from kschedctl.objects.apps import (
     CronJob,
     DaemonSet,
@@ -24,6 +22,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.reports.versions.model import ApiChange
+from kschedctl.scheduler.framework.versions import FeatureGates
+from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
 
 _MAX_NAMES = 4
 

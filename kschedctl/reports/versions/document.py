@@ -6,10 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.framework.fit_error import without_post_filter
-from kschedctl.framework.registry import Registry
 from kschedctl.objects.phrases import plural
-from kschedctl.plugins.registry import IN_TREE
 from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.sentences import known_bug_text
@@ -31,6 +28,9 @@ from kschedctl.reports.versions.model import (
     SimulationVersions,
     VersionNode,
 )
+from kschedctl.scheduler.framework.fit_error import without_post_filter
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 50})
 _MAX_CAUSES: Final = 3

@@ -10,13 +10,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.arrays import Ints
-from kschedctl.cluster.pod_group_members import pod_group_key
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.objects.go_semantics import INT64_MAX
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.node_search import rows_allowed_by_pre_filter
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.pod_group_members import pod_group_key
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.simulation.bulk.node_copies import (
     MAX_HYPOTHETICAL_ROWS,
     NODE_LOCAL_READS,

@@ -13,17 +13,17 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.arrays import Ints
-from kschedctl.cluster.node_rows import HypotheticalRows, Rows
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.extension_points import ExtensionPoint
-from kschedctl.framework.plugin import AnyPlugin
-from kschedctl.framework.plugin_spec import Reads
-from kschedctl.framework.runtime import Framework, PreFilterPhase
-from kschedctl.framework.scoring import score_without_error
-from kschedctl.scheduling.node_search import rows_allowed_by_pre_filter
-from kschedctl.scheduling.options import Sampling, TieBreak
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.node_rows import HypotheticalRows, Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
+from kschedctl.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
+from kschedctl.scheduler.framework.scoring import score_without_error
 from kschedctl.simulation.session import Session
 
 MAX_HYPOTHETICAL_ROWS: Final = 4096

@@ -8,11 +8,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.gangs.decision import GroupDecision
-from kschedctl.gangs.group import QueuedGroup
-from kschedctl.gangs.queue_run import QueueRun
 from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.gangs.decision import GroupDecision
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.queue_run import QueueRun
 from kschedctl.simulation.session import Session
 
 

@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.cluster.mutation.fargate import is_fargate_node
-from kschedctl.framework.configuration.profile import SchedulerConfiguration
-from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import PODS
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
+from kschedctl.scheduler.framework.configuration.profile import SchedulerConfiguration
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import WORKLOAD_TYPES

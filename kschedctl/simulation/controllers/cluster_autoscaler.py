@@ -10,9 +10,9 @@ from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import ClusterAutoscaler
 from kschedctl.autoscaling.cluster_autoscaler.scale_up import run_scale_up
 from kschedctl.autoscaling.results import NewNode, ScaleUp
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.framework.configuration import load_configuration
-from kschedctl.framework.runtime import Framework
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.configuration import load_configuration
+from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import launch_nodes

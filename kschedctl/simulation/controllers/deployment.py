@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.rollout import WorkloadRollout
-from kschedctl.volumes.multi_attach import ClaimUsers
 from kschedctl.workloads import replica_count
 
 _DEFAULT_PERCENT = "25%"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.cluster.mutation.fargate import fargate_node
+from kschedctl.scheduler.cache.mutation.fargate import fargate_node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 

@@ -10,17 +10,17 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import format_names
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import outage_reason
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.volumes.claims import claim_uses
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]

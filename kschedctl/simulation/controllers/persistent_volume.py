@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.volumes.claims import is_fully_bound
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.pvc_binding import resolve_storage_class
-from kschedctl.volumes.claims import is_fully_bound
 
 
 class PersistentVolumeController(Controller):

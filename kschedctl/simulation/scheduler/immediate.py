@@ -5,8 +5,8 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from typing import Any
 
-from kschedctl.scheduling.apply_decision import update_nomination_after_failure
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cycle.apply_decision import update_nomination_after_failure
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop

@@ -9,14 +9,14 @@ from typing import Final
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_group_members import pod_group_key
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
-from kschedctl.framework.fit_error import ERR_NO_NODES_AVAILABLE
-from kschedctl.run.clock import EPOCH
-from kschedctl.run.event_log import EventType, RunEvent
-from kschedctl.run.event_loop import RunOptions, SchedulerRun
-from kschedctl.run.pod_groups import GANG_PLUGIN
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cache.pod_group_members import pod_group_key
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.fit_error import ERR_NO_NODES_AVAILABLE
+from kschedctl.scheduler.queue.clock import EPOCH
+from kschedctl.scheduler.queue.event_log import EventType, RunEvent
+from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
+from kschedctl.scheduler.queue.pod_groups import GANG_PLUGIN
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, ShutdownMode
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.pod_groups import GROUP_GATED_MESSAGE

@@ -11,17 +11,17 @@ from msgspec import Struct
 from msgspec.structs import replace as with_fields
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
-from kschedctl.framework.plugin import AnyPlugin
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.run.event_log import EventType, RunEvent
-from kschedctl.run.queued_pod import Subqueue
-from kschedctl.run.timed_changes import TimedChange
-from kschedctl.run.timeline_entries import apply_entry
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.queue.event_log import EventType, RunEvent
+from kschedctl.scheduler.queue.queued_pod import Subqueue
+from kschedctl.scheduler.queue.timed_changes import TimedChange
+from kschedctl.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import add_nodes, remove_nodes

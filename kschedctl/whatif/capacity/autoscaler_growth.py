@@ -9,9 +9,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NewNode
-from kschedctl.cluster.pod_group_members import GroupMembers
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.run.timed_changes import to_api_pod
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply
 from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES

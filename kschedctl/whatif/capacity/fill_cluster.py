@@ -15,7 +15,7 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object, apply_without_pods
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply, fill_cluster

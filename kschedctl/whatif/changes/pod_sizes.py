@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 

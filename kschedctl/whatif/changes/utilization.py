@@ -16,11 +16,11 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.cluster.state import ClusterState
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import BETA_ZONE, CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
+from kschedctl.scheduler.cache.state import ClusterState
 
 PODS = "pods"
 ZONE_KEYS = (ZONE, BETA_ZONE)

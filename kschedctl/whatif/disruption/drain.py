@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import (
     DrainAction,
     DrainOptions,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session

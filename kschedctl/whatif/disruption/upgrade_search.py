@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.errors import UsageError
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session

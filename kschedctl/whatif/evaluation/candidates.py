@@ -10,7 +10,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.object_store import ObjectStore
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.apps import (
     DaemonSet,
@@ -25,7 +24,8 @@ from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Outcome
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.document import raise_all

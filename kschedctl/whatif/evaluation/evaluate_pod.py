@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.cluster.mutation.fargate import fargate_node, pin_to_fargate_node
-from kschedctl.cluster.pod_group_members import GroupMembers
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cache.mutation.fargate import fargate_node, pin_to_fargate_node
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session, as_unbound

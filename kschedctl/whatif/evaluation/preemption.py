@@ -9,16 +9,16 @@ from enum import StrEnum
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.node_rows import Rows
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.status import Code, Detail, Status
-from kschedctl.framework.versions import VersionBehavior
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.preemption.pdb_violations import count_pdb_disruptions
-from kschedctl.preemption.select_victims import lower_priority_pods
-from kschedctl.preemption.victim_order import PotentialVictims, ranked_victims, sort_by_importance
-from kschedctl.scheduling.decision import Decision, Outcome
-from kschedctl.scheduling.group_summary import GroupSummary
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.group_summary import GroupSummary
+from kschedctl.scheduler.framework.status import Code, Detail, Status
+from kschedctl.scheduler.framework.versions import VersionBehavior
+from kschedctl.scheduler.preemption.pdb_violations import count_pdb_disruptions
+from kschedctl.scheduler.preemption.select_victims import lower_priority_pods
+from kschedctl.scheduler.preemption.victim_order import PotentialVictims, ranked_victims, sort_by_importance
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade, simulate_cascade
 

@@ -7,9 +7,9 @@ from itertools import takewhile
 
 from msgspec import Struct
 
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.run.timed_changes import to_api_pod
-from kschedctl.scheduling.decision import Decision
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduling_cycle import nominated_candidate
 from kschedctl.simulation.session import Session

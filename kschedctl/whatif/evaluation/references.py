@@ -7,7 +7,6 @@ from difflib import get_close_matches
 
 from msgspec import Struct
 
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Service
 from kschedctl.objects.kind_names import find_kind
@@ -15,6 +14,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.session import Session
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, workload_key
 from kschedctl.workloads.workload import pod_template

@@ -19,13 +19,13 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
 from kschedctl.autoscaling.instance_types.model import ARCH
 from kschedctl.autoscaling.results import NoScaleUpCode
-from kschedctl.cluster.arrays import Floats, Ints
-from kschedctl.cluster.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.arrays import Floats, Ints
+from kschedctl.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod

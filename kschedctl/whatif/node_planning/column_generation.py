@@ -12,7 +12,7 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.arrays import Floats, Ints
+from kschedctl.scheduler.cache.arrays import Floats, Ints
 from kschedctl.whatif.node_planning.lower_bound import (
     PackingProblem,
     add_column,

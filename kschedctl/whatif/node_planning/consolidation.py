@@ -16,7 +16,7 @@ from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import DecisionInspector

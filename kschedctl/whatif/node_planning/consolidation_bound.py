@@ -7,9 +7,9 @@ from collections.abc import Mapping
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.arrays import Floats
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
+from kschedctl.scheduler.cache.arrays import Floats
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
 from kschedctl.whatif.node_planning.node_fit import (

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from kschedctl.cluster.arrays import Floats, Ints, Mask
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.plugin_spec import Reads
-from kschedctl.framework.status import Code
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduling.evaluation import evaluate_filters
+from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.evaluation import evaluate_filters
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.status import Code
 from kschedctl.simulation.session import Session
 
 _TOPOLOGY_PLUGINS = ("PodTopologySpread", "VolumeBinding", "VolumeZone")

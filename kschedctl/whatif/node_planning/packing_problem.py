@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
-from kschedctl.cluster.arrays import Floats, Mask
-from kschedctl.cluster.pod_table import PodRecord
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cache.arrays import Floats, Mask
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.session import Session, as_unbound

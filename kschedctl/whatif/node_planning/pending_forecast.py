@@ -13,13 +13,13 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.cluster.arrays import Floats, Ints, Mask
-from kschedctl.cluster.pod_table import PodRecord
-from kschedctl.cluster.resource_index import CPU, MEMORY
-from kschedctl.framework.extension_points import ExtensionPoint
 from kschedctl.objects.selectors import SelectorError
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY, ConstraintBuilder
+from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY, ConstraintBuilder
 from kschedctl.simulation.session import Session
 
 _FIT_PLUGIN: Final = "NodeResourcesFit"

@@ -9,8 +9,8 @@ from typing import Final
 import numpy as np
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
-from kschedctl.cluster.resource_index import CPU
 from kschedctl.observer import Observer
+from kschedctl.scheduler.cache.resource_index import CPU
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod

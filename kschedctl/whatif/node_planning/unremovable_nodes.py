@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.cluster.mutation.fargate import is_fargate_node
 from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode

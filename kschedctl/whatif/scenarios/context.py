@@ -12,7 +12,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath

@@ -9,9 +9,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.cluster.arrays import Ints
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node, Taint
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes
 from kschedctl.simulation.scheduler.immediate import record_cycle

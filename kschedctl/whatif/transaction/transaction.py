@@ -11,12 +11,12 @@ from typing import Any, Self
 
 from msgspec.structs import replace
 
-from kschedctl.cluster.arrays import Ints
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
-from kschedctl.scheduling.decision import Decision, Outcome
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.scheduler.immediate import record_cycle

@@ -21,9 +21,9 @@ from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatabl
 from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
 from kschedctl.autoscaling.cluster_autoscaler.scale_up import ScaleUpRound
 from kschedctl.autoscaling.results import AutoscalerName, NewNode
-from kschedctl.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
+from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules

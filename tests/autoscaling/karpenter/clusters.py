@@ -3,7 +3,7 @@
 from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
 from tests.autoscaling.test_instance_types import ec2
-from tests.mutation.clusters import container, deployment, manifest, running
+from tests.scheduler.cache.mutation.clusters import container, deployment, manifest, running
 from tests.whatif.builders import node
 
 AWS = "karpenter.k8s.aws/instance-"

@@ -18,7 +18,7 @@ from tests.autoscaling.karpenter.clusters import (
     requirement,
     web,
 )
-from tests.mutation.clusters import container, counts, manifest
+from tests.scheduler.cache.mutation.clusters import container, counts, manifest
 from tests.simulation.files import catalogue, caveats
 from tests.whatif.builders import controlled, pod, workload
 

@@ -9,7 +9,7 @@ from kschedctl.objects.karpenter_labels import CAPACITY_TYPE
 from kschedctl.objects.well_known import ZONE
 from tests.autoscaling.karpenter.clusters import AWS, cluster, new_nodes, node_class, pool, requirement, web
 from tests.consistency.cli import NoAnswerError
-from tests.mutation.clusters import counts, messages
+from tests.scheduler.cache.mutation.clusters import counts, messages
 
 MALFORMED = {
     "operator": pool(requirement("team", "Equals", "a")),

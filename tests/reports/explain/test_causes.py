@@ -3,8 +3,8 @@
 import pytest
 from builders import HOST, decide, node, pod, session
 
-from kschedctl.framework.rejection_cause import Cause
 from kschedctl.reports.simulate.pending_inspection import Inspector
+from kschedctl.scheduler.framework.rejection_cause import Cause
 
 PORT = [{"name": "c", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]
 TERM = {

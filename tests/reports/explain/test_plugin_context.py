@@ -8,8 +8,8 @@ import jsonschema
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.explain import explain
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.plugin_context import cell_text
 from kschedctl.reports.schema import shipped_schema

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from kschedctl.framework.rejection_cause import Cause
 from kschedctl.reports.explain.closest_node import closest_node
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_key, range_text, shortage_text
+from kschedctl.scheduler.framework.rejection_cause import Cause
 
 CPU = 1000
 MI, GI = 2**20, 2**30

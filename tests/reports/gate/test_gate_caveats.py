@@ -4,8 +4,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.gate import gate
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.gate import gate
 from kschedctl.reports.document import DocumentContext
 from kschedctl.reports.gate.document import documents
 from kschedctl.reports.model import Caveat

@@ -4,8 +4,8 @@ from io import BytesIO
 
 import pytest
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.gate import gate
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.gate import gate
 from kschedctl.sources.load import load
 
 CLUSTER = """\

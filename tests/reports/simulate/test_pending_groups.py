@@ -6,7 +6,7 @@ import pytest
 from builders import node, pod
 
 from kschedctl import SimulationQuestion, simulate
-from kschedctl.questions.cluster import Cluster
+from kschedctl.operations.cluster import Cluster
 
 
 def write_list(path, *data):

@@ -7,7 +7,7 @@ from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.simulate.pending_inspection import Inspector
-from kschedctl.scheduling.schedule_one import with_every_failure
+from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 
 NODES = [
     node("n1", cpu="1", taints=["a=b:NoSchedule"]),

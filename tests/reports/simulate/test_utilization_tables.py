@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.questions.cluster import Cluster
-from kschedctl.questions.simulate import SimulationQuestion, simulate
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.simulate import SimulationQuestion, simulate
 from kschedctl.reports.document import blocks_for_medium
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.simulate.model import ClosedNode

@@ -6,7 +6,7 @@ import pytest
 from builders import node as a_node
 from builders import profile, session
 
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType

@@ -8,7 +8,7 @@ import pytest
 from builders import Data, pod, session
 
 from kschedctl.objects.node import Node
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.session import Session

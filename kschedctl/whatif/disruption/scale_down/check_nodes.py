@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.scheduling.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Change

@@ -11,9 +11,6 @@ from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable
 from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
 from kschedctl.autoscaling.results import AutoscalerName
-from kschedctl.cluster.start_times import NO_START_TIME, parse_start_time
-from kschedctl.cluster.state import ClusterState
-from kschedctl.framework.configuration.duration import parse_duration
 from kschedctl.objects.apps import DaemonSet, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.cluster_autoscaler import (
     DAEMON_SET_POD,
@@ -27,6 +24,9 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.units import amount_phrase, format_resource_amount
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets

@@ -9,7 +9,6 @@ from typing import Final
 
 from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
 from kschedctl.autoscaling.results import AutoscalerName
-from kschedctl.framework.configuration.duration import parse_duration
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, DO_NOT_DISRUPT, NodePool, NodePoolBudget
 from kschedctl.objects.karpenter_labels import INITIALIZED, NODE_POOL
@@ -18,6 +17,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, ScaleDownBlocker, pdb_blockers

@@ -1,0 +1,86 @@
+"""Apply changes to a cluster before `explain` or `preempt` evaluates a pod."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.findings.subjects import (
+    SettledCluster,
+)
+from kschedctl.objects.phrases import plural
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.inspectors import newly_unschedulable_nodes
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.changes.changes import Change, Prioritize
+from kschedctl.whatif.changes.targets import object_exists
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.simulate import SimulationResult, start_simulator
+
+
+def with_changes_applied(
+    cluster: Cluster,
+    changes: Sequence[Change],
+    change_texts: Sequence[str] | None = None,
+    *,
+    may_target_manifests: bool = False,
+) -> Cluster:
+    """Return a copy of a cluster with changes applied.
+
+    Replacement pods and new pods are scheduled, including the DaemonSet pods of new nodes. Pods that were
+    already pending stay pending.
+
+    Args:
+        cluster: The cluster. It is not modified.
+        changes: Changes to apply, in order.
+        change_texts: How the report describes each change. If None, descriptions are generated.
+        may_target_manifests: Whether a priority change may refer to manifests that are loaded later.
+
+    Raises:
+        UsageError: The target of a change was not found.
+    """
+    if not changes:
+        return cluster
+    options = SimulationOptions(changes=changes, change_texts=change_texts)
+    prepared = PreparedSimulation(cluster, options, ManifestSet())
+    requested_changes, texts = changes, tuple(prepared.change_texts)
+    priorities = (
+        tuple(change for change in requested_changes if isinstance(change, Prioritize))
+        if may_target_manifests
+        else ()
+    )
+    if priorities:
+        original_state = ApiState(cluster.objects)
+        changes = [
+            change
+            for change in requested_changes
+            if change not in priorities or object_exists(original_state, change.reference)
+        ]
+    plan = prepared.plan(changes=changes)
+    simulator = start_simulator(cluster.session, prepared.scheduling, plan, pending=False)
+    simulator.settle()
+    objects = simulator.objects()
+    settled = SettledCluster(
+        cluster.input, SimulationResult(simulator, plan, cluster.session), is_preparation=True
+    )
+    caveats = (*cluster.change_caveats, *cluster.caveats(settled))
+    if new_nodes := simulator.api_state.scale_up.nodes:
+        texts += (f"{new_nodes[0].autoscaler} adds {plural(len(new_nodes), 'node')}",)
+    changed_cluster: Cluster = replace(
+        cluster,
+        objects=objects,
+        changes=texts,
+        priorities=priorities,
+        change_caveats=caveats,
+        autoscaling=simulator.api_state.autoscaling,
+    )
+    new_session = cluster.session.with_objects(changed_cluster.objects, cluster.options)
+    new_session.autoscaling = simulator.api_state.autoscaling
+    changed_cluster = replace(
+        changed_cluster, closed=newly_unschedulable_nodes(cluster.session.cluster, new_session.cluster)
+    )
+    changed_cluster.__dict__["session"] = new_session
+    return changed_cluster

@@ -1,0 +1,318 @@
+"""The Python API of `capacity`: how many more pods fit, and how many nodes a target needs.
+
+    from kschedctl import CapacityQuestion, Cluster, capacity
+
+    answer = capacity(Cluster.load("prod.json.gz"), CapacityQuestion(manifests=["release/"], target=20))
+    print(answer.sets, answer.target.missing)
+
+The result is a `kschedctl.reports.capacity.model.Capacity`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.errors import UsageError
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    AppliedRelease,
+    CreatedPods,
+    NodeAutoscaling,
+    SettledCluster,
+    adds_nodes,
+)
+from kschedctl.findings.unread_kinds import why_inspected
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import ChangeSet, SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up
+from kschedctl.reports.capacity.build import capacity_report, target_report
+from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.simulate.build import make_explainer
+from kschedctl.reports.summaries import with_caveats
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
+from kschedctl.simulation.pod_groups import schedules_groups
+from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest
+from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
+from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.replicas import ReplicaSource
+from kschedctl.whatif.changes.targets import find_object
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count, workload_key
+from kschedctl.workloads.helm_hooks import ignored_hooks
+from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
+from kschedctl.workloads.workload import groups_named_by
+
+
+class CapacityQuestion(ChangeSet, frozen=True, kw_only=True):
+    """Options for `capacity`, in addition to those of `ChangeSet`.
+
+    It counts sets, each with a fixed number of pods from every workload. The pods and workloads of the manifests are
+    counted, and their other objects are applied first.
+
+    Attributes:
+        references: Pods and workloads in the cluster to count, as KIND/NAME.
+        proportions: Pods per set for each workload. The default is 1, or minCount for a gang.
+        by_replicas: Use replica counts as proportions, skipping workloads with 0 replicas.
+        limit: The maximum number of sets to count.
+        target: The number of sets that must fit.
+        shapes: Node types to add in rotation until the target fits, each with a display name.
+        headroom: Resources to keep free on every node.
+        place_pending: Schedule the cluster's pending pods first.
+    """
+
+    references: Sequence[str] = ()
+    proportions: Sequence[int] = ()
+    by_replicas: bool = False
+    limit: int = DEFAULT_MAX_SETS
+    target: int | None = None
+    shapes: Sequence[tuple[str, AddNode]] = ()
+    headroom: Sequence[Headroom] = ()
+    place_pending: bool = False
+
+
+def capacity(
+    cluster: Cluster,
+    question: CapacityQuestion,
+    *,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> Capacity:
+    """Count how many more pods fit, and report what limits each node and how many nodes a target needs.
+
+    Raises:
+        UsageError: No pod is given, a reference is not found, no node has a headroom resource, or the target
+            is below 1.
+        InputError: The manifests are invalid.
+    """
+    target, changes = question.target, question.changes
+    if target is not None and target < 1:
+        raise UsageError(f"the target must be at least 1, got {target}")
+    prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
+    manifest_set, header = prepared.release, prepared.head
+    ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
+    long_running = replace(
+        manifest_set, objects=tuple(obj for obj in manifest_set.objects if id(obj) not in ignored_hook_ids)
+    )
+    replica_sources = _replica_sources(cluster, long_running, question)
+    counted_ids = {id(replica_source.source) for replica_source in replica_sources}
+    fill_request = FillRequest(
+        wanted=replica_sources,
+        max_sets=question.limit,
+        past_room=target is not None,
+        headroom=question.headroom,
+        place_pending=question.place_pending,
+        changes=changes,
+        other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
+        target_sets=target,
+    )
+    explain, of_changes = make_explainer(header, every_failure=True), list[Caveat]()
+
+    def check_changes(result: SimulationResult) -> None:
+        of_changes.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
+
+    counter = CapacityCounter(cluster.session, prepared.scheduling, lambda session: explain)
+    capacity_result = counter.count_capacity(fill_request, check_changes)
+    node_additions = [node_type for _, node_type in question.shapes]
+    templates = [node_type.template for node_type in node_additions if node_type.template is not None]
+    check_resources(question.headroom, [*capacity_result.session.cluster.nodes.objects, *templates])
+    reaches = list(_autoscaler_reaches(replica_sources, capacity_result))
+    if (
+        target is None
+        and len(replica_sources) == 1
+        and reaches
+        and any(map(_is_autoscaler, question.references))
+    ):
+        target = max(
+            math.ceil((reaches[0].maximum - reaches[0].running) / replica_sources[0].pods_per_set), 0
+        )
+    target_result = None
+    if target is not None:
+        current_sets = capacity_result.fill_result.sets
+        missing_nodes = None
+        if current_sets < target and node_additions:
+            missing_nodes = counter.find_missing_nodes(
+                fill_request, target, node_additions, current_sets, observer
+            )
+        for node_type in (
+            node_additions if current_sets >= target else ()
+        ):  # report an unknown node name even if no node is needed
+            node_type.apply(ApiState(capacity_result.session.objects))
+        target_result = target_report(
+            target, current_sets, [name for name, _ in question.shapes], missing_nodes
+        )
+    groups = _existing_pod_groups(replica_sources, cluster, manifest_set)
+    group = (
+        next(iter(groups)) if len(groups) == 1 and all(map(_references_pod_group, replica_sources)) else None
+    )
+    copies = CreatedPods(
+        cluster.input,
+        capacity_result.session,
+        capacity_result.session.added_pods,
+        Effects(new_nodes=adds_nodes([*changes, *node_additions])),
+        unevaluated=_unevaluated(cluster, fill_request, capacity_result),
+        manifests=long_running.objects,
+        with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, groups.values())),
+    )
+    summary = cluster.checked(
+        with_caveats(header.cluster, *of_changes), AppliedRelease(cluster.input, manifest_set), copies
+    )
+    if cluster.autoscales and capacity_result.api_state is not None:
+        meets_target = capacity_result.fill_result.sets >= (1 if target is None else target)
+        outcome = ScaleUpOutcome(
+            capacity_result.api_state.scale_up,
+            unscheduled=capacity_result.pods_without_new_node,
+            succeeds=meets_target,
+        )
+        summary = checked_scale_up(cluster, summary, outcome, counted=True, session=capacity_result.session)
+    elif capacity_result.session.has_autoscaler:
+        skipped = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
+        summary = cluster.checked(summary, NodeAutoscaling(capacity_result.session, skipped=skipped))
+    header, texts = replace(header, cluster=summary), prepared.change_texts
+    result = capacity_report(
+        fill_request,
+        capacity_result,
+        header,
+        changes=texts,
+        target=target_result,
+        group=None if group is None else "/".join(group),
+    )
+    return replace(result, autoscalers=reaches)
+
+
+def _is_autoscaler(reference: str) -> bool:
+    kind = find_kind(reference.split("/")[-2])
+    return kind is not None and issubclass(kind.type, Autoscaler)
+
+
+def _autoscaler_reaches(
+    replica_sources: Sequence[ReplicaSource], capacity_result: Filled
+) -> Iterator[AutoscalerReach]:
+    """Compare the count of each autoscaled workload with its maximum."""
+    if (api_state := capacity_result.api_state) is None:
+        return
+    targets = replica_bounds_by_workload(api_state)
+    for replica_source in replica_sources:
+        if bounds := targets.get(workload_key(replica_source.source)) or targets.get(replica_source.key):
+            pods = api_state.descendant_pods(scale_target_key(bounds.source))
+            running = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
+            yield AutoscalerReach(
+                workload=str(replica_source.key),
+                autoscaler=str(workload_key(bounds.source)),
+                running=running,
+                reachable=running + capacity_result.fill_result.sets * replica_source.pods_per_set,
+                maximum=bounds.maximum,
+                default_maximum=bounds.has_default_maximum,
+            )
+
+
+def _replica_sources(
+    cluster: Cluster, manifest_set: ManifestSet, question: CapacityQuestion
+) -> list[ReplicaSource]:
+    """Return the pods and workloads to count, from the manifests and the cluster."""
+    sources: list[tuple[Pod | Workload, bool]] = [
+        (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
+    ]
+    api_state = ApiState(cluster.objects)
+    for reference in question.references:
+        target = find_object(api_state, reference, question.namespace or "default")
+        if isinstance(target, Autoscaler):
+            if (scaled := scale_target(api_state, scale_target_key(target))) is None:
+                raise UsageError(
+                    f"the target of {reference}, {scale_target_key(target)}, is not in the input"
+                )
+            target = scaled
+        if not isinstance(target, (Pod, *WORKLOAD_TYPES)):
+            raise UsageError(f"{reference} is neither a pod nor a workload")
+        sources.append((target, isinstance(target, Pod)))
+    daemon_sets = [obj for obj, _ in sources if isinstance(obj, DaemonSet)]
+    # DaemonSets are not counted. Their pods are placed on the nodes first.
+    sources = [source for source in sources if not isinstance(source[0], DaemonSet)]
+    if daemon_sets and not sources:
+        raise _daemon_set_error(daemon_sets[0], question)
+    if not sources:
+        raise UsageError(
+            "no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME."
+        )
+    if question.by_replicas:
+        shares = [1 if isinstance(obj, Pod) else (replica_count(obj) or 0) for obj, _ in sources]
+    else:
+        shares = list(question.proportions) or [
+            _default_pods_per_set(obj, cluster, manifest_set) for obj, _ in sources
+        ]
+    if len(shares) != len(sources):
+        raise UsageError(f"expected one proportion per pod or workload ({len(sources)}), got {len(shares)}")
+    sources_with_shares = zip(sources, shares, strict=True)
+    replica_sources = [
+        ReplicaSource(obj, share, is_admitted) for (obj, is_admitted), share in sources_with_shares if share
+    ]
+    if not replica_sources:
+        raise UsageError(
+            "all workloads have 0 replicas", hint="Set the ratio, for example --proportions 3:1."
+        )
+    return replica_sources
+
+
+def _daemon_set_error(daemon_set: DaemonSet, question: CapacityQuestion) -> UsageError:
+    """Return the error for counting a DaemonSet, whose pod count depends only on the nodes."""
+    if question.manifests:
+        files = " ".join(f"-f {path}" for path in question.manifests)
+        hint = f"Use kschedctl simulate {files} to see which nodes can run it."
+    else:
+        hint = "Name another workload. The count already accounts for DaemonSet pods."
+    return UsageError(
+        f"cannot count replicas of {workload_key(daemon_set)}: it runs one pod per node", hint=hint
+    )
+
+
+def _default_pods_per_set(source: Pod | Workload, cluster: Cluster, manifest_set: ManifestSet) -> int:
+    """Return the default number of pods per set: minCount for a gang workload, otherwise 1."""
+    if isinstance(source, Pod):
+        return 1
+    groups = _existing_pod_groups([ReplicaSource(source)], cluster, manifest_set)
+    return max((group.spec.min_count or 1 for group in groups.values()), default=1)
+
+
+def _existing_pod_groups(
+    replica_sources: Sequence[ReplicaSource], cluster: Cluster, manifest_set: ManifestSet
+) -> dict[tuple[str, str], PodGroup]:
+    """Return the existing PodGroups of the pods, if group scheduling is enabled."""
+    if not schedules_groups(cluster.session):
+        return {}
+    existing = {
+        (o.namespace, o.name): o for o in (*cluster.objects, *manifest_set.objects) if isinstance(o, PodGroup)
+    }
+    referenced = [key for replica_source in replica_sources for key in groups_named_by(replica_source.source)]
+    return {key: existing[key] for key in referenced if key in existing}
+
+
+def _references_pod_group(replica_source: ReplicaSource) -> bool:
+    return any(True for _ in groups_named_by(replica_source.source))
+
+
+def _is_nested(group: PodGroup) -> bool:
+    """Return whether a group is part of a CompositePodGroup, which is not counted as a unit."""
+    return group.spec.parent_composite_pod_group_name is not None
+
+
+def _unevaluated(cluster: Cluster, question: FillRequest, filled: Filled) -> dict[str, str]:
+    """Return the cause if the first unschedulable pod depends on kinds that could not be read."""
+    if filled.fill_result.blocking_supply is None:
+        return {}
+    cause = why_inspected(
+        cluster.gaps, filled.session, filled.session.added_pods, filled.fill_result.inspected
+    )
+    return {str(question.wanted[filled.fill_result.blocking_supply].key): cause} if cause else {}

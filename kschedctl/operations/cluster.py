@@ -1,0 +1,373 @@
+"""Load a cluster for use with the Python API.
+
+    from kschedctl import Cluster, explain, scheduler_of
+
+    cluster = Cluster.load("prod.json.gz", scheduler=scheduler_of("scheduler.yaml", version="1.34"))
+    for answer in explain(cluster, "trainer.yaml"):
+        print(answer.pod.full_name, answer.outcome, answer.selected_node)
+
+Functions such as `explain` take a cluster and never modify it. They return the reports that `-o json` prints.
+An unschedulable pod is a result; `kschedctl.errors.KschedError` means that no result could be computed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, BinaryIO
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.inferred_gates import infer_gates
+from kschedctl.autoscaling.settings import (
+    AutoscalingSettings,
+    LoadedCluster,
+    read_instance_types,
+    read_node_groups,
+)
+from kschedctl.errors import KschedError, Place, UsageError, printable_path
+from kschedctl.findings.registry import check_caveat_id, run_checks
+from kschedctl.findings.subjects import (
+    ClusterInput,
+    Subject,
+)
+from kschedctl.findings.unread_kinds import Gaps, gaps_of
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.platforms import UNDETECTED
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.scheduler import WrittenScheduler, kubelet_version, running_version
+from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
+from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
+from kschedctl.scheduler.cache.mutation.mutator import PodMutator
+from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform, get_platform
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.extenders.transport import Transport
+from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
+from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
+from kschedctl.simulation.session import Session
+from kschedctl.sources.completeness import OBJECT_MALFORMED
+from kschedctl.sources.load import LoadedObjects, load
+from kschedctl.sources.snapshot import Header, Note
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
+    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.whatif.changes.changes import Prioritize
+    from kschedctl.whatif.transaction.transaction import Transaction
+else:
+    # help() evaluates field annotations, and importing the real classes would slow down every command.
+    PodTemplates = Prioritize = object
+
+EVERY_FAILURE = SchedulingOptions(every_failure=True)
+"""Run every filter on every node instead of stopping at the first failure, as explanations require."""
+
+
+class Cluster(Struct, frozen=True, dict=True):
+    """A cluster's objects and the scheduler configuration used to evaluate them.
+
+    Attributes:
+        objects: All loaded objects.
+        scheduler: Profiles, version and feature gates.
+        options: Tie-breaking, sampling and other choices that kube-scheduler leaves open.
+        source: The input names shown in reports.
+        skipped: Counts of ignored objects by `(apiVersion, kind)`.
+        headers: The origin of the inputs and what they are known to lack.
+        absent: Kinds with no objects in the input, although the cluster may have some.
+        transport: Sends requests to extenders. If None, extenders are not called.
+        changes: Descriptions of changes applied after loading.
+        closed: Nodes that those changes made unschedulable.
+        shown: Feature gates inferred from the objects, each with its evidence.
+        written: The scheduler options as given, or None if a finished configuration was passed.
+        priorities: Priority overrides that also apply to manifests loaded later.
+        left_out: Subdirectories that hold manifests but were not read.
+        pod_templates: Pod template locations in custom resources, or None for the built-in ones.
+        mutator: Predicts webhooks and platform admission from the cluster as it was first loaded.
+        change_caveats: The caveats of simulating `changes`.
+        autoscaling: Whether and how node autoscalers act; see `with_autoscaling`.
+        live_context: The kubeconfig context, if the last source is a live cluster.
+        unstored: Kinds that the release which wrote the snapshot did not store.
+        kubelet_version: The newest kubelet's version, if it is simulated because the input has no other.
+        allowed_caveats: The ids of the findings that do not affect verdicts; see `with_allowed_caveats`.
+    """
+
+    objects: Sequence[TopLevel]
+    scheduler: SchedulerConfiguration
+    options: SchedulingOptions = EVERY_FAILURE
+    source: tuple[str, ...] = ()
+    skipped: Mapping[tuple[str, str], int] | None = None
+    headers: tuple[Header, ...] = ()
+    absent: frozenset[type[TopLevel]] = frozenset()
+    transport: Transport | None = None
+    changes: tuple[str, ...] = ()
+    closed: frozenset[str] = frozenset()
+    shown: Mapping[str, str] = {}
+    written: WrittenScheduler | None = None
+    priorities: tuple[Prioritize, ...] = ()
+    left_out: tuple[str, ...] = ()
+    pod_templates: PodTemplates | None = None
+    mutator: PodMutator | None = None
+    change_caveats: tuple[Caveat, ...] = ()
+    autoscaling: AutoscalingSettings | None = None
+    live_context: str | None = None
+    unstored: frozenset[type[TopLevel]] = frozenset()
+    kubelet_version: str | None = None
+    allowed_caveats: frozenset[str] = frozenset()
+
+    @classmethod
+    def load(
+        cls,
+        *paths: str,
+        scheduler: SchedulerConfiguration | WrittenScheduler | None = None,
+        options: SchedulingOptions = EVERY_FAILURE,
+        stdin: BinaryIO | None = None,
+        observer: Observer = SILENT,
+    ) -> Cluster:
+        """Load a cluster from files, directories, archives or, for `-`, a stream.
+
+        Raises:
+            InputError: The input has one problem.
+            InputErrors: The input has several problems.
+        """
+        return cls.of(load(paths, stdin=stdin, observer=observer), paths, scheduler, options)
+
+    @classmethod
+    def of(
+        cls,
+        loaded: LoadedObjects,
+        source: Sequence[str],
+        scheduler: SchedulerConfiguration | WrittenScheduler | None = None,
+        options: SchedulingOptions = EVERY_FAILURE,
+    ) -> Cluster:
+        """Build a cluster from loaded objects; `source` names the inputs for reports.
+
+        Unless the scheduler sets them, the version and feature gates are inferred from the cluster.
+        """
+        inferred_gates: Mapping[str, str] = {}
+        given_settings: WrittenScheduler | None = None
+        kubelet: str | None = None
+        settings = scheduler if isinstance(scheduler, WrittenScheduler) else WrittenScheduler()
+        headers, platform = loaded.headers, get_platform(settings.platform)
+        if platform == UNDETECTED:
+            platform = detect_platform(loaded.objects, running_version(loaded) or "")
+        if not isinstance(scheduler, SchedulerConfiguration):
+            version = settings.version or running_version(loaded)
+            kubelet = None if version else kubelet_version(loaded.objects)
+            given_settings = replace(settings, version=version or kubelet)
+            inferred_gates = infer_gates(loaded.objects)
+            scheduler = given_settings.configuration(shown=inferred_gates)
+            if (
+                exposed_settings := given_settings.with_exposed(platform, loaded.objects)
+            ) is not given_settings:
+                try:
+                    given_settings, scheduler = (
+                        exposed_settings,
+                        exposed_settings.configuration(shown=inferred_gates),
+                    )
+                except KschedError as error:
+                    text = (
+                        f"ignored {exposed_settings.path}: {error.message}; pass the "
+                        "configuration with --scheduler-config"
+                    )
+                    headers += (Header(notes=(Note(code=OBJECT_MALFORMED, text=text),)),)
+            changed_gates = scheduler.gates.changed
+            inferred_gates = {
+                name: evidence
+                for name, evidence in inferred_gates.items()
+                if changed_gates.get(name) and name not in given_settings.gates
+            }
+        return cls(
+            loaded.objects,
+            with_platform_profiles(scheduler, platform),
+            options,
+            tuple(map(printable_path, source)),
+            loaded.skipped,
+            headers,
+            loaded.absent_kinds,
+            shown=inferred_gates,
+            written=given_settings,
+            left_out=loaded.skipped_directories,
+            mutator=PodMutator(loaded.objects, platform, learn=settings.learn_mutations),
+            autoscaling=AutoscalingSettings(LoadedCluster(loaded.objects)),
+            unstored=loaded.unstored,
+            kubelet_version=kubelet,
+        )
+
+    @cached_property
+    def session(self) -> Session:
+        """The scheduling session for these objects."""
+        snapshot_time = parse_start_time(self.taken_at)
+        snapshot_nanos = None if snapshot_time == NO_START_TIME else snapshot_time
+        return Session(
+            self.objects,
+            self.scheduler,
+            self.options,
+            snapshot_time=snapshot_nanos,
+            transport=self.transport,
+            mutator=self.mutator,
+            autoscaling=self.autoscaling,
+        )
+
+    @property
+    def taken_at(self) -> str | None:
+        """When the oldest snapshot was taken (RFC 3339), if known."""
+        return min((header.taken_at for header in self.headers if header.taken_at), default=None)
+
+    @property
+    def place(self) -> Place | None:
+        """The location reported for cluster pods. It has no line, because the file may be large."""
+        return Place(file=", ".join(self.source)) if self.source else None
+
+    def transaction(self, *, diagnose: bool = True) -> Transaction:
+        """Open a transaction whose changes are undone at the end; see `kschedctl.operations.transaction`.
+
+        Args:
+            diagnose: Record the feasible nodes and the filter failures for each placement.
+
+        Raises:
+            UsageError: Another transaction is open on this cluster.
+        """
+        from kschedctl.whatif.transaction.transaction import Transaction  # slow to import
+
+        return Transaction(self.session, diagnose=diagnose)
+
+    def with_objects(self, objects: Sequence[TopLevel]) -> Cluster:
+        """Return a copy with different objects."""
+        return self if objects is self.objects else replace(self, objects=objects)
+
+    def with_autoscaling(
+        self,
+        enabled: bool = True,
+        *,
+        instance_types: str | Path | InstanceTypeFile | None = None,
+        node_groups: str | Path | NodeGroupFile | None = None,
+    ) -> Cluster:
+        """Return a copy in which Karpenter or Cluster Autoscaler adds nodes for unschedulable pods.
+
+        Args:
+            enabled: Whether new nodes count, as with `--autoscale`. If not, reports only preview them.
+            instance_types: The file for `--instance-types`. None keeps the current one.
+            node_groups: The file for `--node-groups`. None keeps the current one.
+
+        Raises:
+            InputError: A file is invalid.
+            UsageError: EC2 instance types are given for a redacted snapshot.
+        """
+        current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects))
+        if enabled == current_settings.enabled and instance_types is None and node_groups is None:
+            return self
+        settings = replace(
+            current_settings,
+            loaded=LoadedCluster(current_settings.loaded.objects),
+            enabled=enabled,
+            instance_types=read_instance_types(instance_types) or current_settings.instance_types,
+            node_groups=read_node_groups(node_groups) or current_settings.node_groups,
+        )
+        types = settings.instance_types
+        if types is not None and types.ec2_types and any(header.redacted for header in self.headers):
+            raise UsageError(
+                f"{types.path}: EC2 instance types cannot match the labels of a redacted snapshot",
+                hint="Omit --instance-types to use the types of its nodes, or use the original snapshot.",
+            )
+        if node_groups is not None:
+            from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
+
+            discover(settings, self.scheduler.version)  # reject a bad file even if no pod needs a node
+        return replace(self, autoscaling=settings)
+
+    @property
+    def autoscales(self) -> bool:
+        """Whether the nodes that autoscalers add count for verdicts."""
+        return self.autoscaling is not None and self.autoscaling.enabled
+
+    def with_gates(self, changed: Mapping[str, bool]) -> Cluster | None:
+        """Return a cached copy with changed feature gates, or None if `written` is None.
+
+        Raises:
+            KschedError: kube-scheduler would not start with these gates.
+        """
+        if self.written is None:
+            return None
+        key = tuple(sorted(changed.items()))
+        if key not in self._copies_by_gates:
+            gates = {**self.written.gates, **dict.fromkeys(self.shown, True), **changed}
+            scheduler = replace(self.written, gates=gates).configuration()
+            scheduler = with_platform_profiles(
+                scheduler, self.mutator.platform if self.mutator else UNDETECTED
+            )
+            self._copies_by_gates[key] = replace(self, scheduler=scheduler)
+        return self._copies_by_gates[key]
+
+    @cached_property
+    def _copies_by_gates(self) -> dict[tuple[tuple[str, bool], ...], Cluster]:
+        return {}
+
+    def with_options(self, options: SchedulingOptions) -> Cluster:
+        """Return a copy with different options that shares this cluster's session."""
+        cluster_copy = replace(self, options=options)
+        cluster_copy.__dict__["session"] = self.session  # options are passed per decision
+        return cluster_copy
+
+    def with_allowed_caveats(self, *ids: str) -> Cluster:
+        """Return a copy whose reports accept these findings too, as with `--allow-caveat`.
+
+        Raises:
+            UsageError: An id is unknown.
+        """
+        if self.allowed_caveats.issuperset(ids):
+            return self
+        for caveat_id in ids:
+            check_caveat_id(caveat_id)
+        other = replace(self, allowed_caveats=self.allowed_caveats.union(ids))
+        if "session" in self.__dict__:
+            other.__dict__["session"] = self.session
+        return other
+
+    @cached_property
+    def input(self) -> ClusterInput:
+        """What the checks know about the cluster."""
+        return ClusterInput(
+            session=self.session,
+            objects=self.objects,
+            scheduler=self.scheduler,
+            options=self.options,
+            headers=self.headers,
+            absent=self.absent,
+            gaps=self.gaps,
+            unstored=self.unstored,
+            skipped_directories=self.left_out,
+            inferred_gates=self.shown,
+            kubelet_version=self.kubelet_version,
+            has_version=self.written is None or self.written.version is not None,
+            calls_extenders=self.transport is not None,
+        )
+
+    def caveats(self, *subjects: Subject) -> list[Caveat]:
+        """Run the checks on what a command did with this cluster."""
+        return [caveat_of(finding, self.allowed_caveats) for finding in run_checks(*subjects)]
+
+    def checked(self, summary: ClusterSummary, *subjects: Subject) -> ClusterSummary:
+        """Return a report's cluster section with the findings about the subjects."""
+        return with_caveats(summary, *self.caveats(*subjects))
+
+    @cached_property
+    def summary(self) -> ClusterSummary:
+        """The cluster section of reports, computed once before any new pod is added."""
+        of_changes = [
+            replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
+        ]
+        summary = cluster_summary(self.session.cluster, self.source, of_changes, self.taken_at, self.changes)
+        return self.checked(replace(summary, live_context=self.live_context), self.input)
+
+    @cached_property
+    def gaps(self) -> Gaps:
+        """The kinds that could not be read."""
+        return gaps_of(self.headers, self.skipped or {})
+
+    def scheduler_summary(self, profile: Profile | None) -> SchedulerSummary:
+        """Return the scheduler section of a report."""
+        return scheduler_summary(self.scheduler, self.options, profile.scheduler_name if profile else None)

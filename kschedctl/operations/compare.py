@@ -1,0 +1,185 @@
+"""The Python API of `compare`: schedule the same pods with two schedulers or in two clusters.
+
+    from kschedctl import Cluster, ComparisonQuestion, compare, scheduler_of
+
+    before = Cluster.load("prod.json.gz", scheduler=scheduler_of(version="1.36"))
+    after = Cluster.load("prod.json.gz", scheduler=scheduler_of(version="1.37"))
+    answer = compare(before, after, ComparisonQuestion(manifests=["release/"]))
+    for moved in answer.moved:
+        print(moved.pod, moved.nodes)
+
+The result is a `kschedctl.reports.compare.model.SideBySide`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from io import BytesIO
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.compare.build import ComparedSide, comparison_report, moved_pods
+from kschedctl.reports.compare.model import SideBySide
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.simulate.build import make_explainer
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+
+_MAX_EXPLAINED: Final = 50
+
+
+class ComparisonQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `compare`, in addition to those of `SimulationOptions`.
+
+    The manifests are applied on both sides, and the changes on the second side only.
+
+    Attributes:
+        labels: The names of the two sides in the report.
+        anew: Also reschedule running pods, oldest first. DaemonSet pods and static pods stay.
+    """
+
+    labels: tuple[str, str] = ("before", "after")
+    anew: bool = False
+
+
+_DEFAULT_QUESTION: Final = ComparisonQuestion()
+
+
+def compare(
+    first: Cluster,
+    second: Cluster,
+    question: ComparisonQuestion = _DEFAULT_QUESTION,
+    *,
+    stdin: bytes = b"",
+    observer: Observer = SILENT,
+) -> SideBySide:
+    """Schedule the pending pods and the manifests in two clusters, and report the differences.
+
+    The clusters may differ in their objects, their schedulers or both. `stdin` is the content for the path
+    `-`.
+
+    Raises:
+        UsageError: The target of a change was not found.
+        InputError: The manifests or cluster objects are invalid.
+    """
+    sides = [
+        _ComparisonSide(cluster, question, changes, stdin, observer)
+        for cluster, changes in ((first, ()), (second, question.changes))
+    ]
+    results, counting = _run_with_same_pods(sides)
+    names = [moved.pod for moved in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]
+    if names:
+        results = [side.run(counting, frozenset(names)) for side in sides]
+    texts = sides[1].prepared.change_texts
+    return comparison_report(
+        results[0], results[1], changes=texts, reschedule_running=question.anew, labels=question.labels
+    )
+
+
+def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
+    """Run both sides with one plan under which they create the same pods. Return the results and that plan."""
+    spec = SimulationSpec(count_excess_pods=True)
+    results = [side.run(spec) for side in sides]
+    if not any(result.result.api_state.extra_copies for result in results):
+        return results, spec
+    pod_limits = [result.max_equivalent_pods for result in results]
+    if pod_limits[0] != pod_limits[1] and None not in pod_limits:
+        spec = SimulationSpec(count_excess_pods=True, min_pods_per_workload=max(filter(None, pod_limits)))
+        results = [side.run(spec) for side in sides]
+    first, second = (result.counted_pod_outcomes for result in results)
+    if first != second or None in pod_limits:
+        spec = SimulationSpec()
+        results = [side.run(spec) for side in sides]
+    return results, spec
+
+
+class _ComparisonSide:
+    """One side of a comparison. It can be rerun to explain individual pods."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        question: ComparisonQuestion,
+        changes: Sequence[Change],
+        stdin: bytes,
+        observer: Observer,
+    ) -> None:
+        prepared = PreparedSimulation.read(
+            cluster, replace(question, changes=changes), BytesIO(stdin), observer
+        )
+        if question.anew:
+            prepared = replace(prepared, cluster=cluster.with_objects(with_pods_unbound(cluster.objects)))
+        self.prepared, self._observer = prepared, observer
+
+    def run(self, counting: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()) -> ComparedSide:
+        """Simulate this side, counting pods as that plan does, and explain the pods named in `pods_to_explain`."""
+        prepared = self.prepared
+        result = simulate(
+            prepared.cluster.session,
+            prepared.scheduling,
+            prepared.plan(
+                count_excess_pods=counting.count_excess_pods,
+                min_pods_per_workload=counting.min_pods_per_workload,
+            ),
+            inspector=_inspector_for_pods(prepared.head, pods_to_explain) if pods_to_explain else None,
+            inspect_all=bool(pods_to_explain),
+            observer=self._observer,
+        )
+        return ComparedSide(result, prepared.checked(prepared.settled(result)))
+
+
+def _inspector_for_pods(
+    header: ReportHeader, names: frozenset[str]
+) -> Callable[[Session], Callable[[Decision], Any]]:
+    """Return an inspector that explains the named pods, with every plugin's score for every node."""
+    explain = make_explainer(header)
+
+    def for_session(session: Session) -> Callable[[Decision], Explanation | None]:
+        detailed_options = replace(
+            session.scheduler.options, every_failure=True, score_single=True, reuse=False
+        )
+        scheduler = Scheduler(session.scheduler.configuration, detailed_options, session.scheduler.transport)
+
+        def inspect(decision: Decision) -> Explanation | None:
+            if decision.pod.full_name not in names:
+                return None
+            cluster = session.cluster
+            mark = cluster.mark()
+            try:
+                return explain(scheduler.decide(decision.pod, cluster))
+            finally:
+                cluster.undo_to(mark)
+
+        return inspect
+
+    return for_session
+
+
+def with_pods_unbound(objects: Sequence[TopLevel]) -> list[TopLevel]:
+    """Return the objects with running pods made pending, except DaemonSet, static and terminating pods."""
+    return [_as_pending(obj) if isinstance(obj, Pod) else obj for obj in objects]
+
+
+def _as_pending(pod: Pod) -> Pod:
+    if (
+        not pod.spec.node_name
+        or pod.is_terminal
+        or pod.is_terminating
+        or is_daemon_set_pod(pod)
+        or is_static_pod(pod)
+    ):
+        return pod
+    status = replace(pod.status, phase="Pending", nominated_node_name="")
+    return replace(pod, spec=replace(pod.spec, node_name=""), status=status)

@@ -1,0 +1,120 @@
+"""The Python API of `plan --shrink`: which nodes can be removed.
+
+    from kschedctl import Cluster, ConsolidationQuestion, consolidate
+
+    answer = consolidate(Cluster.load("prod.json.gz"), ConsolidationQuestion(catalogue="catalogue.yaml"))
+    for node in answer.nodes:
+        print(node.name, node.pods, node.saved)
+
+The result is a `kschedctl.reports.consolidation.model.Consolidation`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import BinaryIO
+
+from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    Disruptions,
+    NodeAutoscaling,
+)
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.consolidation.build import consolidation_report
+from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.simulate.build import make_explainer
+from kschedctl.simulation.modes import FailMode
+from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS, ConsolidationRequirements
+from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
+from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
+from kschedctl.whatif.simulate import build_api_state
+
+
+class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `consolidate`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        catalogue: The file of node types and prices, or `-` for `stdin`. If None, all nodes cost the same.
+        keep: Nodes that must stay, by name or label selector.
+        headroom: Resources to keep free on every node.
+        survive_nodes: How many simultaneous node failures the remaining cluster must survive.
+        survive_zones: How many simultaneous zone failures the remaining cluster must survive.
+        most_walks: The maximum number of removal orders to try.
+        fail_mode: What happens to the nodes that fail.
+    """
+
+    catalogue: str | None = None
+    keep: Sequence[str] = ()
+    headroom: Sequence[Headroom] = ()
+    survive_nodes: int = 0
+    survive_zones: int = 0
+    most_walks: int = DEFAULT_MAX_REMOVAL_ORDERS
+    fail_mode: FailMode = FailMode.GONE
+
+
+def consolidate(
+    cluster: Cluster,
+    question: ConsolidationQuestion,
+    *,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> Consolidation:
+    """Find nodes to remove, in an order that keeps all pods schedulable and respects PodDisruptionBudgets.
+
+    Raises:
+        UsageError: HiGHS is not installed; a change, a node type or `keep` names a missing object; or no node
+            has a headroom resource.
+        InputError: The catalogue or the manifests are invalid.
+    """
+    instance_types_file = (
+        load_instance_types(question.catalogue, stdin)
+        if question.catalogue
+        else cluster.session.autoscaling.instance_types
+    )
+    ignored_flag_caveat = []
+    if cluster.autoscales:
+        reason = (
+            "--autoscale is ignored with --shrink: removing a node saves nothing if an autoscaler replaces it"
+        )
+        cluster = cluster.with_autoscaling(False)
+        ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=reason))
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared.plan()
+    catalog = (
+        None
+        if instance_types_file is None
+        else catalog_for_cluster(instance_types_file, build_api_state(cluster.objects, spec).nodes)
+    )
+    check_resources(question.headroom, cluster.session.cluster.nodes.objects)
+    requirements = ConsolidationRequirements(
+        spec,
+        question.headroom,
+        () if catalog is None else catalog.shapes,
+        question.keep,
+        FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode),
+        question.most_walks,
+    )
+    explain = make_explainer(prepared.head, every_failure=True)
+    result = shrink(cluster.session, prepared.scheduling, requirements, explain, observer)
+    # The drains come first if there are any, because the report's other figures are theirs.
+    settled = [
+        prepared.settled(simulation, Effects(drains=True, changes=True))
+        for simulation in (*result.drains[:1], result.simulation)
+    ]
+    header = prepared.checked(
+        *settled, Disruptions(cluster.input, result.simulation, requirements.survival), *ignored_flag_caveat
+    )
+    return consolidation_report(
+        result,
+        requirements,
+        header,
+        path=None if instance_types_file is None else instance_types_file.path,
+        has_prices=catalog is not None and catalog.priced,
+        changes=prepared.change_texts,
+    )

@@ -1,0 +1,149 @@
+"""The Python API of `drain`: whether nodes can be drained safely.
+
+    from kschedctl import Cluster, DrainQuestion, drain
+
+    answer = drain(Cluster.load("prod.json.gz"), DrainQuestion(nodes=["n4"]))
+    print(answer.possible, answer.waves)
+
+The result is a `kschedctl.reports.drain.model.Drain`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    DrainedNodes,
+    UpgradedPools,
+)
+from kschedctl.objects.selectors import Selector
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.inspectors import add_suggestions, inspector
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.pod_group_fixes import with_group_fixes
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.drain.build import drain_report
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.scale_down import scale_down_report
+from kschedctl.reports.upgrade.build import with_upgrade
+from kschedctl.simulation.controllers.node_drainer import DrainOptions
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.targets import parse_selector
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.disruption.drain import drain as drain_nodes
+from kschedctl.whatif.disruption.pending_until_node_removal import find_pending_until_node_removal
+from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
+from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
+from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+
+
+class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `drain`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        nodes: The nodes to drain, by name or label selector.
+        force: Delete pods that have no controller.
+        timeline: Include the event log in the report.
+        pod_selector: A label selector for the pods to evict. Empty selects all.
+        disable_eviction: Delete pods without checking PodDisruptionBudgets.
+        grace_period: Seconds that each pod takes to terminate. If negative, the pod's own value applies.
+        timeout: Add a caveat if the drain may take longer than this many seconds.
+        skip_wait_for_delete_timeout: If positive, do not wait for pods that are stuck terminating.
+        upgrade: Replace the nodes batch by batch, as a node pool upgrade does. If None, drain them all at once.
+    """
+
+    nodes: Sequence[str]
+    force: bool = False
+    timeline: bool = False
+    pod_selector: str = ""
+    disable_eviction: bool = False
+    grace_period: int = -1
+    timeout: float | None = None
+    skip_wait_for_delete_timeout: int = 0
+    upgrade: UpgradeSettings | None = None
+
+
+def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SILENT) -> Drain:
+    """Simulate a drain: evict pods in waves as PodDisruptionBudgets allow, and schedule their replacements.
+
+    Raises:
+        UsageError: A node was not found.
+        InputError: The manifests are invalid.
+    """
+    prepared = PreparedSimulation.read(cluster, question, observer=observer)
+    header, options, spec = prepared.head, prepared.scheduling, prepared.plan(record_events=question.timeline)
+    drain_options = DrainOptions(
+        question.force,
+        Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
+        question.disable_eviction,
+        None if question.grace_period < 0 else question.grace_period,
+    )
+
+    def run(base_session: Session, *, find_surge: bool = False) -> tuple[DrainSimulation, int | None]:
+        if question.upgrade is None:
+            drain_result = drain_nodes(
+                base_session,
+                options,
+                question.nodes,
+                drain_options=drain_options,
+                spec=spec,
+                make_inspector=inspector(cluster, header),
+                observer=observer,
+            )
+            return drain_result, None
+        return simulate_upgrade(
+            base_session,
+            options,
+            spec,
+            question.nodes,
+            question.upgrade,
+            find_surge=find_surge,
+            drain_options=drain_options,
+            make_inspector=inspector(cluster, header),
+            observer=observer,
+        )
+
+    drain_result, surge = run(cluster.session, find_surge=True)
+    if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
+        add_suggestions(drain_result, cluster, drain_result.nodes)
+    evicts = not question.disable_eviction and any(drained.is_evictable for drained in drain_result.pods)
+    settled = prepared.settled(drain_result, Effects(drains=evicts, changes=True))
+    header = prepared.checked(
+        settled,
+        DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
+        *([UpgradedPools(drain_result)] if isinstance(drain_result, UpgradeSimulation) else []),
+    )
+    report = drain_report(
+        drain_result,
+        header,
+        prepared.change_texts,
+        list(settled.unevaluated),
+        timeline=question.timeline,
+        after_removal=find_pending_until_node_removal(drain_result),
+    )
+    if isinstance(drain_result, UpgradeSimulation):
+        report = with_upgrade(report, drain_result, surge)
+    else:
+        scale_down_results = check_scale_down(cluster.session, options, question.changes, drain_result.nodes)
+        report = replace(report, scale_down=list(map(scale_down_report, scale_down_results)))
+    if drain_result.pdb_blocked_pods:
+        from kschedctl.advice.pdb_fixes import pdb_fixes
+        from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports
+
+        report = replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, drain_options)))
+    if not all(group.satisfied for group in report.groups):
+        report = replace(
+            report, groups=with_group_fixes(report.groups, drain_result.tasks, drain_result.session, cluster)
+        )
+    if drain_result.pending and drain_result.session.has_autoscaler:
+        from kschedctl.operations.scale_up import with_autoscaler_advice
+
+        report = with_autoscaler_advice(
+            report, drain_result, cluster, lambda base_session: run(base_session)[0]
+        )
+    return report

@@ -1,0 +1,226 @@
+"""The Python API of `gate`: run scenario files and check their expectations.
+
+    from kschedctl import Cluster, gate
+
+    answer = gate(["scenarios.yaml"], lambda paths: Cluster.load(*(paths or ["prod.json.gz"])))
+    assert answer.passed
+
+The result is a `kschedctl.reports.gate.model.Gate`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import cache, cached_property
+from io import BytesIO
+from os.path import abspath
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.errors import KschedError, printable_path
+from kschedctl.findings.registry import check_caveat_id
+from kschedctl.findings.subjects import (
+    CheckedScenario,
+)
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.manifests import read_manifests
+from kschedctl.operations.scheduler import scheduler_of
+from kschedctl.operations.simulate import (
+    SimulationQuestion,
+    scheduling_options,
+    simulate_with_report,
+    simulate_without_report,
+    simulation_spec,
+)
+from kschedctl.parallel import IN_PROCESS, Workers
+from kschedctl.reports.gate.build import gate_report, scenario_error_result, scenario_result
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.summaries import scheduler_summary
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.sources.content import STDIN
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.nodes_needed_and_cost import ScenarioInputs
+from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, load_scenarios
+
+ClusterLoader = Callable[[tuple[str, ...]], Cluster]
+"""Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
+
+
+_DEFAULT_OPTIONS = SchedulingOptions()
+
+
+def gate(
+    files: Sequence[str],
+    load: ClusterLoader,
+    options: SchedulingOptions = _DEFAULT_OPTIONS,
+    *,
+    manifests: Sequence[str] = (),
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+    workers: Workers = IN_PROCESS,
+    ignore_pending: bool = False,
+) -> Gate:
+    """Run scenarios and check their expectations. An error in one scenario does not stop the others.
+
+    Args:
+        files: The scenario files.
+        load: Loads a cluster with its scheduler.
+        options: The scheduler options to show in the report. Each cluster runs with its own.
+        manifests: Manifests for scenarios that name none.
+        stdin: The stream to read for the path `-`. Every scenario that uses it gets the full content.
+        observer: Receives progress updates.
+        workers: The processes that simulate failures for `survives`.
+        ignore_pending: Keep pods that were already pending out of the verdict.
+
+    Raises:
+        InputError: A scenario file is invalid. No scenario is run.
+        InputErrors: There are several such problems.
+    """
+    clusters: dict[tuple[str, ...], Cluster] = {}
+
+    @cache
+    def get_cluster(paths: tuple[str, ...], autoscaling: ScenarioAutoscaling) -> Cluster:
+        if paths not in clusters:
+            clusters[paths] = load(paths)
+        return with_scenario_autoscaling(clusters[paths], autoscaling)
+
+    scenarios = load_scenarios(files, stdin)
+    stream = _BufferedStream(None if STDIN in files else stdin)
+    results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
+    for done_count, scenario in enumerate(scenarios):
+        observer.progress("scenarios", done_count, len(scenarios))
+        try:
+            effective_scenario = (
+                scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
+            )
+            effective_scenario = replace(
+                effective_scenario, ignore_pending=ignore_pending or effective_scenario.ignore_pending
+            )
+            results.append(
+                _run_scenario(
+                    effective_scenario,
+                    get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(
+                        *allowed_by(scenario)
+                    ),
+                    stream,
+                    observer,
+                    workers,
+                    unused_manifest_caveats,
+                )
+            )
+        except KschedError as error:
+            results.append(scenario_error_result(scenario, error))
+    # The report shows the scheduler of the first scenario.
+    scheduler = next((cluster.scheduler for cluster in clusters.values()), None) or scheduler_of()
+    return gate_report(results, scheduler_summary(scheduler, options, None))
+
+
+def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[str]:
+    """Return the manifests that every scenario overrides with its own."""
+    used = (
+        {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
+    )
+    return [printable_path(path) for path in paths if abspath(path) not in used]
+
+
+def allowed_by(scenario: Scenario) -> list[str]:
+    """Return the ids in a scenario's `allowCaveats`.
+
+    Raises:
+        UsageError: An id is unknown.
+    """
+    for index, name in enumerate(scenario.allow_caveats):
+        check_caveat_id(name, scenario.locate_field("allowCaveats", index))
+    return list(scenario.allow_caveats)
+
+
+def question_of(scenario: Scenario) -> SimulationQuestion:
+    """Return what a scenario simulates."""
+    return SimulationQuestion.of(
+        scenario, changes=scenario.parsed_changes(), change_texts=scenario.change_texts()
+    )
+
+
+def with_scenario_autoscaling(cluster: Cluster, settings: ScenarioAutoscaling) -> Cluster:
+    """Apply a scenario's autoscaler settings, which override the command's."""
+    enabled = cluster.autoscales if settings.enabled is None else settings.enabled
+    return cluster.with_autoscaling(
+        enabled, instance_types=settings.instance_types, node_groups=settings.node_groups
+    )
+
+
+class _BufferedStream:
+    """Buffers a stream, if there is one, so that several scenarios can read it."""
+
+    def __init__(self, stream: BinaryIO | None) -> None:
+        self._stream = stream
+
+    def reopen(self) -> BinaryIO | None:
+        """Return a new stream with the full content."""
+        return None if self._stream is None else BytesIO(self._content)
+
+    @cached_property
+    def _content(self) -> bytes:
+        assert self._stream is not None
+        return self._stream.read()
+
+
+def _run_scenario(
+    scenario: Scenario,
+    cluster: Cluster,
+    stream: _BufferedStream,
+    observer: Observer,
+    workers: Workers,
+    unused_paths: Sequence[str],
+) -> ScenarioResult:
+    manifest_set = read_manifests(
+        cluster,
+        scenario.manifests,
+        namespace=scenario.namespace,
+        stdin=stream.reopen() if STDIN in scenario.manifests else None,
+        observer=observer,
+    )
+    question = question_of(scenario)
+    expectations = scenario.expectations
+    run = simulate_with_report(cluster, question, manifest_set, will_drain=expectations.evicts_pods)
+    inputs = ScenarioInputs(
+        cluster.session, scheduling_options(cluster, question), simulation_spec(question, manifest_set)
+    )
+    checks = check_expectations(expectations, run.result, manifest_set, inputs, observer, workers)
+    summary = cluster.checked(
+        run.report.cluster, CheckedScenario(cluster.input, run.result, expectations, checks, unused_paths)
+    )
+    if any(finding.drained for check in checks for finding in check.findings):
+        from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
+
+        checks = [
+            with_drain_advice(c, expectations.upgradable, run.result, cluster, manifest_set) for c in checks
+        ]
+    if (
+        expectations.no_unread
+    ):  # the fields are violations of that expectation, so the scenario fails in any case
+        summary = replace(
+            summary, caveats=[caveat for caveat in summary.caveats if caveat.code != "unknown-fields"]
+        )
+    result = scenario_result(scenario, checks, replace(run.report, cluster=summary), manifest_set)
+    was_previewed = summary.scale_up is not None or not run.result.pending
+    if (
+        not (result.passed or result.blockers)
+        and was_previewed
+        and not cluster.autoscales
+        and run.result.session.has_autoscaler
+    ):
+        autoscaled_cluster = cluster.with_autoscaling()
+        with suppress(KschedError):  # the result for the current nodes still stands
+            autoscaled_result, inputs = (
+                simulate_without_report(autoscaled_cluster, question, manifest_set),
+                replace(inputs, base_session=autoscaled_cluster.session),
+            )
+            checks = check_expectations(
+                expectations, autoscaled_result, manifest_set, inputs, observer, workers
+            )
+            return replace(result, passes_with_autoscaling=all(check.passed for check in checks))
+    return result

@@ -1,0 +1,96 @@
+"""Read manifests, and reject workloads and pod groups that the API server would reject."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import BinaryIO
+
+from kschedctl.admission.pod_groups import new_group_problems
+from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.validation.workloads import workload_problems
+from kschedctl.errors import InputError, Place
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
+from kschedctl.simulation.session import admission_context
+from kschedctl.sources.document import raise_all
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.whatif.evaluation.candidates import api_version_errors
+from kschedctl.whatif.manifests import ManifestSet, load_manifests, with_referenced_templates
+from kschedctl.workloads import WORKLOAD_TYPES
+
+
+def read_manifests(
+    cluster: Cluster,
+    paths: Sequence[str],
+    *,
+    namespace: str | None = None,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> ManifestSet:
+    """Read manifests for a cluster. An invalid workload or pod group is an error; an invalid pod is a result.
+
+    Args:
+        cluster: The cluster that they will be applied to.
+        paths: As for `sources.load`.
+        namespace: The namespace for objects that have none, as with `kubectl -n`.
+        stdin: The stream to read for the path `-`.
+        observer: Receives warnings about skipped input.
+
+    Raises:
+        InputError: The manifests are invalid.
+        InputErrors: There are several such problems.
+        UsageError: The target of a priority change is in neither the manifests nor the cluster.
+    """
+    templates = cluster.pod_templates
+    manifest_set = load_manifests(
+        paths, namespace=namespace, pod_templates=templates, stdin=stdin, observer=observer
+    )
+    raise_all(api_version_errors(manifest_set))
+    raise_all(list(_invalid_workload_errors(manifest_set)))
+    manifest_set = with_referenced_templates(manifest_set, cluster.objects)
+    if cluster.priorities and paths:
+        from kschedctl.operations.priority_overrides import with_priority_overrides  # rarely needed
+
+        manifest_set = with_priority_overrides(manifest_set, cluster)
+    if cluster.scheduler.gates.enabled("GenericWorkload"):
+        raise_all(list(_invalid_pod_group_errors(manifest_set, cluster)))
+    return manifest_set
+
+
+def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
+    """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
+    version = cluster.scheduler.version
+    return isinstance(obj, Workload) and bool(unserved_api_error("Workload", obj.api_version, version))
+
+
+def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
+    for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
+        if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
+            for problem in workload_problems(obj):
+                yield _rejection_error(obj, problem, location)
+
+
+def _rejection_error(obj: TopLevel, problem: FieldProblem, location: Place) -> InputError:
+    return InputError(
+        f"the API server would reject {obj.kind} {obj.full_name}: {problem.message}",
+        place=Place(location.file, location.document, location.line, problem.path or None, location.template),
+        hint=problem.hint,
+    )
+
+
+def _invalid_pod_group_errors(manifest_set: ManifestSet, cluster: Cluster) -> Iterator[InputError]:
+    located_groups = [
+        (obj, location)
+        for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
+        if isinstance(obj, PodGroup | CompositePodGroup | Workload)
+        and not _uses_other_schema_version(obj, cluster)
+    ]
+    if not located_groups:
+        return
+    context = admission_context([*cluster.objects, *manifest_set.objects], cluster.scheduler.gates)
+    for group, location in located_groups:
+        for problem in new_group_problems(group, context):
+            yield _rejection_error(group, problem, location)

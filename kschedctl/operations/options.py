@@ -1,0 +1,81 @@
+"""The options that the simulating commands share. Their request types inherit them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Self
+
+from msgspec import Struct
+from msgspec.structs import fields, replace
+
+from kschedctl.objects.meta import TopLevel
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.modes import EffectsModel, RolloutMode
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.simulate import SimulationSpec
+
+
+class ChangeSet(Struct, frozen=True, kw_only=True):
+    """What to apply to a cluster before asking about it.
+
+    Attributes:
+        manifests: Manifest files or directories, or `-` for `stdin`.
+        namespace: The namespace for objects and references that have none.
+        changes: Changes to apply after the manifests, in order.
+        change_texts: How the report describes each change. If None, descriptions are generated.
+    """
+
+    manifests: Sequence[str] = ()
+    namespace: str | None = None
+    changes: Sequence[Change] = ()
+    change_texts: Sequence[str] | None = None
+
+
+class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
+    """What to apply, and how the cluster settles.
+
+    Attributes:
+        rollout: What happens to the running pods of workloads that the manifests update. By default, each
+            workload's own update strategy applies.
+        preemption: Whether pods may preempt others.
+        effects: How long evicted pods hold their resources.
+        single_pass: Try each pod only once. Implies immediate effects.
+        ignore_pending: Keep pods that were already pending out of the verdict.
+    """
+
+    rollout: RolloutMode = RolloutMode.ROLLING
+    preemption: bool = True
+    effects: EffectsModel = EffectsModel.IN_FLIGHT
+    single_pass: bool = False
+    ignore_pending: bool = False
+
+    @classmethod
+    def of(cls, source: object, **overrides: Any) -> Self:
+        """Take each option from the attribute of the same name in a request or scenario, if it has one."""
+        names = (name for name in cls.__struct_fields__ if name not in overrides and hasattr(source, name))
+        return cls(**{name: getattr(source, name) for name in names}, **overrides)
+
+    def over(self, base: SimulationOptions) -> Self:
+        """Add the manifests and changes of `base` before these, and use its options where these are defaults."""
+        defaults = (
+            field for field in fields(SimulationOptions) if getattr(self, field.name) == field.default
+        )
+        return replace(
+            replace(self, **{field.name: getattr(base, field.name) for field in defaults}),
+            manifests=[*base.manifests, *self.manifests],
+            changes=[*base.changes, *self.changes],
+            change_texts=[*(base.change_texts or ()), *(self.change_texts or ())],
+        )
+
+    def plan(self, objects: Sequence[TopLevel], **others: Any) -> SimulationSpec:
+        """Return what to simulate, given the manifests' objects. An option sets the field of the same name."""
+        names = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {
+            "manifests"
+        }
+        return SimulationSpec(objects, **{name: getattr(self, name) for name in names}, **others)
+
+    def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
+        """Return the scheduler options, without the detail that only an explanation needs."""
+        return replace(
+            base, preemption=self.preemption and base.preemption, every_failure=False, score_single=False
+        )

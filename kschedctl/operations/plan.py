@@ -1,0 +1,128 @@
+"""The Python API of `plan`: which nodes to add.
+
+    from kschedctl import Cluster, PlanQuestion, plan
+
+    answer = plan(Cluster.load("prod.json.gz"), PlanQuestion(catalogue="catalogue.yaml", manifests=["release/"]))
+    for added in answer.nodes:
+        print(added.count, added.shape, added.zone, added.cost)
+
+The result is a `kschedctl.reports.plan.model.NodePlan`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import BinaryIO
+
+from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.errors import InputError, Place, UsageError
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import (
+    Disruptions,
+    PlannedNodes,
+)
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.plan.build import plan_report
+from kschedctl.reports.plan.model import NodePlan
+from kschedctl.reports.simulate.pending_inspection import Inspector
+from kschedctl.simulation.modes import FailMode
+from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
+from kschedctl.whatif.node_planning.requirements import PlanRequirements
+from kschedctl.whatif.simulate import build_api_state
+
+
+class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `plan`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        catalogue: The file of node types and prices, or `-` for `stdin`. If empty, the cluster's instance types.
+        headroom: Resources to keep free on every node.
+        survive_nodes: How many simultaneous node failures the cluster must survive.
+        survive_zones: How many simultaneous zone failures the cluster must survive.
+        max_cost: The maximum hourly cost, or None for no limit.
+        most_trials: The maximum number of node mixes to simulate.
+        fail_mode: What happens to the nodes that fail.
+    """
+
+    catalogue: str
+    headroom: Sequence[Headroom] = ()
+    survive_nodes: int = 0
+    survive_zones: int = 0
+    max_cost: float | None = None
+    most_trials: int = 200
+    fail_mode: FailMode = FailMode.GONE
+
+
+def plan(
+    cluster: Cluster, question: PlanQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
+) -> NodePlan:
+    """Search for the cheapest additional nodes that make the pending pods and the manifests schedulable.
+
+    Raises:
+        UsageError: HiGHS is not installed, a change or a node type names a missing object, no node has a
+            headroom resource, or the trials ran out before any mix worked.
+        InputError: The catalogue or the manifests are invalid.
+    """
+    instance_types_file = (
+        load_instance_types(question.catalogue, stdin)
+        if question.catalogue
+        else cluster.session.autoscaling.instance_types
+    )
+    if instance_types_file is None:
+        raise UsageError("plan requires a catalogue or instance types")
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared.plan(
+        manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
+    )
+    # A node type may copy a node that a change adds.
+    catalog = catalog_for_cluster(instance_types_file, build_api_state(cluster.objects, spec).nodes)
+    templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
+    check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *templates])
+    requirements = PlanRequirements(
+        spec,
+        catalog.shapes,
+        question.headroom,
+        question.survive_nodes,
+        question.survive_zones,
+        question.most_trials,
+        question.fail_mode,
+    )
+    node_plan = find_cheapest_mix(
+        cluster.session,
+        prepared.scheduling,
+        requirements,
+        Inspector(keep_node_results=False).inspect,
+        observer,
+    )
+    if cluster.autoscales and question.headroom and node_plan.simulation.api_state.scale_up.nodes:
+        node_plan.simulation.api_state.scale_up.add_assumptions(
+            ["--headroom is not kept on the nodes that an autoscaler adds"]
+        )
+    if instance_types_file.is_partial and not node_plan.meets_requirements:
+        raise InputError(
+            "no plan found, but the list of instance types is incomplete",
+            place=Place(file=instance_types_file.path),
+            hint="Save it again without --max-items or --no-paginate.",
+        )
+    failure_tolerance = FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode)
+    header = prepared.checked(
+        prepared.settled(node_plan.simulation, Effects(new_nodes=bool(templates), changes=True)),
+        PlannedNodes(cluster.input, node_plan.simulation),
+        Disruptions(cluster.input, node_plan.simulation, failure_tolerance),
+    )
+    return plan_report(
+        node_plan,
+        requirements,
+        catalog,
+        header,
+        catalog_path=instance_types_file.path,
+        max_cost=question.max_cost,
+        changes=prepared.change_texts,
+    )

@@ -1,0 +1,291 @@
+"""Select the pods that `explain` and `preempt` evaluate, each with its cluster."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import nullcontext
+from typing import TYPE_CHECKING, BinaryIO
+
+from msgspec import Struct
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.manifests import ManifestFiles
+from kschedctl.errors import Place, UsageError
+from kschedctl.findings.subjects import (
+    AppliedObjects,
+    AppliedWorkloads,
+    SinglePod,
+)
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.manifests import read_manifests
+from kschedctl.reports.explain.model import EventComparison
+from kschedctl.reports.explain.node_reports import node_reports
+from kschedctl.reports.explain.pending_overview import (
+    PendingOverview,
+    PodOutcome,
+    summarize_decision,
+    summarize_invalid_pod,
+)
+from kschedctl.reports.explain.recorded_event import compare_with_recorded
+from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
+from kschedctl.reports.summaries import pod_summary, with_caveats, workload_summary
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.whatif.evaluation.candidates import (
+    build_candidates,
+    candidates_from_manifests,
+    one_per_daemon_set,
+)
+from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.evaluation.references import find_candidate
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+
+if TYPE_CHECKING:
+    from kschedctl.operations.scale_up import PodScaleUp
+
+
+class PodEvaluationRequest(Struct, frozen=True):
+    """A pod to evaluate.
+
+    Attributes:
+        cluster: The cluster to evaluate it in.
+        pod: A pod from a manifest, or one in the cluster.
+        source_location: Its source location.
+        workload: The requested workload that it is a replica of.
+        equivalent_pods: Equivalent pending pods, which share its result.
+        caveats: Caveats in addition to the cluster's.
+        gang_candidates: Requested pods that may be scheduled in a group with it, including itself.
+        embedded_template: The stand-in workload for a pod template inside a custom resource.
+        manifest_files: The files that define the requested objects.
+        is_update: Whether its manifest updates a workload that is in the cluster.
+    """
+
+    cluster: Cluster
+    pod: Pod | PodRecord
+    source_location: Place | None = None
+    workload: WorkloadSummary | None = None
+    equivalent_pods: Sequence[PodRecord] = ()
+    caveats: tuple[Caveat, ...] = ()
+    gang_candidates: tuple[Pod, ...] = ()
+    embedded_template: TopLevel | None = None
+    manifest_files: ManifestFiles = ManifestFiles()
+    is_update: bool = False
+
+    @property
+    def cluster_summary(self) -> ClusterSummary:
+        """The report's cluster summary. Read it before the pod is added to the cluster."""
+        return with_caveats(self.cluster.summary, *self.caveats)
+
+    def subject(
+        self,
+        result: Decision | AdmissionRejection,
+        victims: Sequence[PodRecord] | None = None,
+        *,
+        is_resize: bool = False,
+    ) -> SinglePod:
+        """Describe the pod's result for the checks. See `SinglePod` for the arguments."""
+        is_running = isinstance(self.pod, PodRecord) and bool(self.pod.pod.node_name)
+        with_groups = not is_running and waits_for_group(self.cluster.session, self.pod)
+        return SinglePod(
+            self.cluster.input,
+            self.pod,
+            result,
+            node_reports,
+            victims,
+            with_groups,
+            is_resize,
+            self.is_update,
+        )
+
+    @property
+    def is_from_cluster(self) -> bool:
+        """Whether the pod or its workload was taken from the cluster."""
+        return isinstance(self.pod, PodRecord) or (self.workload is not None and self.workload.from_cluster)
+
+    def pod_summary(self, *, priority: int | None = None, running_on: str | None = None) -> PodSummary:
+        """Build the report's pod summary."""
+        return pod_summary(
+            self.pod.namespace,
+            self.pod.name,
+            priority=priority,
+            location=self.source_location,
+            running_on=running_on,
+            workload=self.workload,
+            equal_pods=[record.name for record in self.equivalent_pods],
+        )
+
+    def compare_with_recorded(self, decision: Decision) -> EventComparison | None:
+        """Compare the decision with the message that kube-scheduler recorded, if there is one."""
+        recorded = _recorded_message(decision.pod)
+        if recorded is None:
+            return None
+        differing_pods = [
+            r.name for r in self.equivalent_pods if _recorded_message(r) not in (None, recorded)
+        ]
+        return compare_with_recorded(recorded, decision.event, differing_pods)
+
+    def simulate_scale_up(self) -> PodScaleUp | None:
+        """Run the node autoscalers for the pod. Return None if there are none and none were requested."""
+        session = self.cluster.session
+        if not session.autoscaling.enabled and not session.has_autoscaler:
+            return None
+        from kschedctl.operations.scale_up import PodScaleUp
+
+        _ = self.cluster.summary  # cache it before any node is added
+        return PodScaleUp(self.cluster, self.pod, self.gang_candidates)
+
+    def evaluate_outcome(self) -> PodOutcome:
+        """Evaluate the pod and return only its outcome and main reason."""
+        scale_up = self.simulate_scale_up() if self.cluster.autoscales else None
+        with (
+            scale_up.new_nodes_applied() if scale_up else nullcontext(),
+            evaluate_pod(self.cluster.session, self.pod, self.gang_candidates) as decision,
+        ):
+            name, pod_count = self.pod.full_name, 1 + len(self.equivalent_pods)
+            return (
+                summarize_invalid_pod(name, pod_count)
+                if isinstance(decision, AdmissionRejection)
+                else summarize_decision(decision, name, pod_count)
+            )
+
+
+def overview_of(question: Sequence[PodEvaluationRequest]) -> PendingOverview:
+    """Summarize the outcomes of all pods.
+
+    Raises:
+        KschedError: A pod cannot be evaluated.
+    """
+    return PendingOverview(tuple(request.evaluate_outcome() for request in question))
+
+
+def requests_from_manifests(
+    cluster: Cluster,
+    paths: Sequence[str],
+    *,
+    namespace: str | None = None,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> list[PodEvaluationRequest]:
+    """Select each pod in the manifests and one replica of each workload, and apply the other objects.
+
+    Raises:
+        InputError: The manifests are invalid or contain no pod.
+        InputErrors: There are several such problems.
+    """
+    if not paths:
+        return []
+    objects = cluster.objects
+    manifest_set = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
+    pod_candidates = candidates_from_manifests(manifest_set, objects, paths)
+    updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(objects, lambda: cluster.session))
+    pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
+    pods = [
+        pod for candidate in pod_candidates.candidates for pod in (candidate.pod, *candidate.gang_members)
+    ]
+    applied_objects = AppliedObjects(cluster.input, manifest_set, pod_candidates)
+    shared_caveats = cluster.caveats(applied_objects)
+    existing = {workload_key(obj) for obj in objects if isinstance(obj, WORKLOAD_TYPES)}
+    manifests = manifest_files(manifest_set)
+    return [
+        PodEvaluationRequest(
+            updated_cluster,
+            candidate.pod,
+            candidate.source_location,
+            workload_summary(candidate.workload, from_cluster=False) if candidate.workload else None,
+            caveats=(
+                *cluster.caveats(
+                    AppliedWorkloads(
+                        applied_objects, [candidate.workload or candidate.pod], candidate.unknown_fields
+                    )
+                ),
+                *shared_caveats,
+            ),
+            gang_candidates=_possible_gang_members(candidate.pod, pods),
+            embedded_template=manifest_set.embedded_template_for(candidate.pod),
+            manifest_files=manifests,
+            is_update=candidate.workload is not None and workload_key(candidate.workload) in existing,
+        )
+        for candidate in pod_candidates.candidates
+    ]
+
+
+def manifest_files(manifest_set: ManifestSet) -> ManifestFiles:
+    """Map a release's objects to their files."""
+    file_names = [
+        place.file or ""
+        for place in (
+            *manifest_set.source_locations,
+            *(skipped_object.place for skipped_object in manifest_set.skipped_objects),
+        )
+    ]
+    kinds = [KIND_BY_TYPE[type(obj)] for obj in manifest_set.objects]
+    files = {
+        Reference(kind.kind, obj.namespace if kind.namespaced else "", obj.name): file
+        for kind, obj, file in zip(kinds, manifest_set.objects, file_names, strict=False)
+    }
+    # kustomize output is not a file that `kubectl patch --local` could read.
+    shared_files = (
+        file for file, count in Counter(file_names).items() if count > 1 or file.startswith(KUSTOMIZE_PREFIX)
+    )
+    return ManifestFiles(files, frozenset(shared_files))
+
+
+def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    """Return the pods that may be scheduled in a group with `pod`, including itself."""
+    if not pod.spec.pod_group:
+        return ()
+    return tuple(other for other in pods if other.namespace == pod.namespace and other.spec.pod_group)
+
+
+def requests_for_pending_pods(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
+    """Select one pod from each set of equivalent unscheduled pods, in one namespace or in all.
+
+    Prefers a pod for which kube-scheduler has recorded a message.
+    """
+    pending_pods = [record for record in cluster.session.pending() if namespace in (None, record.namespace)]
+    requests = []
+    for group in group_equivalent_pods(cluster.session, pending_pods):
+        first, *equivalent = sorted(group, key=lambda record: _recorded_message(record) is None)
+        requests.append(PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent))
+    return requests
+
+
+def requests_for_resizes(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
+    """Select the running pods whose deferred resize kube-scheduler would evaluate, in one namespace or in all."""
+    records = (record for record in cluster.session.deferred_resizes if namespace in (None, record.namespace))
+    return [PodEvaluationRequest(cluster, record, cluster.place) for record in records]
+
+
+def request_for_existing(
+    cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod"
+) -> PodEvaluationRequest:
+    """Select a pod in the cluster, or one more replica of a workload.
+
+    Raises:
+        UsageError: The object was not found, or would create no pod.
+    """
+    target = find_candidate(cluster.session, kind, name, namespace)
+    if isinstance(target, PodRecord):
+        return PodEvaluationRequest(cluster, target, cluster.place)
+    pod_candidates = build_candidates([(target, cluster.place)], cluster.objects)
+    updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(cluster.objects))
+    pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
+    if not pod_candidates.candidates:
+        raise UsageError(f"{workload_key(target)} would not create a pod on any node")
+    workload = workload_summary(target, from_cluster=True)
+    return PodEvaluationRequest(updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload)
+
+
+def _recorded_message(record: PodRecord) -> str | None:
+    return None if record.pod.source is None else recorded_scheduler_message(record.pod.source)

@@ -1,0 +1,136 @@
+"""The Python API of `preempt`: which pods a pod would preempt, on which node, and what happens to them.
+
+    from kschedctl import Cluster, preempt
+
+    for answer in preempt(Cluster.load("prod.json.gz"), "trainer.yaml"):
+        print(answer.pod.full_name, answer.outcome, answer.nominated_node)
+        for victim in answer.victims:
+            print(victim.full_name, victim.priority, victim.owner)
+
+Each result is a `kschedctl.reports.preempt.model.Preemption`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.errors import Place
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.pod_selection import (
+    PodEvaluationRequest,
+    request_for_existing,
+    requests_for_pending_pods,
+    requests_from_manifests,
+)
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.free_capacity.build import current_node_capacities
+from kschedctl.reports.preempt.build import build_preemption_report, invalid_pod_report
+from kschedctl.reports.preempt.model import Preemption
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod, evaluate_resize
+from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis, analyze_preemption
+
+
+def preempt(
+    cluster: Cluster,
+    *paths: str,
+    namespace: str | None = None,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> list[Preemption]:
+    """Evaluate preemption for each pod in the manifests, and one replica of each workload, separately.
+
+    The manifests' other objects are applied first.
+
+    Raises:
+        InputError: The manifests are invalid or contain no pod.
+        InputErrors: There are several such problems.
+        UnsupportedError: The result depends on an unsupported feature.
+    """
+    requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
+    return [evaluate_preemption(request) for request in requests]
+
+
+def preempt_existing(
+    cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod"
+) -> Preemption:
+    """Evaluate preemption for a pod in the cluster, or one more replica of a workload.
+
+    A running pod is evaluated as if it were recreated, unless kube-scheduler would evaluate its deferred resize.
+
+    Raises:
+        UsageError: The object was not found, or would create no pod.
+    """
+    return evaluate_preemption(request_for_existing(cluster, name, namespace, kind))
+
+
+def preempt_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[Preemption]:
+    """Evaluate preemption for each pending pod separately, in one namespace or in all.
+
+    Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily.
+    """
+    return (
+        evaluate_preemption(request, rooms=False) for request in requests_for_pending_pods(cluster, namespace)
+    )
+
+
+def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = None) -> Preemption:
+    """Evaluate preemption for a new or existing pod. `place` is its source location."""
+    return evaluate_preemption(PodEvaluationRequest(cluster, pod, place))
+
+
+def evaluate_preemption(request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
+    """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
+    if not request.cluster.autoscales or (scale_up := request.simulate_scale_up()) is None:
+        return _preempt(request, with_node_capacities=rooms)
+    with scale_up.new_nodes_applied():
+        report = _preempt(request, with_node_capacities=rooms)
+    return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True))
+
+
+def _preempt(request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
+    cluster, summary = request.cluster, request.cluster_summary  # before the pod is added
+    current_node = current_node_name(cluster.session, request.pod)
+    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is request.pod), None)
+    evaluation: AbstractContextManager[Decision | AdmissionRejection]
+    if resizing_pod is None:
+        evaluation = evaluate_pod(cluster.session, request.pod, request.gang_candidates)
+    else:
+        evaluation = evaluate_resize(cluster.session, resizing_pod)
+    with evaluation as decision:
+        if isinstance(decision, AdmissionRejection):
+            summary = cluster.checked(summary, request.subject(decision))
+            header = ReportHeader(cluster.scheduler_summary(None), summary)
+            return invalid_pod_report(decision, header, request.pod_summary(running_on=current_node))
+        analysis = analyze_preemption(cluster.session, decision)
+        subject = request.subject(decision, list(_all_victims(analysis)), is_resize=resizing_pod is not None)
+        summary = cluster.checked(summary, subject)
+        profile = decision.framework.profile if decision.framework else None
+        header = ReportHeader(cluster.scheduler_summary(profile), summary)
+        summary_of_pod = request.pod_summary(priority=decision.pod.priority, running_on=current_node)
+        profiles = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
+        report = build_preemption_report(analysis, header, summary_of_pod, profiles)
+        return (
+            replace(report, rooms=current_node_capacities(decision.cluster))
+            if with_node_capacities
+            else report
+        )
+
+
+def _all_victims(analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
+    """Yield the victims, including those that the replacement pods preempt."""
+    if analysis.is_for_pod_group:
+        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.pdb_charges)
+    remaining = list(analysis.cascade.victims) if analysis.cascade else []
+    while remaining:
+        victim = remaining.pop()
+        remaining += victim.victims
+        yield victim.pod

@@ -1,0 +1,113 @@
+"""The steps that every simulating command takes: read the manifests, settle the cluster, run the checks."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster, Subject
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.manifests import read_manifests
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.scale_up.build import with_scale_up
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.change_text import describe_change
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+
+if TYPE_CHECKING:
+    from kschedctl.findings.required_kinds import Effects
+    from kschedctl.scheduler.cycle.options import SchedulingOptions
+
+
+class PreparedSimulation(Struct, frozen=True, dict=True):
+    """A cluster, a request's options, and the manifests that they name."""
+
+    cluster: Cluster
+    options: SimulationOptions
+    release: ManifestSet
+
+    @classmethod
+    def read(
+        cls,
+        cluster: Cluster,
+        options: SimulationOptions,
+        stdin: BinaryIO | None = None,
+        observer: Observer = SILENT,
+    ) -> PreparedSimulation:
+        """Read the manifests. See `read_manifests` for the errors."""
+        paths, namespace = options.manifests, options.namespace
+        return cls(
+            cluster,
+            options,
+            read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer),
+        )
+
+    def plan(self, **fields: Any) -> SimulationSpec:
+        """Return what to simulate. `fields` override those of the `SimulationSpec`."""
+        return replace(self.options.plan(self.release.objects), **fields)
+
+    @property
+    def scheduling(self) -> SchedulingOptions:
+        """The scheduler options."""
+        return self.options.scheduling(self.cluster.options)
+
+    @property
+    def change_texts(self) -> Sequence[str]:
+        """The caller's descriptions of the changes, or generated ones."""
+        texts = self.options.change_texts
+        return [describe_change(change) for change in self.options.changes] if texts is None else texts
+
+    @cached_property
+    def head(self) -> ReportHeader:
+        """The report's header before anything is simulated."""
+        return head_of(self.cluster)
+
+    def settled(self, result: SimulationResult, further: Effects | None = None) -> SettledCluster:
+        """Describe the end of the simulation for the checks."""
+        settled = SettledCluster(self.cluster.input, result, self.release)
+        return settled if further is None else replace(settled, further=further)
+
+    def checked(self, settled: SettledCluster, *others: Subject) -> ReportHeader:
+        """Return the report's header, with the findings about the simulation and the `others`."""
+        result = settled.result
+        still_pending = [task.name for task in result.tasks if task.was_pending and not task.placed]
+        summary = replace(self.head.cluster, already_pending=still_pending)
+        if result.api_state.autoscaling.enabled:
+            summary = checked_scale_up(
+                self.cluster,
+                summary,
+                ScaleUpOutcome.from_simulation(result),
+                counted=True,
+                session=result.session,
+            )
+        return replace(self.head, cluster=self.cluster.checked(summary, settled, *others))
+
+
+def head_of(cluster: Cluster) -> ReportHeader:
+    """Return the header for a cluster as loaded."""
+    pending = [record.full_name for record in cluster.session.pending() if not record.pod.is_terminating]
+    return ReportHeader(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending))
+
+
+def checked_scale_up(
+    cluster: Cluster,
+    summary: ClusterSummary,
+    outcome: ScaleUpOutcome,
+    *,
+    counted: bool,
+    session: Session | None = None,
+) -> ClusterSummary:
+    """Add the new nodes and the findings about them. Pass the `session` if manifests may have added an autoscaler."""
+    session = session or cluster.session
+    if session.has_autoscaler:
+        summary = with_scale_up(summary, outcome, counts_new_nodes=counted)
+    return cluster.checked(summary, NodeAutoscaling(session, outcome, counted))

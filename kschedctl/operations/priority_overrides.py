@@ -1,0 +1,38 @@
+"""Apply priority overrides to manifests."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.operations.cluster import Cluster
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.changes.changes import Prioritize
+from kschedctl.whatif.changes.priorities import check_priority, with_priority
+from kschedctl.whatif.changes.targets import find_object, object_exists
+from kschedctl.whatif.manifests import ManifestSet
+
+
+def with_priority_overrides(manifest_set: ManifestSet, cluster: Cluster) -> ManifestSet:
+    """Apply `cluster.priorities` to manifests.
+
+    Raises:
+        UsageError: The target of an override is in neither the manifests nor the cluster.
+    """
+    for change in cluster.priorities:
+        manifest_set = _with_priority(manifest_set, change, cluster)
+    return manifest_set
+
+
+def _with_priority(manifest_set: ManifestSet, change: Prioritize, cluster: Cluster) -> ManifestSet:
+    check_priority(change.priority, [*cluster.objects, *manifest_set.objects])
+    api_state = ApiState(manifest_set.objects)
+    if not object_exists(api_state, change.reference):
+        find_object(ApiState(cluster.objects), change.reference)
+        return manifest_set
+    target = find_object(api_state, change.reference)
+    key = (type(target), target.namespace, target.name)
+    objects = tuple(
+        with_priority(obj, change.priority) if (type(obj), obj.namespace, obj.name) == key else obj
+        for obj in manifest_set.objects
+    )
+    return replace(manifest_set, objects=objects)

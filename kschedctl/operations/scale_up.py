@@ -1,0 +1,182 @@
+"""Add what node autoscalers do, or would do with `--autoscale`, to reports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.errors import KschedError
+from kschedctl.findings.subjects import (
+    NodeAutoscaling,
+)
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.prepared import checked_scale_up
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.scale_up.build import with_scale_up
+from kschedctl.reports.scale_up.fixes import AutoscalerFixes, without_new_nodes
+from kschedctl.reports.suggest.build import mark_verified_for_one_pod
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.simulation.nodes import start_nodes
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.scale_up.outcome import Rerun, ScaleUpOutcome
+from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits
+from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
+from kschedctl.whatif.simulate import SimulationResult
+
+if TYPE_CHECKING:
+    from kschedctl.reports.drain.model import Drain
+    from kschedctl.reports.simulate.model import PendingGroup, Simulation
+
+ReportT = TypeVar("ReportT", "Simulation", "Drain")
+
+_MAX_PODS: Final = 10_000
+"""With more unscheduled pods, the simulation is not repeated for a preview or a fix."""
+
+
+def with_autoscaler_advice(
+    report: ReportT,
+    result: SimulationResult,
+    cluster: Cluster,
+    simulate: Callable[[Session], SimulationResult],
+) -> ReportT:
+    """Add fixes for the pending pods and, unless new nodes already count, a preview of the scale-up.
+
+    `simulate` repeats the simulation that turned the cluster's session into `result`.
+    """
+    base_session = cluster.session
+
+    def rerun(settings: AutoscalingSettings) -> ScaleUpOutcome:
+        return ScaleUpOutcome.from_simulation(simulate(base_session.with_autoscaling(settings)))
+
+    counts_new_nodes, settings = (
+        base_session.autoscaling.enabled,
+        replace(base_session.autoscaling, enabled=True),
+    )
+    if pod_count(result.unscheduled) > _MAX_PODS:
+        return (
+            report
+            if counts_new_nodes
+            else replace(
+                report,
+                cluster=_with_no_preview_caveat(
+                    cluster, report.cluster, f"more than {_MAX_PODS:,} pods are pending"
+                ),
+            )
+        )
+    try:
+        outcome = ScaleUpOutcome.from_simulation(result) if counts_new_nodes else rerun(settings)
+    except KschedError as error:  # the answer for the current nodes still stands
+        return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message))
+    fixes = AutoscalerFixes(None if counts_new_nodes else outcome, *_raised_limits(settings, outcome, rerun))
+    workload_by_pod = {tracked_pod.name: tracked_pod.workload for tracked_pod in result.tasks}
+
+    def with_fixes(group: PendingGroup) -> PendingGroup:
+        workloads = {workload_by_pod.get(name) for name in group.pods}
+        return replace(
+            group,
+            suggestions=fixes.merge(group.suggestions, lambda tracked_pod: tracked_pod.workload in workloads),
+        )
+
+    if outcome.succeeds:
+        groups = [replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups]
+        report = replace(report, groups=groups)
+    summary = (
+        report.cluster
+        if counts_new_nodes
+        else checked_scale_up(cluster, report.cluster, outcome, counted=False, session=result.session)
+    )
+    return replace(report, cluster=summary, pending=[with_fixes(group) for group in report.pending])
+
+
+@best_effort
+def _raised_limits(
+    settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
+) -> list[tuple[list[RaisedLimit], ScaleUpOutcome]]:
+    """Return one set of higher limits with its result, or nothing."""
+    with suppress(KschedError):  # without limits, a rollout may exceed what can be simulated
+        if raised := raise_limits(settings, outcome, rerun):
+            return [raised]
+    return []
+
+
+def _with_no_preview_caveat(cluster: Cluster, summary: ClusterSummary, reason: str) -> ClusterSummary:
+    skipped = f"the node autoscaler was not simulated: {reason}"
+    return cluster.checked(summary, NodeAutoscaling(cluster.session, skipped=skipped))
+
+
+class PodScaleUp:
+    """What autoscalers do for a single pod. See `evaluate_pod` for the arguments."""
+
+    def __init__(self, cluster: Cluster, pod: Pod | PodRecord, gang_candidates: Sequence[Pod]) -> None:
+        session = cluster.session
+        self._cluster, self._session, self._pod_name = cluster, session, pod.full_name
+        self._counts_new_nodes, self._settings = (
+            session.autoscaling.enabled,
+            replace(session.autoscaling, enabled=True),
+        )
+        self._rerun = partial(scale_up_for_pod, session, pod, gang_candidates)
+        with evaluate_pod(session, pod, gang_candidates) as decision:
+            outcome = Outcome.INVALID if isinstance(decision, AdmissionRejection) else decision.outcome
+            # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.
+            self._preempts = not isinstance(decision, AdmissionRejection) and decision.nominated_by_preemption
+        self._outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
+        self._has_run = outcome is Outcome.UNSCHEDULABLE
+        if self._has_run:
+            self._outcome = self._rerun(self._settings)
+
+    @property
+    def adds_nodes(self) -> bool:
+        """Whether the pod is evaluated in a cluster with new nodes."""
+        return self._counts_new_nodes and bool(self._outcome.scale_up.nodes) and not self._preempts
+
+    @contextmanager
+    def new_nodes_applied(self) -> Iterator[None]:
+        """Add the new nodes and their DaemonSet pods for the duration of the block, if they count."""
+        if not self.adds_nodes:
+            yield
+            return
+        with Simulator.attach(self._session.with_autoscaling(None)).fork() as fork:
+            start_nodes(fork.api_state, self._outcome.scale_up.nodes)
+            fork.settle()
+            yield
+
+    def summarize(self, summary: ClusterSummary, *, with_victims: bool = False) -> ClusterSummary:
+        """Add the scale-up to a report's summary. `with_victims` includes nodes for the replacements of victims."""
+        if not self._counts_new_nodes and not self._has_run:
+            return summary
+        if self._session.has_autoscaler and self._preempts and not with_victims:
+            summary = with_scale_up(
+                summary, ScaleUpOutcome(ScaleUp(), succeeds=False), counts_new_nodes=self._counts_new_nodes
+            )
+            assert summary.scale_up is not None
+            note = "none for this pod: kube-scheduler preempts other pods before an autoscaler acts"
+            return replace(summary, scale_up=replace(summary.scale_up, notes=[note]))
+        nodes = summary.nodes + (len(self._outcome.scale_up.nodes) if self.adds_nodes else 0)
+        return checked_scale_up(
+            self._cluster, replace(summary, nodes=nodes), self._outcome, counted=self._counts_new_nodes
+        )
+
+    def merge_fixes(self, other_fixes: Sequence[SuggestionReport]) -> list[SuggestionReport]:
+        """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""
+        if self._preempts:
+            return list(other_fixes)
+        raised = _raised_limits(self._settings, self._outcome, self._rerun)
+        fixes = AutoscalerFixes(None if self._counts_new_nodes else self._outcome, *raised)
+        return [
+            fix if fix in other_fixes else mark_verified_for_one_pod(fix)
+            for fix in fixes.merge(other_fixes, lambda tracked_pod: tracked_pod.name == self._pod_name)
+        ]

@@ -1,0 +1,173 @@
+"""The Python API of `simulate`: apply manifests and changes, then schedule all pending pods.
+
+    from kschedctl import Cluster, DrainNodes, SimulationQuestion, simulate
+
+    question = SimulationQuestion(manifests=["release/"], changes=[DrainNodes("n4")])
+    answer = simulate(Cluster.load("prod.json.gz"), question)
+    for workload in answer.workloads:
+        print(workload.title, workload.placed, "of", workload.wanted)
+
+The result is a `kschedctl.reports.simulate.model.Simulation`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from typing import BinaryIO
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.inspectors import add_suggestions, inspector
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.pod_group_fixes import with_group_fixes
+from kschedctl.operations.prepared import PreparedSimulation, head_of
+from kschedctl.operations.rollout_notes import spread_notes, surge_steps
+from kschedctl.reports.simulate.build import simulation_report
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.scheduler.arrivals import load_arrivals
+from kschedctl.simulation.scheduler.replay import ReplaySettings
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.simulate import simulate as run_plan
+
+
+class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `simulate`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        timeline: Include the event log in the report.
+        replay: Queue pods at their creation times, and report how long they wait.
+        arrivals: A file of timed pod arrivals and changes. Implies `replay`.
+        until: When to stop a replay, in seconds. None runs until no events remain.
+        detail: Include each pod's filter results and scores in the report.
+    """
+
+    timeline: bool = False
+    replay: bool = False
+    arrivals: str | None = None
+    until: float | None = None
+    detail: bool = False
+
+
+_DEFAULT_QUESTION = SimulationQuestion()
+
+
+def simulate(
+    cluster: Cluster,
+    question: SimulationQuestion = _DEFAULT_QUESTION,
+    *,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> Simulation:
+    """Apply manifests and changes to a copy of a cluster, and schedule the new and pending pods.
+
+    Raises:
+        UsageError: The target of a change was not found.
+        InputError: The manifests or cluster objects are invalid.
+    """
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    return simulate_with_report(cluster, question, prepared.release, observer, stdin).report
+
+
+class SimulationRun(Struct, frozen=True):
+    """A simulation's raw result and its report."""
+
+    result: SimulationResult
+    report: Simulation
+
+
+def simulate_with_report(
+    cluster: Cluster,
+    question: SimulationQuestion,
+    manifest_set: ManifestSet,
+    observer: Observer = SILENT,
+    stdin: BinaryIO | None = None,
+    *,
+    will_drain: bool = False,
+) -> SimulationRun:
+    """Like `simulate`, but take loaded manifests and also return the raw result.
+
+    Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that.
+    """
+    prepared, detail = PreparedSimulation(cluster, question, manifest_set), question.detail
+    options, spec = (
+        scheduling_options(cluster, question),
+        replace(simulation_spec(question, manifest_set, stdin), count_excess_pods=True),
+    )
+    result = run_plan(
+        cluster.session,
+        options,
+        spec,
+        inspector=inspector(cluster, prepared.head, detail=detail),
+        inspect_all=detail,
+        observer=observer,
+    )
+    add_suggestions(result, cluster, manifest_set=manifest_set)
+    settled = prepared.settled(result, Effects(drains=will_drain))
+    report = simulation_report(
+        result,
+        prepared.checked(settled),
+        changes=prepared.change_texts,
+        rollout=str(question.rollout),
+        locations=manifest_set.workload_locations,
+        detail=detail,
+        timeline=question.timeline,
+        unevaluated_pods=list(settled.unevaluated),
+    )
+    if not all(group.satisfied for group in report.groups):
+        groups = with_group_fixes(report.groups, result.tasks, result.session, cluster)
+        report = replace(report, groups=groups)
+    if result.pending and result.session.has_autoscaler:
+        from kschedctl.operations.scale_up import with_autoscaler_advice
+
+        report = with_autoscaler_advice(
+            report, result, cluster, lambda base_session: run_plan(base_session, options, spec)
+        )
+    if result.rollouts:
+        notes, steps = (
+            spread_notes(cluster, options, spec, result),
+            surge_steps(cluster, options, spec, result),
+        )
+        report = replace(report, notes=[*report.notes, *notes, *steps], next_steps=steps)
+    return SimulationRun(result, report)
+
+
+def simulate_without_report(
+    cluster: Cluster, question: SimulationQuestion, manifest_set: ManifestSet
+) -> SimulationResult:
+    """Run a simulation without the cost of building a report."""
+    make_inspector = inspector(cluster, head_of(cluster)) if cluster.gaps else None
+    spec = replace(simulation_spec(question, manifest_set), count_excess_pods=True)
+    return run_plan(cluster.session, scheduling_options(cluster, question), spec, inspector=make_inspector)
+
+
+def simulation_spec(
+    question: SimulationQuestion, manifest_set: ManifestSet, stdin: BinaryIO | None = None
+) -> SimulationSpec:
+    """Convert the options to a `SimulationSpec`.
+
+    Raises:
+        InputError: The arrivals file is invalid.
+    """
+    return question.plan(
+        manifest_set.objects, replay=_replay_settings(question, stdin), record_events=question.timeline
+    )
+
+
+def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
+    """Return the scheduler options for a simulation."""
+    detail = question.detail
+    return replace(
+        question.scheduling(cluster.options), every_failure=detail, score_single=detail, reuse=not detail
+    )
+
+
+def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> ReplaySettings | None:
+    if not question.replay and question.arrivals is None:
+        return None
+    arrivals = () if question.arrivals is None else load_arrivals(question.arrivals, stdin)
+    return ReplaySettings(arrivals, question.until)

@@ -1,0 +1,54 @@
+"""Convert legacy scheduler configurations to KubeSchedulerConfiguration v1."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from io import BytesIO
+from typing import BinaryIO
+
+from kschedctl.errors import ConfigurationError
+from kschedctl.scheduler.framework.configuration import field_path_from_error, load_configuration
+from kschedctl.scheduler.framework.configuration.legacy import Translation, policy_text, translate
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates, parse_version
+from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.sources.content import STDIN
+from kschedctl.sources.document import load_document
+
+
+def translation_of(
+    path: str,
+    *,
+    version: str | None = None,
+    gates: Mapping[str, bool] | None = None,
+    stdin: BinaryIO | None = None,
+    registry: Registry = IN_TREE,
+) -> Translation:
+    """Convert a Policy, a ConfigMap that holds one, or a v1beta1 to v1beta3 configuration to v1.
+
+    Args:
+        path: The file to convert.
+        version: The target kube-scheduler version, or None for the default.
+        gates: Feature gate overrides.
+        stdin: The stream to read for the path `-`.
+        registry: The available plugins.
+
+    Raises:
+        ConfigurationError: The file is invalid or of another kind, or kube-scheduler would reject the result.
+        InputError: The file cannot be read.
+        UnsupportedError: The version is invalid.
+        UsageError: A gate is unknown or locked.
+    """
+    target_version = DEFAULT if version is None else parse_version(version)
+    features = feature_gates(target_version, gates or {})
+    document = load_document(path, stdin)
+    text = policy_text(document.data)
+    policy = document if text is None else load_document(STDIN, BytesIO(text.encode()))
+    try:
+        translation = translate(policy.data, target_version, features, registry)
+        load_configuration(translation.configuration, target_version, features, registry)
+    except ConfigurationError as error:
+        field = field_path_from_error(error.message) if text is None else ("data",)
+        location = document.position.place_of_object(field)
+        raise ConfigurationError(error.message, place=location, hint=error.hint) from error
+    return translation

@@ -1,0 +1,96 @@
+"""Run `explain` or `simulate` with two versions of kube-scheduler.
+
+The results are the models in `kschedctl.reports.versions.model`, which `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from io import BytesIO
+
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain_request
+from kschedctl.operations.manifests import read_manifests
+from kschedctl.operations.pod_selection import PodEvaluationRequest, requests_for_pending_pods
+from kschedctl.operations.simulate import SimulationQuestion, simulate_with_report
+from kschedctl.reports.versions.api_changes import api_changes
+from kschedctl.reports.versions.build import compare_explanations, compare_simulations
+from kschedctl.reports.versions.model import ApiChange, ExplanationVersions, SimulationVersions
+from kschedctl.whatif.manifests import load_manifests
+
+ClusterPair = tuple[Cluster, Cluster]
+"""The same objects, with two schedulers."""
+
+
+def pending_requests_by_version(
+    clusters: ClusterPair, namespace: str | None = None
+) -> tuple[list[PodEvaluationRequest], list[PodEvaluationRequest]]:
+    """Select the pending pods for each version, grouping those that are equivalent in both."""
+    sides = [requests_for_pending_pods(cluster, namespace) for cluster in clusters]
+    groups = [
+        {name: i for i, request in enumerate(side) for name in _covered_pod_names(request)} for side in sides
+    ]
+    names_by_group_pair: dict[tuple[int, int], list[str]] = {}
+    for name, group in groups[0].items():
+        names_by_group_pair.setdefault((group, groups[1][name]), []).append(name)
+    requests = [
+        [_request_for_pods(cluster, pods) for pods in names_by_group_pair.values()] for cluster in clusters
+    ]
+    return requests[0], requests[1]
+
+
+def _covered_pod_names(request: PodEvaluationRequest) -> list[str]:
+    return [request.pod.full_name, *(record.full_name for record in request.equivalent_pods)]
+
+
+def _request_for_pods(cluster: Cluster, names: Sequence[str]) -> PodEvaluationRequest:
+    records = [cluster.session.find(*name.split("/", 1)) for name in names]
+    first, *equivalent = (record for record in records if record is not None)
+    return PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent)
+
+
+def explain_in_versions(
+    requests: tuple[Sequence[PodEvaluationRequest], Sequence[PodEvaluationRequest]],
+    api_differences: Sequence[ApiChange] = (),
+) -> list[ExplanationVersions]:
+    """Explain the same pods in two versions.
+
+    Args:
+        requests: The pods for each version, in the same order.
+        api_differences: Manifest content that one version does not accept. It is reported with the first pod.
+    """
+    unreported_changes: Sequence[ApiChange] = api_differences
+    reports = []
+    for before, after in zip(*requests, strict=True):
+        reports.append(
+            compare_explanations(
+                explain_request(before, with_node_capacities=False),
+                explain_request(after, with_node_capacities=False),
+                unreported_changes,
+            )
+        )
+        unreported_changes = ()
+    return reports
+
+
+def simulate_in_versions(
+    clusters: ClusterPair, question: SimulationQuestion, stdin: bytes = b"", observer: Observer = SILENT
+) -> SimulationVersions:
+    """Run `simulate` in two versions. `stdin` is the content for the path `-`."""
+    reports = []
+    for cluster in clusters:
+        manifest_set = read_manifests(
+            cluster, question.manifests, namespace=question.namespace, stdin=BytesIO(stdin), observer=observer
+        )
+        reports.append(simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report)
+    changes = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])
+    return compare_simulations(reports[0], reports[1], changes)
+
+
+def manifest_api_changes(
+    clusters: ClusterPair, paths: Sequence[str], namespace: str | None, stdin: bytes
+) -> list[ApiChange]:
+    """Return the manifest content that one of the two versions does not accept as written."""
+    manifest_set = load_manifests(paths, namespace=namespace, stdin=BytesIO(stdin))
+    return api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])

@@ -1,0 +1,1 @@
+# For type checkers only. At run time, `_compat.finder` serves this path as `kschedctl.scheduler.plugins`.

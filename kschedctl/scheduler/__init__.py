@@ -1,0 +1,1 @@
+"""The port of kube-scheduler: its cache, framework, plugins, scheduling cycle and queue."""

@@ -1,0 +1,150 @@
+"""Find the existing pods that show what admission does to a workload. Everything is indexed on first use."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from typing import Any, Final
+
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.platforms import PLATFORM_BY_SCHEDULER
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name
+from kschedctl.scheduler.cache.mutation.workload_sample import WorkloadSample
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey
+from kschedctl.workloads.daemon_set import GENERATION_ANNOTATION, GENERATION_LABEL, REVISION_LABEL
+
+_WORKLOAD_TYPES: Final[dict[str, Any]] = {KIND_BY_TYPE[type_].kind: type_ for type_ in WORKLOAD_TYPES}
+
+
+class ExistingPodIndex:
+    """The cluster as it was loaded, before manifests replace its templates and pods."""
+
+    def __init__(self, objects: Sequence[TopLevel]) -> None:
+        self._objects = objects
+        self._controllers: dict[str, dict[WorkloadKey, list[list[Pod]]]] = {}
+        self._samples: dict[WorkloadKey, WorkloadSample] = {}
+
+    @cached_property
+    def store(self) -> ObjectStore:
+        """Everything except nodes and pods."""
+        return ObjectStore(obj for obj in self._objects if type(obj) is not Pod and type(obj) is not Node)
+
+    @cached_property
+    def scheduler_names(self) -> frozenset[str]:
+        """The scheduler names that pods got although their templates name no scheduler."""
+        namespaces = {
+            ns
+            for ns, pods in self._pods_by_namespace.items()
+            if any(p.spec.scheduler_name in PLATFORM_BY_SCHEDULER for p in pods)
+        }
+        return frozenset(sample.scheduler_name for ns in namespaces for sample in self.samples_in(ns))
+
+    def sample_for(self, owners: Sequence[WorkloadKey]) -> WorkloadSample | None:
+        """Return the sample of the nearest owner that has pods."""
+        controllers = self._controllers_in(owners[0].namespace)
+        return next((self._sample(key) for key in owners if key in controllers), None)
+
+    def samples_in(self, namespace: str) -> Iterator[WorkloadSample]:
+        """Yield a sample for each top-level workload of a namespace, by name."""
+        for key in sorted(self._controllers_in(namespace)):
+            if (sample := self._sample(key)).owners[-1] == key:
+                yield sample
+
+    @cached_property
+    def _pods_by_namespace(self) -> dict[str, list[Pod]]:
+        pods: dict[str, list[Pod]] = defaultdict(list)
+        for obj in self._objects:
+            if type(obj) is Pod and obj.metadata.owner_references:
+                pods[obj.metadata.namespace or "default"].append(obj)
+        return pods
+
+    def _controllers_in(self, namespace: str) -> dict[WorkloadKey, list[list[Pod]]]:
+        """Group a namespace's pods by controller, and list each group under all of its owners."""
+        if namespace not in self._controllers:
+            groups: dict[object, list[Pod]] = defaultdict(list)
+            for pod in self._pods_by_namespace.get(namespace, ()):
+                groups[pod.metadata.owner_references].append(pod)
+            index = self._controllers[namespace] = {}
+            for pods in groups.values():
+                for key in owner_chain(pods[0], self.store):
+                    if key.kind not in ("Pod", "Node"):
+                        index.setdefault(key, []).append(pods)
+        return self._controllers[namespace]
+
+    def _sample(self, key: WorkloadKey) -> WorkloadSample:
+        if key not in self._samples:
+            groups = self._controllers[key.namespace][key]
+            pods = max(
+                (sorted(pods, key=_recency_key, reverse=True) for pods in groups),
+                key=lambda p: _recency_key(p[0]),
+            )
+            owners = owner_chain(pods[0], self.store)
+            workload = next(filter(None, (_find_workload(owner, self.store) for owner in owners)), None)
+            template = None
+            if (
+                workload is not None
+                and not isinstance(workload, CronJob)
+                and (current_pods := _pods_of_current_template(workload, pods))
+            ):
+                pods, template = current_pods, workload.spec.template.spec
+            self._samples[key] = WorkloadSample(pods, template, owners, self.store)
+        return self._samples[key]
+
+
+def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
+    """Return a pod's controller and that controller's own, or the pod's key if it has none."""
+    owner = pod.metadata.controller
+    workload = owner and _find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name), store)
+    return Ownership([workload] if workload else ()).owner_chain(pod)
+
+
+def _find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:
+    return (
+        store.find(_WORKLOAD_TYPES[key.kind], key.name, key.namespace)
+        if key.kind in _WORKLOAD_TYPES
+        else None
+    )
+
+
+def _recency_key(pod: Pod) -> tuple[bool, str, str]:
+    return not pod.is_terminal, pod.metadata.creation_timestamp or "", pod.metadata.name
+
+
+def _pods_of_current_template(workload: Workload, pods: list[Pod]) -> list[Pod]:
+    """Return the pods that were created from the workload's current template. `pods` is sorted newest first."""
+    if isinstance(workload, CronJob):
+        return []
+    template = workload.spec.template.spec
+    label, value = REVISION_LABEL, pods[0].metadata.labels.get(REVISION_LABEL)
+    match workload:
+        case StatefulSet() if workload.status.update_revision:
+            value = workload.status.update_revision
+        case DaemonSet() if GENERATION_ANNOTATION in workload.metadata.annotations:
+            label, value = GENERATION_LABEL, workload.metadata.annotations[GENERATION_ANNOTATION]
+        case StatefulSet() | DaemonSet() if (
+            strategy := workload.spec.update_strategy
+        ) and strategy.type == "OnDelete":
+            return []
+        case StatefulSet() | DaemonSet() | Deployment() if not _image_names(template) <= _image_names(
+            pods[0].spec
+        ):
+            return []
+    pods = [pod for pod in pods if pod.metadata.labels.get(label) == value]
+    # Admission adds containers but does not remove them.
+    is_complete = (
+        pods
+        and template.containers
+        and containers_by_name(template).keys() <= containers_by_name(pods[0].spec).keys()
+    )
+    return pods if is_complete else []
+
+
+def _image_names(spec: PodSpec) -> set[str]:
+    """Return image names without the registry, which a webhook may rewrite."""
+    return {container.image.rpartition("/")[2] for container in spec.containers}

@@ -1,0 +1,212 @@
+"""The difference between a workload's existing pods and their template."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.admission.limit_range import apply_limit_ranges
+from kschedctl.admission.tolerations import extended_resource_tolerations
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.constraints import Toleration
+from kschedctl.objects.containers import Container
+from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, RuntimeClass, RuntimeClassScheduling
+from kschedctl.objects.meta import ObjectMeta, RawQuantity
+from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
+from kschedctl.objects.sidecar_injectors import INJECTED_CONTAINERS
+from kschedctl.scheduler.cache.mutation.hard_constraints import HardConstraint, hard_constraints
+from kschedctl.scheduler.cache.mutation.pod_draft import container_requests, containers_by_name
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+_BUILT_IN_TAINTS: Final = "node.kubernetes.io/"
+"""The API server and the DaemonSet controller add tolerations for these."""
+
+
+class AdmissionAdditions(Struct, frozen=True):
+    """What admission added to a pod, apart from requests.
+
+    Attributes:
+        containers: The names of containers and init containers.
+        tolerations: Tolerations other than those for extended resources.
+        node_selector: Entries of the nodeSelector.
+        scheduler_name: The replacement for the default scheduler, if any.
+        tolerates_extended_resources: Whether ExtendedResourceToleration evidently ran.
+        constraints: Descriptions of hard constraints, which are reported but not copied.
+    """
+
+    containers: frozenset[str] = frozenset()
+    tolerations: frozenset[Toleration] = frozenset()
+    node_selector: frozenset[tuple[str, str]] = frozenset()
+    scheduler_name: str = ""
+    tolerates_extended_resources: bool = False
+    constraints: frozenset[str] = frozenset()
+
+    def __and__(self, other: AdmissionAdditions) -> AdmissionAdditions:
+        return AdmissionAdditions(
+            self.containers & other.containers,
+            self.tolerations & other.tolerations,
+            self.node_selector & other.node_selector,
+            self.scheduler_name if self.scheduler_name == other.scheduler_name else "",
+            self.tolerates_extended_resources and other.tolerates_extended_resources,
+            self.constraints & other.constraints,
+        )
+
+
+class ChangedRequest(Struct, frozen=True):
+    """A request that differs from the template, where it is `declared`, in some replica.
+
+    `actual` has the replicas' distinct values in ascending order.
+    """
+
+    container: str
+    resource: str
+    declared: Quantity
+    actual: tuple[RawQuantity, ...]
+
+
+class WorkloadSample:
+    """The pods of one revision of a workload.
+
+    Attributes:
+        replicas: The pods, newest first.
+        pod: The newest one.
+        template: Their template. If it is unknown, only well-known sidecars and scheduler names can be recognized.
+        owners: Their owners, nearest first.
+    """
+
+    def __init__(
+        self,
+        replicas: Sequence[Pod],
+        template: PodSpec | None,
+        owners: Sequence[WorkloadKey],
+        store: ObjectStore,
+    ) -> None:
+        self.replicas, self.pod, self.template, self.owners = replicas, replicas[0], template, owners
+        self._store = store
+
+    @property
+    def namespace(self) -> ObjectMeta:
+        """The metadata of the pods' namespace."""
+        return namespace_metadata(self.pod, self._store)
+
+    @property
+    def scheduler_name(self) -> str:
+        """The scheduler that admission chose instead of the default one, or an empty string."""
+        name = self.pod.spec.scheduler_name
+        if self.template is None:
+            return name if name in PLATFORM_BY_SCHEDULER else ""
+        return name if uses_default_scheduler(self.template) and name != DEFAULT_SCHEDULER else ""
+
+    @cached_property
+    def additions(self) -> AdmissionAdditions:
+        """What the newest pod has beyond its template and RuntimeClass."""
+        spec, template = self.pod.spec, self.template
+        names = frozenset(containers_by_name(spec))
+        if template is None:
+            return AdmissionAdditions(names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name)
+        runtime_class = self._store.find(RuntimeClass, template.runtime_class_name or "")
+        runtime = (runtime_class.scheduling if runtime_class else None) or RuntimeClassScheduling()
+        declared = (*template.tolerations, *runtime.tolerations)
+        added_tolerations = frozenset(
+            t for t in spec.tolerations if t not in declared and not t.key.startswith(_BUILT_IN_TAINTS)
+        )
+        extended = added_tolerations.intersection(extended_resource_tolerations(spec))
+        declared_keys = {*(template.node_selector or ()), *runtime.node_selector}
+        return AdmissionAdditions(
+            names.difference(containers_by_name(template)),
+            added_tolerations - extended,
+            frozenset(entry for entry in (spec.node_selector or {}).items() if entry[0] not in declared_keys),
+            self.scheduler_name,
+            bool(extended),
+            frozenset(name for name, _ in self.injected_constraints),
+        )
+
+    @cached_property
+    def injected_constraints(self) -> frozenset[HardConstraint]:
+        """The newest pod's hard constraints that neither its template nor Kubernetes itself explains."""
+        spec, owner, is_pinned = self.pod.spec, self.owners[0], is_daemon_set_pod(self.pod)
+        if self.template is None:
+            return frozenset()
+        priority_class = self._store.find(PriorityClass, spec.priority_class_name)
+        is_default = (
+            priority_class and priority_class.global_default and not self.template.priority_class_name
+        )
+        # Fargate sets a class too, but its pods never compete for a node.
+        if is_default or spec.scheduler_name == FARGATE_SCHEDULER:
+            spec = replace(spec, priority_class_name="")
+        if owner.kind == "StatefulSet" and (
+            stateful_set := self._store.find(StatefulSet, owner.name, owner.namespace)
+        ):
+            generated_claims = {claim.name for claim in stateful_set.spec.volume_claim_templates}
+            spec = replace(spec, volumes=tuple(v for v in spec.volumes if v.name not in generated_claims))
+        declared = hard_constraints(self.template, is_pinned=is_pinned)
+        return hard_constraints(spec, is_pinned=is_pinned) - declared
+
+    @cached_property
+    def changed_requests(self) -> list[ChangedRequest]:
+        """The requests of the template's containers that differ in the pods, other than LimitRange defaults."""
+        if self.template is None:
+            return []
+        ranges = [r for r in self._store.all(LimitRange).values() if r.namespace == self.pod.namespace]
+        defaulted = containers_by_name(apply_limit_ranges(self.template, ranges))
+        replicas = [containers_by_name(p.spec) for p in self.replicas if p is self.pod or not p.is_terminal]
+        return [
+            change
+            for name, container in containers_by_name(self.template).items()
+            for change in _changed_requests(
+                container, [replica[name] for replica in replicas if name in replica]
+            )
+            if change.resource in container_requests(container)
+            or change.resource not in container_requests(defaulted[name])
+        ]
+
+    def container(self, name: str) -> Container:
+        """Return a container without its references to the rest of the pod."""
+        source = containers_by_name(self.pod.spec)[name]
+        return replace(
+            source,
+            image=source.image or name,
+            volume_mounts=(),
+            resources=replace(source.resources, claims=()),
+        )
+
+
+def _changed_requests(container: Container, replicas: Sequence[Container]) -> Iterator[ChangedRequest]:
+    declared, actual = container_requests(container), [container_requests(replica) for replica in replicas]
+    for resource in sorted({name for requests in actual for name in requests}):
+        values = {
+            parse_quantity(raw): raw
+            for raw in dict.fromkeys(requests.get(resource, "0") for requests in actual)
+        }
+        declared_amount = parse_quantity(declared[resource]) if resource in declared else ZERO
+        if values.keys() != {declared_amount}:
+            yield ChangedRequest(
+                container.name, resource, declared_amount, tuple(values[v] for v in sorted(values))
+            )
+
+
+def namespace_metadata(pod: Pod, store: ObjectStore) -> ObjectMeta:
+    """Return the metadata of a pod's namespace, which is empty if the input lacks it."""
+    return (store.find(Namespace, pod.namespace) or Namespace()).metadata
+
+
+def applied_namespace(pod: Pod, store: ObjectStore, loaded: ObjectStore) -> ObjectMeta:
+    """Like `namespace_metadata`, but keep the live labels and annotations that a manifest omits, as an apply does."""
+    live, applied = namespace_metadata(pod, loaded), namespace_metadata(pod, store)
+    return replace(
+        applied, labels=live.labels | applied.labels, annotations=live.annotations | applied.annotations
+    )
+
+
+def uses_default_scheduler(spec: PodSpec) -> bool:
+    """Return whether a spec names no custom scheduler."""
+    return spec.scheduler_name in ("", DEFAULT_SCHEDULER)

@@ -1,0 +1,266 @@
+"""The node table: node data that does not depend on pods, with one row per node in snapshot order."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from copy import copy
+from functools import cached_property
+
+import numpy as np
+import numpy.typing as npt
+from msgspec.structs import replace
+
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.selectors import NodeTerm, Requirement
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.images import ImageSpread, ImageTable
+from kschedctl.scheduler.cache.node_labels import LabelColumn, NodeLabels
+from kschedctl.scheduler.cache.node_order import snapshot_order, zone_key
+from kschedctl.scheduler.cache.resource_index import ResourceIndex, pad_columns
+
+
+class NodeTable:
+    """N nodes stored as columns. Row i is the i-th node in the scheduler's snapshot order.
+
+    A table is immutable. Patching nodes creates a new table that shares every unchanged column, so a cache
+    can check its validity by column identity.
+
+    Attributes:
+        objects: The Node objects by row.
+        names: The node names by row.
+        row_of: The row of each node name.
+        insertion_order: Rows in the order the nodes were added.
+        unschedulable: bool (N,), whether each node is cordoned.
+        allowed_pods: int64 (N,), allocatable `pods`.
+        taints: All distinct taints. After a patch, some may no longer be on any node.
+        taint_counts: int64 (N, T), how many times each node has each taint.
+        label_columns: The node labels as columns.
+        generation: A token shared by tables that differ only in taints and cordons.
+    """
+
+    def __init__(
+        self,
+        nodes: Sequence[Node],
+        resources: ResourceIndex,
+        previous_table: NodeTable | None = None,
+        order: Sequence[str] | None = None,
+    ) -> None:
+        """Build the table from admitted nodes, given in the order they were added.
+
+        Allocatable amounts are reused from `previous_table` for identical Node objects. `order` lists node names to
+        set the row order, which can no longer be derived from `nodes` once nodes have been removed.
+        """
+        if order is None:
+            rows = snapshot_order([node.metadata.labels for node in nodes])
+            self.objects: tuple[Node, ...] = tuple(nodes[i] for i in rows)
+        else:
+            by_name = {node.name: node for node in nodes}
+            self.objects = tuple(by_name[name] for name in order)
+        self.names: list[str] = [node.name for node in self.objects]
+        self.row_of: dict[str, int] = {name: row for row, name in enumerate(self.names)}
+        self.insertion_order: list[int] = [self.row_of[node.name] for node in nodes]
+        self._resources = resources
+        count = len(self.objects)
+        self.unschedulable = np.fromiter((n.spec.unschedulable for n in self.objects), bool, count)
+        self.allowed_pods = np.zeros(count, np.int64)
+        self._allocatable = np.zeros((count, len(resources)), np.int64)
+        self._fill_allocatable(previous_table)
+        self.label_columns = NodeLabels(self.names, [node.metadata.labels for node in self.objects])
+        self.taints: tuple[Taint, ...] = tuple(dict.fromkeys(t for n in self.objects for t in n.spec.taints))
+        self.taint_counts = _taint_counts(self.objects, self.taints)
+        self.generation = object()
+        self._image_table: list[ImageTable] = []
+        """Built on first use, and shared with patched tables that have the same images."""
+        self._previous_image_table: list[ImageTable] = (
+            []
+            if previous_table is None
+            else previous_table._image_table or previous_table._previous_image_table
+        )
+        self._patches: dict[int, Node] = {}
+        self._image_overrides: Mapping[str, ImageSpread] = {}
+        self._image_sizes = {} if previous_table is None else previous_table._retained_image_sizes(self)
+
+    def _retained_image_sizes(self, new_table: NodeTable) -> dict[str, int]:
+        """Return the image sizes to carry over because the reporting node may be missing from `new_table`.
+
+        The scheduler keeps the size that it saw first for as long as any node has the image.
+        """
+        keeps_images = np.fromiter(
+            (_has_node_with_same_images(new_table, node) for node in self.objects), bool, self.count
+        )
+        names = set(self._image_sizes)
+        for row in np.flatnonzero(~keeps_images).tolist():
+            names.update(name for image in self.objects[row].status.images for name in image.names)
+        if not names:
+            return {}
+        images = self.images
+        return {
+            name: spread.size
+            for name in sorted(names)
+            if (spread := images.get(name)) is not None and keeps_images[spread.rows].any()
+        }
+
+    def patched(self, nodes: Mapping[int, Node]) -> NodeTable:
+        """Return a table in which some rows hold updated versions of the same nodes.
+
+        Rows do not move. If zones changed, the snapshot order is `PresentNodes.order`, not the row order.
+        """
+        old_nodes = {row: self.objects[row] for row in nodes}
+
+        def differs(get_field: Callable[[Node], object]) -> bool:
+            return any(get_field(node) != get_field(old_nodes[row]) for row, node in nodes.items())
+
+        clone = copy(self)
+        objects = list(self.objects)
+        for row, node in nodes.items():
+            objects[row] = node
+        clone.objects = tuple(objects)
+        clone._patches = {**self._patches, **nodes}
+        if differs(lambda node: replace(node, spec=replace(node.spec, taints=(), unschedulable=False))):
+            clone.generation = object()
+        if differs(lambda node: node.spec.unschedulable):
+            clone.unschedulable = self.unschedulable.copy()
+            clone.unschedulable[list(nodes)] = [node.spec.unschedulable for node in nodes.values()]
+        if differs(lambda node: node.status.allocatable):
+            clone.allowed_pods, clone._allocatable = self.allowed_pods.copy(), self.allocatable.copy()
+            clone._read_allocatable(list(nodes))
+        if differs(lambda node: node.metadata.labels):
+            clone.label_columns = self.label_columns.patched(
+                {row: node.metadata.labels for row, node in nodes.items()}
+            )
+        if differs(lambda node: zone_key(node.metadata.labels)):
+            vars(clone).pop("zones", None)
+        if differs(lambda node: node.spec.taints):
+            new_taints = (taint for node in nodes.values() for taint in node.spec.taints)
+            clone.taints = tuple(dict.fromkeys((*self.taints, *new_taints)))
+            clone.taint_counts = pad_columns(self.taint_counts, len(clone.taints)).copy()
+            clone.taint_counts[list(nodes)] = _taint_counts(list(nodes.values()), clone.taints)
+        if differs(lambda node: node.status.images):
+            clone._image_table = []
+            clone._image_sizes = self._retained_image_sizes(clone)
+        return clone
+
+    def rows_differing_from(self, other: NodeTable) -> npt.NDArray[np.int64]:
+        """Return the rows that differ from `other`, int64 (k,). Both must be patches of the same table."""
+        rows = sorted(self._patches.keys() | other._patches.keys())
+        return np.array([row for row in rows if self.objects[row] is not other.objects[row]], np.int64)
+
+    def _fill_allocatable(self, previous_table: NodeTable | None) -> None:
+        rows = (
+            {}
+            if previous_table is None
+            else {id(node): row for row, node in enumerate(previous_table.objects)}
+        )
+        previous_rows = np.fromiter((rows.get(id(node), -1) for node in self.objects), np.int64, self.count)
+        if previous_table is not None:
+            self._allocatable = np.pad(previous_table.allocatable, ((0, 1), (0, 0)))[previous_rows]
+            self.allowed_pods = np.append(previous_table.allowed_pods, 0)[previous_rows]
+        self._read_allocatable(np.flatnonzero(previous_rows < 0).tolist())
+
+    def _read_allocatable(self, rows: Sequence[int]) -> None:
+        """Parse `status.allocatable` for these rows."""
+        amounts = [node_allocatable(self.objects[row], self._resources) for row in rows]
+        self.allowed_pods[rows] = [amount.pop("pods", 0) for amount in amounts]
+        vectors = [self._resources.vector(amount) for amount in amounts]
+        self._allocatable = pad_columns(self._allocatable, len(self._resources))
+        for row, vector in zip(rows, vectors, strict=True):
+            self._allocatable[row, : len(vector)] = vector
+
+    def __len__(self) -> int:
+        return len(self.objects)
+
+    @property
+    def count(self) -> int:
+        """Number of nodes N."""
+        return len(self.objects)
+
+    @property
+    def allocatable(self) -> npt.NDArray[np.int64]:
+        """int64 (N, resources): millicores for cpu, whole units otherwise."""
+        if self._allocatable.shape[1] < len(self._resources.names):
+            self._allocatable = pad_columns(self._allocatable, len(self._resources))
+        return self._allocatable
+
+    @cached_property
+    def rows(self) -> npt.NDArray[np.int64]:
+        """int64 (N,): all rows, read-only."""
+        rows = np.arange(self.count)
+        rows.flags.writeable = False
+        return rows
+
+    @cached_property
+    def zones(self) -> npt.NDArray[np.int64]:
+        """int64 (N,): each node's zone index, used to order nodes as the scheduler's snapshot does."""
+        keys = [zone_key(node.metadata.labels) for node in self.objects]
+        index_by_zone = {key: i for i, key in enumerate(dict.fromkeys(keys))}
+        return np.fromiter(map(index_by_zone.__getitem__, keys), np.int64, self.count)
+
+    @property
+    def reported_images(self) -> Mapping[str, ImageSpread]:
+        """Images by name, as the nodes report them."""
+        if not self._image_table:
+            self._image_table.append(
+                ImageTable(self.objects, self.insertion_order, self._image_sizes, *self._previous_image_table)
+            )
+        return self._image_table[0]
+
+    @property
+    def images(self) -> Mapping[str, ImageSpread]:
+        """Images by name, as the scheduler's possibly stale cache records them."""
+        return (
+            {**self.reported_images, **self._image_overrides}
+            if self._image_overrides
+            else self.reported_images
+        )
+
+    def with_image_overrides(self, images: Mapping[str, ImageSpread]) -> NodeTable:
+        """Return a table in which `images` overrides what the nodes report."""
+        clone = copy(self)
+        clone._image_overrides, clone.generation = images, object()
+        return clone
+
+    def labels(self, row: int) -> Mapping[str, str]:
+        """Return the labels of one node."""
+        return self.objects[row].metadata.labels
+
+    def column(self, key: str) -> LabelColumn:
+        """Return a label key over all nodes."""
+        return self.label_columns.column(key)
+
+    def match_requirement(self, requirement: Requirement) -> Mask:
+        """Return which nodes meet a requirement, bool (N,), read-only."""
+        return self.label_columns.match_requirement(requirement)
+
+    def match_terms(self, terms: Sequence[NodeTerm]) -> Mask:
+        """Return which nodes match at least one of the terms, bool (N,)."""
+        return self.label_columns.match_terms(terms)
+
+    def match_labels(self, labels: Mapping[str, str]) -> Mask:
+        """Return which nodes carry all these labels, bool (N,)."""
+        return self.label_columns.match_labels(labels)
+
+
+def node_allocatable(node: Node, resources: ResourceIndex | None = None) -> dict[str, int]:
+    """Return a node's allocatable resources: millicores for cpu, whole units otherwise."""
+    units = to_resource_units if resources is None else resources.units
+    return {name: units(name, parse_quantity(raw)) for name, raw in node.status.allocatable.items()}
+
+
+def _has_node_with_same_images(table: NodeTable, node: Node) -> bool:
+    """Return whether the table has a node with this name and the same images."""
+    row = table.row_of.get(node.name)
+    if row is None:
+        return False
+    table_node = table.objects[row]
+    return table_node is node or table_node.status.images == node.status.images
+
+
+def _taint_counts(nodes: Sequence[Node], taints: Sequence[Taint]) -> npt.NDArray[np.int64]:
+    index = {taint: i for i, taint in enumerate(taints)}
+    counts = np.zeros((len(nodes), len(taints)), np.int64)
+    for row, node in enumerate(nodes):
+        for taint in node.spec.taints:
+            counts[row, index[taint]] += 1
+    return counts

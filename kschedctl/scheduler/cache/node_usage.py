@@ -1,0 +1,175 @@
+"""Per-node resource and host port usage, updated whenever a pod is assumed or removed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import chain, pairwise
+from typing import Final
+
+import numpy as np
+import numpy.typing as npt
+
+from kschedctl.scheduler.cache.host_ports import UsedPorts
+from kschedctl.scheduler.cache.pod_classes import saturated_sum
+from kschedctl.scheduler.cache.pod_table import PodTable
+from kschedctl.scheduler.cache.resource_index import pad_columns
+
+_DIRECT_READ_DIVISOR: Final = 16
+"""`pod_ids_on` reads the per-node lists directly for fewer than 1/_FEW of the rows."""
+
+
+class NodeUsage:
+    """Totals over the pods on each of N nodes, like upstream `NodeInfo`.
+
+    Attributes:
+        non_zero: int64 (N, 2), millicores and memory bytes, with scoring defaults for missing requests.
+        pod_count: int64 (N,).
+        pods: Each node's pod ids in kube-scheduler's list order. New pods are appended, and the last pod
+            fills the slot of a removed one.
+        ports: Host ports in use.
+    """
+
+    def __init__(self, node_count: int, pods: PodTable) -> None:
+        """Compute usage from the pods that are currently assigned to nodes, in pod id order."""
+        self._table = pods
+        assigned = np.flatnonzero(pods.node >= 0)
+        row, pod_class = pods.node[assigned], pods.pod_class[assigned]
+        self._requested = np.zeros((node_count, pods.classes.requests.shape[1]), np.int64)
+        np.add.at(self._requested, row, pods.classes.requests[pod_class])
+        self.non_zero = np.zeros((node_count, 2), np.int64)
+        np.add.at(self.non_zero, row, pods.classes.non_zero[pod_class])
+        self.pod_count = np.bincount(row, minlength=node_count).astype(np.int64)
+        by_node, ends = assigned[np.argsort(row, kind="stable")], np.cumsum(self.pod_count)
+        pods.place[by_node] = np.arange(len(by_node)) - np.repeat(ends - self.pod_count, self.pod_count)
+        self.pods: list[list[int]] = [
+            by_node[start:end].tolist() for start, end in pairwise([0, *ends.tolist()])
+        ]
+        self._all_pod_ids: npt.NDArray[np.int64] | None = None
+        for node in range(node_count) if pods.classes.resources.may_saturate else ():
+            self._recount(node)
+        self.ports = UsedPorts(node_count)
+        has_ports = pods.classes.has_ports[pod_class]
+        for index, node in zip(pod_class[has_ports].tolist(), row[has_ports].tolist(), strict=True):
+            for port in pods.classes[index].ports:
+                self.ports.column(port)[node] = True
+
+    def rearranged(self, rows: npt.NDArray[np.int64]) -> NodeUsage:
+        """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives an empty node."""
+        clone = NodeUsage.__new__(NodeUsage)
+        clone._table = self._table
+        clone._all_pod_ids = None
+        clone._requested = np.pad(self._requested, ((0, 1), (0, 0)))[rows]
+        clone.non_zero = np.pad(self.non_zero, ((0, 1), (0, 0)))[rows]
+        clone.pod_count = np.append(self.pod_count, 0)[rows]
+        clone.pods = [list(self.pods[row]) if row >= 0 else [] for row in rows.tolist()]
+        clone.ports = self.ports.rearranged(rows)
+        return clone
+
+    @property
+    def requested(self) -> npt.NDArray[np.int64]:
+        """int64 (N, resources): sums of the pods' requests."""
+        columns = self._table.classes.resource_count
+        if self._requested.shape[1] < columns:
+            self._requested = pad_columns(self._requested, columns)
+        return self._requested
+
+    def pod_ids_on(self, rows: npt.NDArray[np.int64]) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]:
+        """Return the concatenated pod ids of `rows`, int64 (k,), and the count per row, int64 (R,).
+
+        The list for all rows is cached until a pod is added or removed, to speed up repeated large queries.
+        """
+        counts = self.pod_count[rows]
+        if self._all_pod_ids is None and len(rows) * _DIRECT_READ_DIVISOR < len(self.pods):
+            pods = chain.from_iterable([self.pods[row] for row in rows.tolist()])
+            return np.fromiter(pods, np.int64, int(counts.sum())), counts
+        if self._all_pod_ids is None:
+            self._all_pod_ids = np.fromiter(
+                chain.from_iterable(self.pods), np.int64, int(self.pod_count.sum())
+            )
+        starts = (np.cumsum(self.pod_count) - self.pod_count)[rows]
+        offsets = np.arange(counts.sum()) - np.repeat(np.cumsum(counts) - counts, counts)
+        return self._all_pod_ids[np.repeat(starts, counts) + offsets], counts
+
+    def add(self, pod: int, row: int) -> None:
+        """Append a pod to a node's pod list."""
+        self._table.place[pod] = len(self.pods[row])
+        self.pods[row].append(pod)
+        self._update_totals(pod, row, 1)
+        for port in self._table.records[pod].pod_class.demand.ports:
+            self.ports.column(port)[row] = True
+
+    def add_copies(self, pods: Sequence[int], copies_per_pod: int, row: int, first_id: int) -> None:
+        """Append copies of pods that are already on the node.
+
+        Args:
+            pods: Ids of the originals, whose host ports are already marked as used.
+            copies_per_pod: The number of copies of each.
+            row: The node.
+            first_id: The id of the first copy. The others follow consecutively.
+        """
+        node_pods, count = self.pods[row], copies_per_pod * len(pods)
+        self._table.place[first_id : first_id + count] = np.arange(len(node_pods), len(node_pods) + count)
+        node_pods.extend(range(first_id, first_id + count))
+        for pod in pods:
+            self._update_totals(pod, row, copies_per_pod)
+
+    def undo_add_copies(self, pods: Sequence[int], copies_per_pod: int, row: int) -> None:
+        """Undo `add_copies`."""
+        del self.pods[row][-copies_per_pod * len(pods) :]
+        for pod in pods:
+            self._update_totals(pod, row, -copies_per_pod)
+
+    def remove(self, pod: int, row: int) -> int:
+        """Remove a pod, move the node's last pod into its slot, and return that slot."""
+        node_pods = self.pods[row]
+        position = int(self._table.place[pod])
+        # Upstream's NodeInfo removes a pod the same way, and the resulting order can break ties.
+        last = node_pods.pop()
+        if position < len(node_pods):
+            node_pods[position] = last
+            self._table.place[last] = position
+        self._update_totals(pod, row, -1)
+        for port in self._table.records[pod].pod_class.demand.ports:
+            self.ports.column(port)[row] = False
+        return position
+
+    def undo_remove(self, pod: int, row: int, position: int) -> None:
+        """Undo `remove`."""
+        node_pods = self.pods[row]
+        self._table.place[pod] = position
+        if position < len(node_pods):
+            self._table.place[node_pods[position]] = len(node_pods)
+            node_pods.append(node_pods[position])
+            node_pods[position] = pod
+        else:
+            node_pods.append(pod)
+        self._update_totals(pod, row, 1)
+
+    def undo_add(self, pod: int, row: int) -> None:
+        """Undo `add`."""
+        self.pods[row].pop()
+        self._update_totals(pod, row, -1)
+
+    def _update_totals(self, pod: int, row: int, multiplier: int) -> None:
+        """Update a node's totals after its pod list has changed."""
+        self._all_pod_ids = None
+        pod_class, classes = self._table.records[pod].pod_class.index, self._table.classes
+        amounts, non_zero_amounts = classes.request_vectors(pod_class)
+        if len(amounts) > self._requested.shape[1]:
+            self._requested = pad_columns(self._requested, len(amounts))
+        requested, non_zero = self._requested[row], self.non_zero[row]  # views, updated in place
+        if multiplier == -1:
+            requested -= amounts
+            non_zero -= non_zero_amounts
+        else:
+            requested += amounts if multiplier == 1 else multiplier * amounts
+            non_zero += non_zero_amounts if multiplier == 1 else multiplier * non_zero_amounts
+        self.pod_count[row] = len(self.pods[row])
+        if classes.resources.may_saturate:
+            self._recount(row)
+
+    def _recount(self, row: int) -> None:
+        """Sum a node's pods again, because subtracting from a saturated total gives a wrong result."""
+        classes, class_indexes = self._table.classes, self._table.pod_class[self.pods[row]]
+        self.requested[row] = saturated_sum(classes.requests[class_indexes])
+        self.non_zero[row] = saturated_sum(classes.non_zero[class_indexes])

@@ -1,0 +1,107 @@
+"""Admission of the objects that a new pod needs: its PVCs and its Deployment's ReplicaSet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cached_property, partial
+from itertools import product
+
+from msgspec import Struct
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.limit_range import pvc_limit_range_problem
+from kschedctl.admission.object_quota import ObjectUsage
+from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class ObjectRejection(Struct, frozen=True):
+    """What a pod waits for because the API server rejects an object that it needs."""
+
+    text: str
+    by_quota: bool
+    name: str = ""
+    """The name of the ResourceQuota or LimitRange."""
+
+
+class NewObjectAdmitter:
+    """Counts each new object when the first pod needs it. Forks undo its changes.
+
+    Attributes:
+        loaded: The objects that the API server has already accepted.
+    """
+
+    def __init__(self, cluster: ClusterState, loaded: ObjectStore) -> None:
+        self._cluster, self.loaded = cluster, loaded
+        self._usage: dict[str, ObjectUsage] = {}
+
+    def admit(
+        self, pod: AdmittedPod, quotas: Sequence[ResourceQuota], context: AdmissionContext
+    ) -> ObjectRejection | None:
+        """Count all the new objects that a pod needs, or none if one is rejected."""
+        limit_ranges = context.limit_ranges.get(pod.namespace, ())
+        if not (quotas or limit_ranges):
+            return None
+        usage = self._usage_in(pod.namespace)
+        new_objects = {
+            id(obj): obj
+            for obj in self._required_objects(pod)
+            if obj and usage.get(type(obj), obj.name) is None
+        }
+        for obj, limit_range in product(new_objects.values(), limit_ranges):
+            if isinstance(obj, PersistentVolumeClaim) and (
+                problem := pvc_limit_range_problem(obj, [limit_range])
+            ):
+                text = f"a PVC that a LimitRange rejects ({problem})"
+                return ObjectRejection(text, by_quota=False, name=limit_range.name)
+        for quota in quotas if new_objects else ():
+            if exceeded := usage.exceeded_quota_message([quota], list(new_objects.values())):
+                return ObjectRejection(exceeded, by_quota=True, name=quota.name)
+        for obj in new_objects.values():
+            self._record_usage(usage, type(obj), obj.name, obj)
+        return None
+
+    def release(self, pod: Pod) -> None:
+        """Stop counting the ephemeral volumes of a pod that is gone."""
+        for volume in pod.spec.volumes:
+            if volume.ephemeral is not None:
+                self._record_usage(
+                    self._usage_in(pod.namespace), PersistentVolumeClaim, f"{pod.name}-{volume.name}", None
+                )
+
+    def _record_usage(
+        self, usage: ObjectUsage, kind: type[TopLevel], name: str, obj: TopLevel | None
+    ) -> None:
+        self._cluster.journal.record(
+            partial(usage.put, kind, name, usage.get(kind, name)), visible_to_plugins=False
+        )
+        usage.put(kind, name, obj)
+
+    def _required_objects(self, pod: AdmittedPod) -> Iterator[TopLevel | None]:
+        find, owner = self._cluster.objects.find, pod.metadata.controller
+        replica_set = find(ReplicaSet, owner.name, pod.namespace) if owner else None
+        if replica_set and (parent := replica_set.metadata.controller) and parent.kind == "Deployment":
+            yield replica_set
+        for volume in pod.spec.volumes:
+            if volume.persistent_volume_claim is not None:
+                yield find(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name, pod.namespace)
+            elif volume.ephemeral is not None:
+                yield find(PersistentVolumeClaim, f"{pod.name}-{volume.name}", pod.namespace)
+
+    def _usage_in(self, namespace: str) -> ObjectUsage:
+        if namespace not in self._usage:
+            self._usage[namespace] = ObjectUsage(self._by_namespace.get(namespace, ()))
+        return self._usage[namespace]
+
+    @cached_property
+    def _by_namespace(self) -> dict[str, list[TopLevel]]:
+        objects: dict[str, list[TopLevel]] = {}
+        for obj in (*self.loaded.all(PersistentVolumeClaim).values(), *self.loaded.all(ReplicaSet).values()):
+            objects.setdefault(obj.namespace, []).append(obj)
+        return objects

@@ -1,0 +1,25 @@
+"""Topology domains: the values of a node label, and sums over them."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.node_labels import LabelColumn
+
+
+def domain_sums(column: LabelColumn, per_node: Ints) -> Ints:
+    """Sum a per-node value, int64 (N,), over each topology domain, giving int64 (D,)."""
+    rows = per_node.nonzero()[0]
+    total = np.zeros(len(column.values) + 1, np.int64)  # the last entry is for nodes without the label
+    np.add.at(total, column.codes[rows], per_node[rows])
+    return total[:-1]
+
+
+def domain_values_by_node(column: LabelColumn, per_domain: Ints) -> Ints:
+    """Return the value of each node's domain, int64 (N,), or 0 for nodes without the label."""
+    if column.is_on_every_node:
+        return per_domain[column.codes]
+    padded = np.zeros(len(per_domain) + 1, per_domain.dtype)
+    padded[:-1] = per_domain
+    return padded[column.codes]

@@ -1,0 +1,217 @@
+"""OpportunisticBatching: consecutive pods with the same signature reuse the first pod's scores."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+import msgspec
+import numpy as np
+from msgspec import Struct, field
+
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.framework.scoring import run_score_plugins
+from kschedctl.scheduler.framework.status import Code
+from kschedctl.scheduler.framework.versions import VersionBehavior
+
+_SIGNATURE_POINTS = (
+    ExtensionPoint.PRE_FILTER,
+    ExtensionPoint.FILTER,
+    ExtensionPoint.PRE_SCORE,
+    ExtensionPoint.SCORE,
+)
+"""The extension points whose plugins must contribute to the pod signature."""
+ScoredNode = tuple[int, int]
+"""`(total score, node)`, with a node number chosen by the caller."""
+
+
+class NodeHeap:
+    """A max-heap of nodes by total score. The sequence of swaps determines the order of ties."""
+
+    def __init__(self, nodes: Iterable[ScoredNode]) -> None:
+        """Heapify nodes given in search order."""
+        self._nodes = list(nodes)
+        for index in range(len(self._nodes) // 2 - 1, -1, -1):
+            self._sift_down(index, len(self._nodes))
+
+    def __len__(self) -> int:
+        return len(self._nodes)
+
+    @property
+    def nodes(self) -> list[ScoredNode]:
+        """The nodes in heap array order."""
+        return list(self._nodes)
+
+    def pop(self) -> ScoredNode:
+        """Remove and return the highest-scoring node."""
+        last = len(self._nodes) - 1
+        self._nodes[0], self._nodes[last] = self._nodes[last], self._nodes[0]
+        self._sift_down(0, last)
+        return self._nodes.pop()
+
+    def _sift_down(self, index: int, count: int) -> None:
+        while (child := 2 * index + 1) < count:
+            if child + 1 < count and self._nodes[child + 1][0] > self._nodes[child][0]:
+                child += 1
+            if self._nodes[child][0] <= self._nodes[index][0]:
+                return
+            self._nodes[index], self._nodes[child] = self._nodes[child], self._nodes[index]
+            index = child
+
+
+class _Batch(Struct):
+    """The scores left over from a profile's last scored cycle.
+
+    Attributes:
+        signature: The signature of the scored pod.
+        heap: The nodes that were not selected, as indices into `names`.
+        names: The names of the scored nodes.
+        raw_scores: Raw scores by plugin, int64 (F,), indexed like `names`.
+    """
+
+    signature: bytes
+    heap: NodeHeap
+    names: list[str]
+    raw_scores: dict[str, Ints]
+
+
+class _ProfileBatchState(Struct):
+    """The batching state of one profile.
+
+    Attributes:
+        batch: The leftover scores, if any.
+        last_cycle: The number of the last successful cycle.
+        last_chosen_node: The node selected in that cycle.
+    """
+
+    batch: _Batch | None = None
+    last_cycle: int = -1
+    last_chosen_node: str = ""
+
+
+class OpportunisticBatch(Struct):
+    """Node hints for pods with the same signature as the previous pod.
+
+    Batch expiry is not modeled, because cycles in recordings and runs are only microseconds apart.
+
+    Attributes:
+        facts: Version-specific behavior.
+        enabled: Whether the OpportunisticBatching feature gate is on and there are no extenders.
+        hinted_pod_count: The number of pods scheduled on their hinted node.
+    """
+
+    facts: VersionBehavior
+    enabled: bool
+    hinted_pod_count: int = 0
+    _profiles: dict[str, _ProfileBatchState] = field(default_factory=dict)
+    _last_unsignable_plugin: dict[str, AnyPlugin] = field(default_factory=dict)
+    """Per profile, the last plugin that could not sign a pod. It is tried first, as it usually fails again."""
+    _signing_plugins: dict[str, tuple[AnyPlugin, ...]] = field(default_factory=dict)
+
+    def sign_pod(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> bytes | None:
+        """Encode the pod fields that affect scheduling, or return None if the pod cannot be batched."""
+        if not self.enabled:
+            return None
+        name = framework.profile.scheduler_name
+        last_unsignable = self._last_unsignable_plugin.get(name)
+        if last_unsignable is not None and last_unsignable.signature(pod, cluster) is None:
+            return None
+        parts: dict[str, object] = {"scheduler": name}
+        for plugin in self._get_signing_plugins(framework):
+            fragments = plugin.signature(pod, cluster)
+            if fragments is None:
+                self._last_unsignable_plugin[name] = plugin
+                return None
+            parts |= fragments
+        return msgspec.json.encode(parts, order="deterministic")
+
+    def _get_signing_plugins(self, framework: Framework) -> tuple[AnyPlugin, ...]:
+        """Return the plugins that contribute to the signature."""
+        name = framework.profile.scheduler_name
+        if name not in self._signing_plugins:
+            plugins = dict.fromkeys(
+                plugin for point in _SIGNATURE_POINTS for plugin in framework.plugins_at(point)
+            )
+            self._signing_plugins[name] = tuple(plugins)
+        return self._signing_plugins[name]
+
+    def get_node_hint(
+        self, framework: Framework, pod: PodRecord, cluster: ClusterState, signature: bytes | None, cycle: int
+    ) -> str:
+        """Return the node to try first, or an empty string. `cycle` counts cycles across all profiles."""
+        state = self._profiles.get(framework.profile.scheduler_name)
+        if state is None or state.batch is None or not len(state.batch.heap) or cycle != state.last_cycle + 1:
+            return ""
+        if pod.pod.nominated_node_name and not self.facts.nominated_pods_take_hints:
+            return ""
+        if signature is None or signature != state.batch.signature:
+            return ""
+        last_row = cluster.row_of(state.last_chosen_node)
+        if last_row is None:
+            return ""
+        phase = framework.run_pre_filter_plugins(pod, cluster)
+        if phase.status is not None:
+            return ""
+        code = framework.run_filter_plugins(pod, phase, Rows(cluster, np.array([last_row]))).codes[0]
+        if code == Code.ERROR:
+            return ""
+        if code == Code.SUCCESS and not (
+            self.facts.batches_score_the_last_node_again
+            and _rescore_last_node(framework, pod, cluster, state)
+        ):
+            return ""
+        return state.batch.names[state.batch.heap.pop()[1]]
+
+    def store_schedule_results(
+        self, decision: Decision, signature: bytes | None, hint: str, cycle: int
+    ) -> None:
+        """Store a successful cycle's result for the next cycle. `hint` is the hint that it was given, if any."""
+        if not self.enabled or decision.outcome is not Outcome.SCHEDULED or decision.framework is None:
+            return
+        chosen_node = decision.selected_node or ""
+        state = self._profiles.setdefault(decision.framework.profile.scheduler_name, _ProfileBatchState())
+        state.last_cycle, state.last_chosen_node = cycle, chosen_node
+        if hint and hint == chosen_node:
+            self.hinted_pod_count += 1
+        else:
+            state.batch = None if signature is None else _batch_of_remaining_nodes(decision, signature)
+
+
+def _batch_of_remaining_nodes(decision: Decision, signature: bytes) -> _Batch | None:
+    """Return a batch of the nodes that were scored but not selected."""
+    scores = decision.scores
+    if scores is None or len(scores.feasible) < 2:
+        return None
+    names = [decision.cluster.nodes.names[row] for row in scores.feasible.tolist()]
+    heap = NodeHeap(zip(scores.totals.tolist(), range(len(names)), strict=True))
+    heap.pop()
+    return _Batch(signature, heap, names, {column.plugin: column.raw for column in scores.columns})
+
+
+def _rescore_last_node(
+    framework: Framework, pod: PodRecord, cluster: ClusterState, state: _ProfileBatchState
+) -> bool:
+    """Rescore the last selected node and merge it with the other nodes' old scores. Return False on failure."""
+    batch = state.batch
+    assert batch is not None
+    heap_indexes = [index for _, index in batch.heap.nodes]
+    names = [batch.names[index] for index in heap_indexes] + [state.last_chosen_node]
+    row_list = [cluster.row_of(name) for name in names]
+    if None in row_list:
+        return False
+    rows = np.array(row_list, np.int64)
+    old_scores: Mapping[str, Ints] = {
+        plugin: values[heap_indexes] for plugin, values in batch.raw_scores.items()
+    }
+    scores = run_score_plugins(framework, pod, cluster, rows, cached_scores=old_scores)
+    if scores.error is not None:
+        return False
+    batch.names, batch.raw_scores = names, {column.plugin: column.raw for column in scores.columns}
+    batch.heap = NodeHeap(zip(scores.totals.tolist(), range(len(names)), strict=True))
+    return True

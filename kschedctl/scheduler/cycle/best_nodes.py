@@ -1,0 +1,189 @@
+"""Incremental tracking of the best nodes, so that equivalent pods are placed without scanning all nodes.
+
+While the feasible set is unchanged, each node keeps its search position and therefore its tie-break rank. The
+top-scoring nodes form a queue that is consumed as pods are placed. Other nodes are considered only when the
+queue is empty or one of their scores rises.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import insort
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
+from kschedctl.scheduler.cycle.row_results import MAX_CHANGED_ROWS, RowResults
+from kschedctl.scheduler.cycle.tie_break import preorder_rank
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+
+_MAX_QUEUE_LENGTH: Final = 256
+"""The maximum number of nodes queued by one scan."""
+_MAX_CACHE_BYTES: Final = 4 * MIB
+_NO_RANK: Final = np.iinfo(np.int64).max
+
+
+class BestNodes:
+    """The feasible nodes with the highest total score.
+
+    Args:
+        feasible: int64 (F,), F > 0, the feasible rows in search order.
+        row_results: The part of the score that changes as pods are placed.
+        static_scores: int64 (N,), the constant part of the score.
+    """
+
+    def __init__(self, feasible: Ints, row_results: RowResults, static_scores: Ints) -> None:
+        self.feasible = feasible
+        self._row_results = row_results
+        feasible_scores = static_scores[feasible]
+        self._static_scores = (
+            None if int(feasible_scores.min()) == int(feasible_scores.max()) else static_scores
+        )
+        """The constant part of the score, or None if it is equal on all feasible nodes."""
+        self._rank = np.full(len(static_scores), -1, np.int64)
+        ranks = preorder_rank(len(feasible).bit_length())
+        self._rank[feasible] = ranks[: len(feasible)]
+        by_rank = np.zeros(len(ranks), np.int64)
+        by_rank[self._rank[feasible]] = feasible
+        self._row_by_rank = array("q", by_rank.tobytes())
+        """The row for each rank in use."""
+        self._rank_by_row = array("q", self._rank.tobytes())
+        self._static_score_by_row = (
+            None if self._static_scores is None else array("q", static_scores.tobytes())
+        )
+        """A copy of `_static_scores` for fast access to single rows."""
+        self._cursor = row_results.changed_rows.cursor()
+        self._top_score = 0
+        self._last_queued_rank = _NO_RANK
+        """The highest rank that the queue covers."""
+        self._queue: list[int] = []
+        """The queue, as negated ranks so that the best is last. It may contain stale entries."""
+        self._queued_rows: set[int] = set()
+        """The queued rows that are not stale."""
+        self._rescan()
+
+    @property
+    def nbytes(self) -> int:
+        """An upper bound on the size of its arrays."""
+        return 4 * self._rank.nbytes + 3 * self.feasible.nbytes
+
+    def best_row(self) -> int:
+        """Return the top-scoring row that kube-scheduler would select."""
+        changed = self._cursor.read_new()
+        if changed is None or len(changed) > MAX_CHANGED_ROWS:
+            self._rescan()
+        else:
+            self._apply_changed_rows(changed)
+        queue, queued_rows, row_by_rank = self._queue, self._queued_rows, self._row_by_rank
+        while (row := row_by_rank[-queue[-1]]) not in queued_rows:
+            queue.pop()
+        return row
+
+    @property
+    def tied(self) -> Ints:
+        """int64 (T,), T > 0: the rows currently tied for the highest total score."""
+        totals = self._totals()
+        tied: Ints = self.feasible[totals == totals.max()]
+        return tied
+
+    def _totals(self) -> Ints:
+        totals: Ints = self._row_results.total[self.feasible]
+        return totals if self._static_scores is None else totals + self._static_scores[self.feasible]
+
+    def _rescan(self) -> None:
+        totals = self._totals()
+        self._top_score = int(totals.max())
+        tied = self.feasible[totals == self._top_score]
+        ranks = self._rank[tied]
+        self._last_queued_rank = _NO_RANK
+        if len(tied) > _MAX_QUEUE_LENGTH:
+            first = np.argpartition(ranks, _MAX_QUEUE_LENGTH)[:_MAX_QUEUE_LENGTH]
+            tied, ranks = tied[first], ranks[first]
+            self._last_queued_rank = int(ranks.max())
+        self._queue = np.sort(-ranks).tolist()
+        self._queued_rows = set(tied.tolist())
+
+    def _apply_changed_rows(self, changed: Sequence[int]) -> None:
+        """Update the queue after some rows' totals changed."""
+        totals, static_scores, ranks = (
+            self._row_results.total_by_row,
+            self._static_score_by_row,
+            self._rank_by_row,
+        )
+        top_score, queued_rows = self._top_score, self._queued_rows
+        for row in changed:
+            total = totals[row] if static_scores is None else totals[row] + static_scores[row]
+            if total < top_score:
+                queued_rows.discard(row)
+            elif (rank := ranks[row]) < 0:
+                continue
+            elif total > top_score:
+                self._top_score, self._last_queued_rank, self._queue = total, _NO_RANK, [-rank]
+                top_score = total
+                queued_rows.clear()
+                queued_rows.add(row)
+            elif rank <= self._last_queued_rank and row not in queued_rows:
+                insort(self._queue, -rank)
+                queued_rows.add(row)
+        if not self._queued_rows:
+            self._rescan()
+
+
+class BestNodesCache:
+    """A cache of `BestNodes` for feasible sets that have recently occurred more than once.
+
+    Args:
+        row_results: The part of the score that changes as pods are placed.
+        static_scores: int64 (N,), the constant part of the score.
+        normalizing_plugins: Node-only plugins that normalize, with their weights and raw scores, int64 (N,). Their
+            contribution is constant for a given feasible set.
+    """
+
+    def __init__(
+        self,
+        row_results: RowResults,
+        static_scores: Ints,
+        normalizing_plugins: Sequence[tuple[AnyPlugin, int, Ints]] = (),
+    ) -> None:
+        self._row_results, self._static_scores, self._normalizing_plugins = (
+            row_results,
+            static_scores,
+            tuple(normalizing_plugins),
+        )
+        self._order: Ints | None = None
+        self._start = 0
+        self._by_feasible_set: BoundedCache[bytes, BestNodes | None] = BoundedCache(_MAX_CACHE_BYTES)
+
+    @property
+    def nbytes(self) -> int:
+        """An upper bound on the size of its arrays."""
+        return self._static_scores.nbytes * (1 + len(self._normalizing_plugins)) + _MAX_CACHE_BYTES
+
+    def for_feasible_set(self, feasible_mask: Mask, order: Ints, start: int, key: bytes) -> BestNodes | None:
+        """Return the leaders for a feasible set, or None the first time that the set occurs.
+
+        Args:
+            feasible_mask: bool (N,), the feasible nodes. At least one must be set.
+            order: int64 (n,), rows in snapshot order.
+            start: The index in `order` at which the search starts.
+            key: `feasible_mask` as bytes.
+        """
+        if self._order is not order or self._start != start:
+            self._order, self._start = order, start
+            self._by_feasible_set.clear()
+        best_nodes = self._by_feasible_set.get(key)
+        if best_nodes is None and key not in self._by_feasible_set:
+            self._by_feasible_set.put(key, None, len(key))
+        elif best_nodes is None:
+            best_nodes = self._build(np.roll(order, -start), feasible_mask)
+            self._by_feasible_set.put(key, best_nodes, len(key) + best_nodes.nbytes)
+        return best_nodes
+
+    def _build(self, search_order: Ints, feasible_mask: Mask) -> BestNodes:
+        feasible, static_scores = search_order[feasible_mask[search_order]], self._static_scores.copy()
+        for plugin, weight, raw in self._normalizing_plugins:
+            static_scores[feasible] += weight * plugin.normalize(None, raw[feasible], feasible)
+        return BestNodes(feasible, self._row_results, static_scores)

@@ -1,0 +1,112 @@
+"""A pod's PreFilter and Filter results on every node, computed before the node search."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
+from kschedctl.scheduler.framework.filter_phase import FilterPhase
+from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
+from kschedctl.scheduler.framework.scoring import ScorePhase, run_score_plugins
+from kschedctl.scheduler.framework.status import Code, Status
+
+if TYPE_CHECKING:
+    from kschedctl.scheduler.cache.pod_table import PodRecord
+    from kschedctl.scheduler.cache.state import ClusterState
+    from kschedctl.scheduler.cycle.best_nodes import BestNodes
+
+
+ScoreFn = Callable[["PodRecord", "ClusterState", Ints], ScorePhase]
+"""A function that scores a pod on the feasible nodes, given as int64 (F,) rows."""
+
+
+class Evaluation(Struct, frozen=True, eq=False, weakref=True):
+    """Plugin results on all nodes for a pod or pod class, independent of where the search starts.
+
+    Attributes:
+        phase: The PreFilter result. If it has a status, no node is evaluated.
+        search_order: int64 (n,), the rows to search, in snapshot order.
+        feasible_mask: bool (N,), nodes that pass all filters.
+        score: A function that scores the feasible nodes.
+        nominated: The row to try first, if any.
+        absent_nodes_status: The status of the nodes that PreFilter excluded, if it excluded any.
+        filters: The verdicts behind `feasible_mask`. None for a cached evaluation, which has no filter errors.
+        scope: int64 (n,), the only rows to consider, or None for all.
+        best_nodes: The highest-scoring nodes that a search of all nodes would find, if cached.
+        is_batch_hint: Whether `nominated` is a batching hint rather than a nomination.
+    """
+
+    phase: PreFilterPhase
+    search_order: Ints
+    feasible_mask: Mask
+    score: ScoreFn
+    nominated: int | None = None
+    absent_nodes_status: Status | None = None
+    filters: FilterPhase | None = None
+    scope: Ints | None = None
+    best_nodes: BestNodes | None = None
+    is_batch_hint: bool = False
+
+
+def evaluate_filters(
+    framework: Framework,
+    pod: PodRecord,
+    cluster: ClusterState,
+    nominated: int | None,
+    *,
+    run_all: bool = False,
+    scope: Ints | None = None,
+    phase: PreFilterPhase | None = None,
+) -> Evaluation:
+    """Run PreFilter and Filter.
+
+    Args:
+        framework: The pod's profile.
+        pod: The pod to schedule.
+        cluster: A cluster with at least one node.
+        nominated: The row of the pod's nominated node, if any.
+        run_all: Run every filter on every node, for reports, instead of stopping at a node's first failure.
+        scope: int64 (n,), the only rows to consider, in snapshot order, or None for all. Plugins still build
+            their states from the whole cluster.
+        phase: The PreFilter result, if it has already run.
+    """
+    phase = phase or framework.run_pre_filter_plugins(pod, cluster)
+    score, count = partial(run_score_plugins, framework), cluster.nodes.count
+    if scope is not None and nominated not in scope:
+        nominated = None
+    if phase.status is not None:
+        no_rows = np.zeros(0, np.int64)
+        return Evaluation(phase, no_rows, np.zeros(count, bool), score, nominated, scope=scope)
+    order = rows_allowed_by_pre_filter(phase, cluster)
+    if scope is not None:
+        order = order[np.isin(order, scope)]
+    considered = np.zeros(count, bool)
+    considered[order] = True
+    if nominated is not None:
+        considered[nominated] = True
+    filters = framework.run_filter_plugins_with_nominated_pods(
+        pod, phase, Rows(cluster), row_mask=considered, run_all=run_all
+    )
+    absent_status = _absent_nodes_status(phase, filters, nominated)
+    return Evaluation(phase, order, filters.feasible, score, nominated, absent_status, filters, scope)
+
+
+def _absent_nodes_status(phase: PreFilterPhase, filters: FilterPhase, nominated: int | None) -> Status | None:
+    """Return the status of nodes excluded by PreFilter. It also names the nominated node's rejector."""
+    if phase.nodes is None:
+        return None
+    if nominated is not None:
+        nominated_status = filters.row_status(nominated)
+        if (
+            nominated_status is not None and nominated_status.code is not Code.ERROR
+        ):  # upstream only logs an error here
+            phase.narrowed_by.add(nominated_status.plugin)
+    text = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(phase.narrowed_by))}]"
+    return Status(Code.UNRESOLVABLE, (text,))

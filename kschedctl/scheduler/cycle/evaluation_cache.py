@@ -1,0 +1,395 @@
+"""A cache of plugin results for equivalent pods. After an assume, only affected results are recomputed.
+
+For pods that differ only in labels, the cache holds the feasible nodes and the part of the total score that
+does not depend on which other nodes are feasible. It catches up from the cluster's change log:
+
+- Plugins that read only a node's own pods are rerun on the changed rows.
+- Plugins that read pods across the cluster are rerun in full, from incrementally maintained counts.
+- A cordon or taint reruns only the taint plugins, once for all pods with the same tolerations.
+
+Only the second group reads pod labels, so StatefulSet replicas share an entry despite their per-pod labels.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import numpy as np
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.present_nodes import PresentNodes
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.best_nodes import BestNodes, BestNodesCache
+from kschedctl.scheduler.cycle.evaluation import Evaluation
+from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
+from kschedctl.scheduler.cycle.row_results import RowResults, has_error, passing_rows
+from kschedctl.scheduler.cycle.score_groups import ScoreGroups, group_score_plugins
+from kschedctl.scheduler.cycle.shared_results import SharedResults
+from kschedctl.scheduler.cycle.static_node_results import StaticNodeResults
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import AnyPlugin, PreScoreResult
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
+from kschedctl.scheduler.framework.scoring import ScorePhase, run_score_plugins, score_without_error
+
+_MAX_CACHE_BYTES = 192 * MIB
+"""Enough for 2,000 templates on 5,000 nodes. Actual use is lower, because each entry also counts shared arrays."""
+
+
+class _ActivePodPlugins(Struct):
+    """The `Reads.PODS` plugins that may still apply to one pod class.
+
+    Attributes:
+        filters: Filter plugins to rerun on all rows.
+        scores: Score plugins and their weights.
+        affinity_template_count: The number of templates with inter-pod affinity when this was built.
+    """
+
+    filters: list[AnyPlugin]
+    scores: list[tuple[AnyPlugin, int]]
+    affinity_template_count: int
+
+    def __post_init__(self) -> None:
+        self.filters, self.scores = list(self.filters), list(self.scores)
+
+    def run_pre_scores(
+        self, pod: PodRecord, cluster: ClusterState, feasible: Ints
+    ) -> Iterator[tuple[AnyPlugin, int, PreScoreResult[Any]]]:
+        """Yield each plugin with its weight and PreScore result, and drop plugins that skip permanently."""
+        for plugin, weight in tuple(self.scores):
+            result = plugin.pre_score(pod, cluster, feasible)
+            if result.for_good:
+                self.scores.remove((plugin, weight))
+            yield plugin, weight, result
+
+
+class _FeasibleNodes(Struct, frozen=True):
+    """The passing nodes as a bool (N,) mask and as bytes, and whether the search can reach any of them."""
+
+    mask: Mask
+    key: bytes
+    has_reachable_node: bool
+
+    @classmethod
+    def from_mask(cls, mask: Mask, order: Ints) -> _FeasibleNodes:
+        searched = mask if len(order) == len(mask) else mask[order]
+        return cls(mask, mask.tobytes(), bool(np.count_nonzero(searched)))
+
+
+class TemplateEvaluation(Struct):
+    """Cached results of one profile for pods that differ only in labels.
+
+    Attributes:
+        framework: The profile.
+        phase: The initial PreFilter result, without the `Reads.PODS` states, which each decision rebuilds.
+        nodes: The node table that this entry is valid for.
+        present: The present nodes that this entry is valid for.
+        objects: The object store that this entry is valid for.
+        search_order: int64 (n,), the rows to search, in snapshot order.
+        row_results: Results of plugins that read a node's own pods.
+        taint_results: Results of the taint plugins.
+        scores: The other Score plugins, and the results of the other node-only plugins.
+        pod_filters: `Reads.PODS` filters, which are rerun on all rows.
+        shared_results: The results that pods of different templates share.
+        needs_full_evaluation: Whether a filter error or an out-of-range score requires a full evaluation.
+    """
+
+    framework: Framework
+    phase: PreFilterPhase
+    nodes: NodeTable
+    present: PresentNodes
+    objects: object
+    search_order: Ints
+    row_results: RowResults
+    taint_results: StaticNodeResults
+    scores: ScoreGroups
+    pod_filters: list[AnyPlugin]
+    shared_results: SharedResults
+    needs_full_evaluation: bool = False
+    _best_nodes_cache: BestNodesCache | None = None
+    _scored_by_pods: bool = True
+    """Whether a `Reads.PODS` plugin scored the previous pod."""
+    _active_plugins_by_class: dict[int, _ActivePodPlugins] = field(default_factory=dict)
+    """Keyed by pod class index."""
+    _feasible: _FeasibleNodes | None = None
+    _feasible_valid_for: tuple[int, PresentNodes] | None = None
+    """The state that `_feasible` is valid for."""
+
+    @property
+    def nbytes(self) -> int:
+        """The approximate size of the arrays that it keeps alive, allowing 8 bytes per node for plugin states."""
+        score_bytes = self.scores.static.nbytes + self.scores.by_node_count.nbytes
+        return score_bytes + self.row_results.nbytes + self.nodes.rows.nbytes
+
+    @property
+    def static_scores(self) -> Ints | int:
+        """int64 (N,) or one value for all nodes: the weighted node-only scores that need no normalizing."""
+        return self.taint_results.total + self.scores.static.total + self.scores.by_node_count.total
+
+    @property
+    def static_filter_mask(self) -> Mask | bool:
+        """Bool (N,) or True for all: the nodes that pass the node-only filters."""
+        by_node, by_taints = self.scores.static.passes, self.taint_results.passes
+        return by_taints if by_node is True else by_node if by_taints is True else by_node & by_taints
+
+    @property
+    def pod_scores(self) -> list[tuple[AnyPlugin, int]]:
+        """The `Reads.PODS` score plugins and their weights."""
+        return self.scores.by_pods
+
+    @property
+    def depends_on_node_count(self) -> bool:
+        """Whether a cached result depends on the set of present nodes."""
+        return bool(self.scores.node_count_plugins)
+
+    @property
+    def best_nodes_cache(self) -> BestNodesCache:
+        """The highest-scoring nodes by the cached scores."""
+        if self._best_nodes_cache is None:
+            self._best_nodes_cache = self.shared_results.best_nodes_cache(
+                self.row_results, self.static_scores, self.node_scores
+            )
+        return self._best_nodes_cache
+
+    @property
+    def node_scores(self) -> list[tuple[AnyPlugin, int, Ints]]:
+        """The node-only plugins that normalize, with their weights and raw scores, int64 (N,)."""
+        return (
+            self.taint_results.raw_scores
+            + self.scores.static.raw_scores
+            + self.scores.by_node_count.raw_scores
+        )
+
+    def catch_up(self, cluster: ClusterState) -> bool:
+        """Catch up with the cluster's changes. Return False if the entry must be rebuilt."""
+        if self.row_results.cursor.log is not cluster.changes or self.objects is not cluster.objects:
+            return False
+        framework, scores = self.framework, self.scores
+        if self.nodes is not cluster.nodes:
+            # Any out-of-tree plugin may read taints.
+            if (
+                self.nodes.generation is not cluster.nodes.generation
+                or not framework.has_only_in_tree_plugins
+            ):
+                return False
+            self.nodes, self.taint_results = (
+                cluster.nodes,
+                self.shared_results.taint_results(framework, scores.pod, cluster),
+            )
+            self.phase = replace(self.phase, states=self.phase.states | self.taint_results.states)
+            self._feasible = self._best_nodes_cache = None
+        if self.present is not cluster.present:
+            if self.depends_on_node_count and not framework.has_only_in_tree_plugins:
+                return False
+            self.present, self.search_order = cluster.present, rows_allowed_by_pre_filter(self.phase, cluster)
+            if self.depends_on_node_count:
+                scores.by_node_count = StaticNodeResults.from_score_plugins(
+                    scores.node_count_plugins, framework, scores.pod, cluster
+                )
+                self._best_nodes_cache = None
+        self.row_results.catch_up(cluster)
+        return True
+
+    def evaluate(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
+        """Evaluate a pod from the cache. Return None if no node fits, since reasons need a full evaluation."""
+        return result if isinstance(result := self.lookup(pod, cluster), Evaluation) else None
+
+    def lookup(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | PreFilterPhase | None:
+        """Like `evaluate`, but if no node fits, return the PreFilter result for the full evaluation to use."""
+        active = self._active_plugins(pod, cluster)
+        if not active.filters and not cluster.nominations:
+            phase, feasible = self.phase, self._cached_feasible_nodes(cluster)
+        else:
+            filter_result = self._run_pod_filters(active, pod, cluster)
+            if filter_result is None:
+                return None
+            phase, feasible = filter_result
+        if self.needs_full_evaluation or self.row_results.needs_full_evaluation:
+            return None
+        if not feasible.has_reachable_node:
+            return phase if self.framework.has_only_in_tree_plugins else None
+        best_nodes = self._cached_best_nodes(active, pod, cluster, feasible)
+        return Evaluation(phase, self.search_order, feasible.mask, self.score, best_nodes=best_nodes)
+
+    def _active_plugins(self, pod: PodRecord, cluster: ClusterState) -> _ActivePodPlugins:
+        index, template_count = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
+        active = self._active_plugins_by_class.get(index)
+        if active is None or active.affinity_template_count != template_count:
+            active = self._active_plugins_by_class[index] = _ActivePodPlugins(
+                self.pod_filters, self.pod_scores, template_count
+            )
+        return active
+
+    def _cached_feasible_nodes(self, cluster: ClusterState) -> _FeasibleNodes:
+        """Return the nodes that pass the cached filters, as the same object until they change."""
+        if self._feasible is None or self._feasible_valid_for != (
+            self.row_results.passes_version,
+            cluster.present,
+        ):
+            mask = (
+                self.row_results.passes.copy()
+                if (static_mask := self.static_filter_mask) is True
+                else self.row_results.passes & static_mask
+            )
+            if not cluster.present.has_all_rows:
+                mask &= cluster.present.mask
+            self._feasible, self._feasible_valid_for = (
+                _FeasibleNodes.from_mask(mask, self.search_order),
+                (self.row_results.passes_version, cluster.present),
+            )
+        return self._feasible
+
+    def _run_pod_filters(
+        self, active: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState
+    ) -> tuple[PreFilterPhase, _FeasibleNodes] | None:
+        """Run the `Reads.PODS` filters. Return None if one of them ends the cycle."""
+        results = [(plugin, plugin.pre_filter(pod, cluster)) for plugin in active.filters]
+        skipped = self.phase.skipped
+        if any(result.for_good for _, result in results):
+            active.filters = [p for p, result in results if not (result.for_good and p.name in skipped)]
+        if not cluster.nominations and all(result.skip and p.name in skipped for p, result in results):
+            return self.phase, self._cached_feasible_nodes(cluster)
+        phase = replace(self.phase, states=dict(self.phase.states), skipped=set(skipped))
+        passes = self._cached_feasible_nodes(cluster).mask.copy()
+        for plugin, result in results:
+            if result.status is not None:
+                return None
+            if result.skip:
+                phase.skipped.add(plugin.name)
+                continue
+            phase.skipped.discard(plugin.name)
+            phase.states[plugin.name] = result.state
+            verdicts = plugin.filter(result.state, Rows(cluster))
+            if verdicts.codes is not None:
+                passes &= passing_rows(verdicts)
+                self.needs_full_evaluation = self.needs_full_evaluation or has_error(verdicts)
+        if cluster.nominations:
+            rejections = self.framework.nominated_pod_rejections(pod, phase, Rows(cluster), row_mask=passes)
+            if rejections is not None:
+                passes[rejections.rows] = False
+                self.needs_full_evaluation = self.needs_full_evaluation or rejections.filters.has_errors
+        return phase, _FeasibleNodes.from_mask(passes, self.search_order)
+
+    def _cached_best_nodes(
+        self, active: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState, feasible: _FeasibleNodes
+    ) -> BestNodes | None:
+        """Return the highest-scoring nodes if the totals are cached and the search covers all nodes."""
+        count = cluster.present.count
+        if self._scored_by_pods or len(self.search_order) < count or cluster.next_start >= count:
+            return None
+        best_nodes = self.best_nodes_cache.for_feasible_set(
+            feasible.mask, self.search_order, cluster.next_start, feasible.key
+        )
+        if best_nodes is None or not active.scores:
+            return best_nodes
+        scored = any(
+            not result.skip for _, _, result in active.run_pre_scores(pod, cluster, best_nodes.feasible)
+        )
+        return None if scored else best_nodes
+
+    def score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> ScorePhase:
+        """Return total scores for the feasible nodes, int64 (F,), without the per-plugin breakdown."""
+        total = (self.row_results.total + self.static_scores)[feasible]
+        for plugin, weight, raw in self.node_scores:
+            total += weight * plugin.normalize(None, raw[feasible], feasible)
+        self._scored_by_pods = False
+        for plugin, weight, result in self._active_plugins(pod, cluster).run_pre_scores(
+            pod, cluster, feasible
+        ):
+            if result.status is not None:
+                return run_score_plugins(self.framework, pod, cluster, feasible)
+            if not result.skip:
+                self._scored_by_pods = True
+                raw = score_without_error(plugin, result.state, Rows(cluster, feasible))
+                total += weight * plugin.normalize(result.state, raw, feasible)
+        return ScorePhase(feasible, (), total)
+
+
+class EvaluationCache:
+    """One cluster's cached evaluations, keyed by profile and pod template."""
+
+    def __init__(self) -> None:
+        self._entries: BoundedCache[tuple[str, int], TemplateEvaluation | None] = BoundedCache(
+            _MAX_CACHE_BYTES
+        )
+        self._shared = SharedResults()
+
+    def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
+        """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
+        return result if isinstance(result := self.lookup(framework, pod, cluster), Evaluation) else None
+
+    def lookup(
+        self, framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> Evaluation | PreFilterPhase | None:
+        """Like `evaluate`, but return the PreFilter result of an unschedulable pod if it is cached."""
+        entry = self._get_entry(framework, pod, cluster)
+        return None if entry is None or entry.needs_full_evaluation else entry.lookup(pod, cluster)
+
+    def _get_entry(
+        self, framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> TemplateEvaluation | None:
+        """Return the up-to-date entry for the pod's template, or None if it cannot be cached."""
+        if pod.pod.node_name:
+            return None
+        key = (framework.profile.scheduler_name, pod.pod_class.template)
+        entry = self._entries.get(key)
+        is_current = key in self._entries if entry is None else entry.catch_up(cluster)
+        if is_current:
+            return entry
+        new_entry = self._build_entry(framework, pod, cluster)
+        self._entries.put(key, new_entry, 0 if new_entry is None else new_entry.nbytes)
+        return new_entry
+
+    def _build_entry(
+        self, framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> TemplateEvaluation | None:
+        """Build a cache entry, or return None if a plugin's result cannot be cached."""
+        phase = framework.run_pre_filter_plugins(pod, cluster)
+        if phase.status is not None:
+            return None
+        filters = [
+            p
+            for p in framework.plugins_at(ExtensionPoint.FILTER)
+            if p.name not in phase.skipped or p.spec.reads is Reads.PODS
+        ]
+        if any(p.spec.reads is Reads.ANYTHING or not framework.can_run_filter(p) for p in filters):
+            return None
+        scores = group_score_plugins(framework, phase, pod, cluster)
+        if scores is None:
+            return None
+        for plugin in filters:
+            if plugin.spec.reads is Reads.NODES and not plugin.spec.reads_only_taints:
+                scores.static.add_filter(
+                    plugin, framework.filter_state(plugin, pod, phase, cluster), Rows(cluster)
+                )
+        taint_results = self._shared.taint_results(framework, pod, cluster)
+        row_filters = [
+            (p, framework.filter_state(p, pod, phase, cluster))
+            for p in filters
+            if p.spec.reads in (Reads.USAGE, Reads.ROW)
+        ]
+        pod_filters = [p for p in filters if p.spec.reads is Reads.PODS]
+        states = phase.states | taint_results.states | dict.fromkeys(p.name for p in pod_filters)
+        return TemplateEvaluation(
+            framework=framework,
+            phase=replace(phase, states=states),
+            nodes=cluster.nodes,
+            present=cluster.present,
+            objects=cluster.objects,
+            search_order=rows_allowed_by_pre_filter(phase, cluster),
+            row_results=self._shared.row_results(cluster, row_filters, scores.by_row),
+            taint_results=taint_results,
+            scores=scores,
+            pod_filters=pod_filters,
+            shared_results=self._shared,
+            needs_full_evaluation=scores.static.needs_full_evaluation
+            or scores.by_node_count.needs_full_evaluation
+            or taint_results.needs_full_evaluation,
+        )

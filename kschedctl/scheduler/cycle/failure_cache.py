@@ -1,0 +1,95 @@
+"""A cache of scheduling failures. Pods that look the same to filters fail until the cluster changes.
+
+Reusing a failure still advances the start of the node search.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import Final
+
+from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
+from kschedctl.scheduler.cache.pod_group_members import pod_group_key
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
+
+_MAX_CACHE_BYTES: Final = 64 * MIB
+_BYTES_PER_NODE: Final = 64
+"""Approximate size of a decision's arrays, in bytes per node."""
+_CACHEABLE_READS: Final = (Reads.NODES, Reads.USAGE, Reads.ROW)
+
+
+class FailureCache:
+    """Failed decisions since the cluster last changed.
+
+    Each is keyed by profile and pod class, and also by the pod's filter states, which many workloads share.
+    """
+
+    def __init__(self) -> None:
+        self._revision = -1
+        self._decisions: BoundedCache[Hashable, Decision] = BoundedCache(_MAX_CACHE_BYTES)
+
+    def find_by_class(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Decision | None:
+        """Return the failed decision of a pod in the same class, if it is still valid."""
+        if self._revision != cluster.journal.revision or not self._decisions:
+            return None
+        return self._decisions.get(_class_key(framework, pod)) if _is_interchangeable(pod, cluster) else None
+
+    def find_by_filter_state(
+        self, framework: Framework, pod: PodRecord, phase: PreFilterPhase, cluster: ClusterState
+    ) -> Decision | None:
+        """Return the failed decision of a pod with the same PreFilter states, if it is still valid."""
+        if (
+            self._revision != cluster.journal.revision
+            or not self._decisions
+            or not _is_interchangeable(pod, cluster)
+        ):
+            return None
+        key = _filter_state_key(framework, pod, phase, cluster)
+        return None if key is None else self._decisions.get(key)
+
+    def store(self, framework: Framework, decision: Decision) -> None:
+        """Cache a failed decision, unless it preempts pods or cannot be shared."""
+        preempts = decision.preemption is not None and decision.preemption.nominated is not None
+        pod, cluster = decision.pod, decision.cluster
+        if (
+            decision.outcome is Outcome.SCHEDULED
+            or preempts
+            or not framework.can_reuse_failures
+            or not _is_interchangeable(pod, cluster)
+        ):
+            return
+        if self._revision != cluster.journal.revision:
+            self._revision = cluster.journal.revision
+            self._decisions.clear()
+        size = 0 if decision.evaluation is None else _BYTES_PER_NODE * cluster.nodes.count
+        self._decisions.put(_class_key(framework, pod), decision, size)
+        if decision.pre_filter_phase is not None:
+            filter_key = _filter_state_key(framework, pod, decision.pre_filter_phase, cluster)
+            if filter_key is not None:
+                self._decisions.put(filter_key, decision, 0)
+
+
+def _class_key(framework: Framework, pod: PodRecord) -> Hashable:
+    return framework.profile.scheduler_name, pod.pod_class.index
+
+
+def _filter_state_key(
+    framework: Framework, pod: PodRecord, phase: PreFilterPhase, cluster: ClusterState
+) -> Hashable | None:
+    """Return a key for all that filters and preemption read from the pod, or None if no key captures it."""
+    if phase.status is not None or phase.nodes is not None:
+        return None
+    if framework.post_filter_reads_more_fields or pod_group_key(pod) is not None:
+        return None
+    filter_key = framework.filter_cache_key(pod, phase, cluster, _CACHEABLE_READS)
+    return None if filter_key is None else (filter_key, pod.pod.preemption_policy)
+
+
+def _is_interchangeable(pod: PodRecord, cluster: ClusterState) -> bool:
+    """Return whether the class alone decides: the pod has no per-pod claims, node name or nomination."""
+    has_own_claims = pod.pod_class.has_own_claims
+    return not has_own_claims and not pod.pod.node_name and not cluster.nominated_node(pod.id)

@@ -1,0 +1,93 @@
+"""The search for feasible nodes: its order and when it stops (upstream `findNodesThatPassFilters`)."""
+
+from __future__ import annotations
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.runtime import PreFilterPhase
+
+_MIN_FEASIBLE_NODES_TO_FIND = 100
+_MIN_FEASIBLE_NODES_PERCENTAGE = 5
+
+
+class NodeSearch(Struct, frozen=True):
+    """The nodes that a search examined.
+
+    Attributes:
+        examined: int64 (E,), rows in order, up to and including the one that ended the search.
+        feasible: int64 (F,), the rows that passed.
+    """
+
+    examined: Ints
+    feasible: Ints
+
+    def including(self, row: int) -> NodeSearch:
+        """Return a copy that includes a feasible node, even one that the search did not reach."""
+        if row in self.feasible:
+            return self
+        return NodeSearch(np.append(self.examined, row), np.append(self.feasible, row))
+
+    def without(self, rows: Ints) -> NodeSearch:
+        """Return a copy without `rows`, int64 (k,), as if they had not been examined."""
+        if not len(rows):
+            return self
+        return NodeSearch(
+            self.examined[~np.isin(self.examined, rows)], self.feasible[~np.isin(self.feasible, rows)]
+        )
+
+
+def num_feasible_nodes_to_find(node_count: int, percentage: int) -> int:
+    """Return how many feasible nodes end the search; a percentage of 0 adapts to the number of nodes."""
+    if node_count < _MIN_FEASIBLE_NODES_TO_FIND:
+        return node_count
+    if percentage == 0:
+        percentage = max(50 - node_count // 125, _MIN_FEASIBLE_NODES_PERCENTAGE)
+    return max(node_count * percentage // 100, _MIN_FEASIBLE_NODES_TO_FIND)
+
+
+def rows_allowed_by_pre_filter(phase: PreFilterPhase, cluster: ClusterState) -> Ints:
+    """Return the rows that PreFilter allows, in snapshot order, int64 (n,)."""
+    if phase.nodes is None:
+        return cluster.present.order
+    rows = [row for name in phase.nodes if (row := cluster.row_of(name)) is not None]
+    order = cluster.present.order
+    return order[np.isin(order, rows)]
+
+
+def find_nodes_that_pass_filters(
+    order: Ints,
+    feasible_mask: Mask,
+    start: int,
+    target: int | None,
+    *,
+    stops_at_target: bool = False,
+    ranks: Ints | None = None,
+) -> NodeSearch:
+    """Visit nodes in order from `start`, wrapping around at the end.
+
+    Args:
+        order: int64 (n,), the rows to search, in snapshot order.
+        feasible_mask: bool (N,), the rows that pass all filters.
+        start: The index in `order` at which to start.
+        target: Stop on finding one more feasible node than this. None visits all nodes.
+        stops_at_target: Stop on finding exactly `target` feasible nodes instead.
+        ranks: int64 (N,). If given, visit lower ranks first, and stop after the first rank with a feasible node.
+    """
+    offset = start % len(order) if len(order) else 0
+    visited = np.roll(order, -offset) if offset else order
+    if ranks is not None and feasible_mask[visited].any():
+        visited = visited[ranks[visited] <= ranks[visited[feasible_mask[visited]]].min()]
+        visited = visited[np.argsort(ranks[visited], kind="stable")]
+    is_feasible = feasible_mask[visited]
+    if target is not None:
+        counts = np.cumsum(is_feasible)
+        stop_positions = (
+            np.flatnonzero(counts >= target) + 1 if stops_at_target else np.flatnonzero(counts > target)
+        )
+        if len(stop_positions):
+            # Upstream drops a surplus node without a status and does not count it as examined.
+            visited, is_feasible = visited[: stop_positions[0]], is_feasible[: stop_positions[0]]
+    return NodeSearch(visited, visited[is_feasible])

@@ -1,0 +1,371 @@
+"""The second half of a scheduling cycle: node search, then node selection or PostFilter.
+
+Every decision takes this path, whether its plugin results are fresh or reused from an equivalent pod.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct, structs
+
+from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import EmptiedRows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.evaluation import Evaluation
+from kschedctl.scheduler.cycle.node_search import NodeSearch, find_nodes_that_pass_filters
+from kschedctl.scheduler.cycle.policy import SchedulingPolicy
+from kschedctl.scheduler.cycle.post_filter import (
+    RUN_POST_FILTER,
+    PostFilterMode,
+    PostFilterResult,
+    run_post_filter_plugins,
+)
+from kschedctl.scheduler.extenders.chain import ExtenderFilterResult
+from kschedctl.scheduler.framework.filter_phase import FilterPhase
+from kschedctl.scheduler.framework.fit_error import fit_error_message
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.framework.scoring import ScorePhase, run_score_plugins
+from kschedctl.scheduler.framework.status import Code, Status
+from kschedctl.scheduler.preemption.result import PreemptionResult
+
+if TYPE_CHECKING:
+    from kschedctl.scheduler.cycle.best_nodes import BestNodes
+
+
+def score_extender_nodes(
+    framework: Framework,
+    pod: PodRecord,
+    cluster: ClusterState,
+    feasible: npt.NDArray[np.int64],
+    nodes: Sequence[Node],
+) -> ScorePhase:
+    """Score the Node objects from an extender's response. kube-scheduler treats them as having no pods.
+
+    Args:
+        framework: The pod's profile.
+        pod: The pod to schedule.
+        cluster: The cluster, which is left unchanged.
+        feasible: int64 (F,), the rows. Unknown nodes have rows beyond the end of the node table.
+        nodes: The returned objects, which may differ from those in the cluster.
+    """
+    table = cluster.nodes
+    by_row = dict(sorted(zip(feasible.tolist(), nodes, strict=True)))
+    changed = {
+        row: node
+        for row, node in by_row.items()
+        if row >= table.count or not _is_same_node(node, table.objects[row])
+    }
+    mark = cluster.mark()
+    if changed:
+        removed_rows = np.flatnonzero(~cluster.present.mask).tolist()
+        unknown_nodes = [node for row, node in changed.items() if row >= table.count]
+        cluster_nodes = [changed.get(row, table.objects[row]) for row in table.insertion_order]
+        cluster.set_nodes(
+            cluster_nodes + unknown_nodes, [*table.names, *(node.name for node in unknown_nodes)]
+        )
+        cluster.lose_nodes([*removed_rows, *range(table.count, table.count + len(unknown_nodes))])
+    try:
+        return run_score_plugins(framework, pod, cluster, feasible, make_rows=EmptiedRows)
+    finally:
+        cluster.undo_to(mark)
+
+
+def _is_same_node(node: Node, other: Node) -> bool:
+    return (node.metadata, node.spec, node.status) == (other.metadata, other.spec, other.status)
+
+
+def finish_cycle(
+    policy: SchedulingPolicy,
+    framework: Framework,
+    pod: PodRecord,
+    cluster: ClusterState,
+    evaluation: Evaluation,
+    cached_failure: Decision | None = None,
+    post_filter: PostFilterMode = RUN_POST_FILTER,
+    *,
+    ranks: Ints | None = None,
+) -> Decision:
+    """Turn an evaluation into a decision, and advance the start of the next node search.
+
+    Args:
+        policy: The configuration and options.
+        framework: The pod's profile.
+        pod: The pod to schedule.
+        cluster: The cluster, unchanged since the evaluation.
+        evaluation: Plugin results for this pod or an equivalent one.
+        cached_failure: The equivalent pod's failed decision, whose PostFilter result can be reused.
+        post_filter: How to run PostFilter if no node is feasible.
+        ranks: int64 (N,). If given, only the feasible nodes of the lowest rank are scored.
+    """
+    return _Cycle(policy, framework, pod, cluster, evaluation, post_filter, ranks).finish(cached_failure)
+
+
+class _Cycle(Struct, frozen=True):
+    """The context shared by the steps of one decision."""
+
+    policy: SchedulingPolicy
+    framework: Framework
+    pod: PodRecord
+    cluster: ClusterState
+    evaluation: Evaluation
+    post_filter: PostFilterMode
+    ranks: Ints | None
+
+    @property
+    def _node_count(self) -> int:
+        """The number of nodes in scope."""
+        scope = self.evaluation.scope
+        return self.cluster.present.count if scope is None else len(scope)
+
+    def finish(self, cached_failure: Decision | None) -> Decision:
+        status = self.evaluation.phase.status
+        if status is not None and status.code is Code.ERROR:
+            return self._error_decision(status.message)
+        if self.evaluation.best_nodes is not None and self.policy.can_use_best_nodes_cache(
+            self.framework, self.pod
+        ):
+            return self._select_cached_best(self.evaluation.best_nodes)
+        node_search, extender_result = self._find_nodes_that_fit_pod()
+        if extender_result.error is not None:
+            return self._error_decision(extender_result.error)
+        if self.policy.extenders.is_enabled:
+            node_search = node_search.without(
+                _silently_dropped_rows(node_search, extender_result, self.cluster)
+            )
+        if len(extender_result.feasible):
+            return self._select_host(node_search, extender_result)
+        return (
+            self._unschedulable_decision(node_search, extender_result)
+            if cached_failure is None
+            else cached_failure.updated(pod=self.pod)
+        )
+
+    def _select_cached_best(self, best_nodes: BestNodes) -> Decision:
+        """Select the cached best node. The search covers all nodes, so its start index does not move."""
+        return Decision(
+            self.pod,
+            self.cluster,
+            Outcome.SCHEDULED,
+            framework=self.framework,
+            evaluation=self.evaluation,
+            feasible=best_nodes.feasible,
+            selected=best_nodes.best_row(),
+            evaluated=len(self.evaluation.search_order),
+        )
+
+    def _error_decision(self, message: str) -> Decision:
+        return Decision(self.pod, self.cluster, Outcome.ERROR, message, self.framework, self.evaluation)
+
+    def _find_nodes_that_pass_extenders(self, feasible: Ints) -> ExtenderFilterResult:
+        return self.policy.extenders.filter(self.pod, self.cluster, feasible)
+
+    def _find_nodes_that_fit_pod(self) -> tuple[NodeSearch, ExtenderFilterResult]:
+        """Search for feasible nodes and filter them through the extenders.
+
+        `ExtenderFilterResult` carries any error.
+        """
+        evaluation = self.evaluation
+        nominated, filters = evaluation.nominated, evaluation.filters
+        nominated_fits = nominated is not None and bool(evaluation.feasible_mask[nominated])
+        nominated_statuses: Mapping[str, Status] = {}
+        if nominated_fits and self.policy.stops_at_nominated_node:
+            nominated_only = np.array([nominated])
+            filtered = self._find_nodes_that_pass_extenders(nominated_only)
+            if filtered.error is None and len(filtered.feasible):
+                return NodeSearch(nominated_only, nominated_only), filtered
+            nominated_statuses = filtered.statuses  # upstream only logs an error here
+        target = self.policy.target(self.framework, len(evaluation.search_order))
+        node_search = find_nodes_that_pass_filters(
+            evaluation.search_order,
+            evaluation.feasible_mask,
+            self.cluster.next_start,
+            target,
+            stops_at_target=self.framework.version.facts.search_stops_at_target,
+            ranks=self.ranks,
+        )
+        if nominated is not None and nominated_fits and not self.policy.stops_at_nominated_node:
+            node_search = node_search.including(nominated)
+            return node_search, self._find_nodes_that_pass_extenders(node_search.feasible)
+        error = None
+        if filters is not None:
+            node_search, error = _truncate_at_error(node_search, filters)
+            if (
+                nominated is not None
+                and filters.codes[nominated] > Code.ERROR
+                and nominated not in node_search.examined
+            ):
+                node_search = NodeSearch(np.append(node_search.examined, nominated), node_search.feasible)
+        reexamined = [
+            r
+            for r in map(self.cluster.row_of, nominated_statuses)
+            if r is None or evaluation.feasible_mask[r]
+        ]
+        self.cluster.advance_start(len(node_search.examined) + len(reexamined), self._node_count)
+        if error is not None:
+            return node_search, ExtenderFilterResult(node_search.feasible, error=error)
+        filtered = self._find_nodes_that_pass_extenders(node_search.feasible)
+        return node_search, structs.replace(
+            filtered, statuses={**nominated_statuses, **filtered.statuses}
+        ) if nominated_statuses else filtered
+
+    def _prioritize_nodes(self, extender_result: ExtenderFilterResult) -> ScorePhase:
+        if extender_result.returned_nodes is None:
+            scores = self.evaluation.score(self.pod, self.cluster, extender_result.feasible)
+        else:
+            scores = score_extender_nodes(
+                self.framework,
+                self.pod,
+                self.cluster,
+                extender_result.feasible,
+                extender_result.returned_nodes,
+            )
+        extenders = self.policy.extenders
+        if scores.error is not None or not extenders.interested_clients(self.pod.pod):
+            return scores
+        nodes = extender_result.returned_nodes or [
+            self.cluster.nodes.objects[row] for row in extender_result.feasible.tolist()
+        ]
+        return scores.with_columns(extenders.prioritize(self.pod, nodes))
+
+    def _select_host(self, node_search: NodeSearch, filtered: ExtenderFilterResult) -> Decision:
+        evaluation, feasible = self.evaluation, filtered.feasible
+        scores: ScorePhase | None = None
+        # Upstream skips scoring if only one node is feasible.
+        if len(feasible) > 1 or self.policy.options.score_single:
+            scores = self._prioritize_nodes(filtered)
+        error = None if scores is None else scores.error
+        uses_nominated = evaluation.nominated is not None and evaluation.nominated in feasible
+        if error is not None and (not uses_nominated or self.policy.options.score_single):
+            # kube-scheduler selects a nominated node without scoring it.
+            return self._error_decision(error).updated(fault=scores.fault if scores else None)
+        if uses_nominated:
+            selected, scores = evaluation.nominated, scores if error is None else None
+        elif scores is None:
+            selected = int(feasible[0])
+        else:
+            names = (
+                [*self.cluster.nodes.names, *filtered.unknown_nodes]
+                if filtered.unknown_nodes
+                else self.cluster.nodes.names
+            )
+            selected = self.policy.choose(self.pod, scores.best_positions, feasible, names)
+        tied = np.array([selected]) if scores is None else feasible[scores.best_positions]
+        return Decision(
+            self.pod,
+            self.cluster,
+            Outcome.SCHEDULED,
+            framework=self.framework,
+            evaluation=evaluation,
+            examined=self._examined_mask(node_search.examined),
+            feasible=feasible,
+            scores=None if evaluation.filters is None else scores,
+            tied=tied,
+            selected=selected,
+            evaluated=len(node_search.examined),
+            extender_result=filtered if self.policy.extenders.is_enabled else None,
+        )
+
+    def _examined_mask(self, examined: Ints) -> Mask | None:
+        """Return the examined nodes as a bool (N,) mask, or None if per-node verdicts were not kept."""
+        if self.evaluation.filters is None:
+            return None
+        mask = np.zeros(self.cluster.nodes.count, bool)
+        mask[examined] = True
+        return mask
+
+    def _unschedulable_decision(self, node_search: NodeSearch, filtered: ExtenderFilterResult) -> Decision:
+        phase, filters, count = self.evaluation.phase, self.evaluation.filters, self._node_count
+        if self.framework.is_resize(self.pod):
+            count = 1
+        examined = self._examined_mask(node_search.examined)
+        default_status = phase.status or self.evaluation.absent_nodes_status
+        codes = np.full(
+            self.cluster.nodes.count,
+            Code.UNRESOLVABLE if default_status is None else default_status.code,
+            np.uint8,
+        )
+        reasons: dict[str, int] = {}
+        reported_count = len(node_search.examined)
+        if filters is not None and examined is not None:
+            has_plugin_status = examined.copy()
+            for node, status in filtered.statuses.items():
+                row = self.cluster.row_of(node)
+                reported_count += row is None or not examined[row]
+                for text in status.reasons:
+                    reasons[text] = reasons.get(text, 0) + 1
+                if row is not None:
+                    has_plugin_status[row], codes[row] = False, status.code
+            codes[has_plugin_status] = filters.codes[has_plugin_status]
+            for text, node_count in filters.reason_counts(has_plugin_status).items():
+                reasons[text] = reasons.get(text, 0) + node_count
+        unreported_count = count - reported_count
+        if self.evaluation.absent_nodes_status is not None and unreported_count:
+            text = self.evaluation.absent_nodes_status.message
+            reasons[text] = reasons.get(text, 0) + unreported_count
+        result = self._run_post_filter(codes)
+        pre_filter_message = "" if phase.status is None else phase.status.message
+        return Decision(
+            self.pod,
+            self.cluster,
+            Outcome.UNSCHEDULABLE,
+            result.message,
+            framework=self.framework,
+            evaluation=self.evaluation,
+            examined=examined,
+            feasible=filtered.feasible,
+            evaluated=len(node_search.examined),
+            event=fit_error_message(
+                count, reasons, pre_filter=pre_filter_message, post_filter=result.message
+            ),
+            preemption=result.preemption,
+            keeps_nomination=result.keeps_nomination,
+            extender_result=filtered if self.policy.extenders.is_enabled else None,
+        )
+
+    def _run_post_filter(self, codes: npt.NDArray[np.uint8]) -> PostFilterResult:
+        """Run PostFilter, given each node's status code, uint8 (N,)."""
+        if not self.policy.options.preemption or not self.post_filter.enabled:
+            return PostFilterResult(keeps_nomination=not self.post_filter.enabled)
+        pod, cluster, framework, phase = self.pod, self.cluster, self.framework, self.evaluation.phase
+        nominated = None if self.evaluation.is_batch_hint else self.evaluation.nominated
+        nominated_node = "" if nominated is None else cluster.nodes.names[nominated]
+
+        def try_preemption() -> PreemptionResult:
+            if skip_message := self.post_filter.skip_preemption_message:
+                return PreemptionResult(eligible=False, message=skip_message)
+            limits = self.policy.candidate_limits(framework, pod)
+            extenders = self.policy.extenders
+            return self.policy.preempt(
+                framework, phase, pod, cluster, codes, nominated_node, limits=limits, extenders=extenders
+            )
+
+        return run_post_filter_plugins(framework, phase, pod, cluster, try_preemption)
+
+
+def _silently_dropped_rows(
+    node_search: NodeSearch, extender_result: ExtenderFilterResult, cluster: ClusterState
+) -> Ints:
+    """Return the rows that an extender dropped without giving a reason, int64 (k,)."""
+    dropped = node_search.feasible[~np.isin(node_search.feasible, extender_result.feasible)]
+    names = cluster.nodes.names
+    return np.array([row for row in dropped.tolist() if names[row] not in extender_result.statuses], np.int64)
+
+
+def _truncate_at_error(node_search: NodeSearch, filters: FilterPhase) -> tuple[NodeSearch, str | None]:
+    """Truncate the search at the first node with a filter error, and also return that error."""
+    if not filters.has_errors:
+        return node_search, None
+    errors = np.flatnonzero(filters.codes[node_search.examined] == Code.ERROR)
+    if not len(errors):
+        return node_search, None
+    first_error = int(errors[0])
+    return NodeSearch(node_search.examined[:first_error], node_search.feasible), filters.row_error(
+        int(node_search.examined[first_error])
+    ) or ""

@@ -1,0 +1,62 @@
+"""Options for behavior that is nondeterministic in kube-scheduler or specific to simulation."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+if TYPE_CHECKING:
+    from kschedctl.scheduler.framework.timings import Timings
+else:  # help() evaluates field annotations
+    Timings = object
+
+
+class TieBreak(StrEnum):
+    """How to choose among nodes tied for the highest score."""
+
+    UPSTREAM = "upstream"
+    """The node that kube-scheduler selects if it loaded the nodes in list order.
+
+    Its real load order differs on each start. For versions that pick at random, such as 1.34, use the first
+    by name.
+    """
+    FIRST = "first"
+    """The first node by name."""
+    RANDOM = "random"
+    """A random node, determined by the seed."""
+
+
+class Sampling(StrEnum):
+    """How many nodes to evaluate."""
+
+    OFF = "off"
+    """Evaluate all nodes."""
+    UPSTREAM = "upstream"
+    """As many as `percentageOfNodesToScore` requires, starting where the previous search ended."""
+
+
+class SchedulingOptions(Struct, frozen=True):
+    """Simulation options. Those that affect node selection are included in every report.
+
+    Attributes:
+        tie_break: How to choose among nodes tied for the highest score.
+        sampling: How many nodes to evaluate.
+        seed: The random seed.
+        every_failure: Run every filter on every node, for reports, instead of stopping at a node's first
+            failure.
+        score_single: Score even if only one node is feasible. kube-scheduler skips scoring in that case.
+        preemption: Run PostFilter.
+        reuse: Reuse results across equivalent pods when per-node verdicts and scores are not needed.
+        timings: Collects plugin durations. None disables timing.
+    """
+
+    tie_break: TieBreak = TieBreak.UPSTREAM
+    sampling: Sampling = Sampling.OFF
+    seed: int = 0
+    every_failure: bool = False
+    score_single: bool = False
+    preemption: bool = True
+    reuse: bool = True
+    timings: Timings | None = None

@@ -1,0 +1,114 @@
+"""Sampling and tie-breaking rules, derived from the configuration and the simulation options."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from enum import StrEnum
+
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.scheduler.cycle.tie_break import break_tie
+from kschedctl.scheduler.extenders.chain import Extenders
+from kschedctl.scheduler.framework.configuration import DefaultPreemptionArgs, SchedulerConfiguration
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.preemption.evaluator import CandidateLimits, preempt
+from kschedctl.scheduler.preemption.result import PreemptionResult
+
+PreemptFn = Callable[..., PreemptionResult]
+
+
+class RandomPurpose(StrEnum):
+    """The purpose of a random draw."""
+
+    NODE = "node"
+    """The choice among nodes tied for the highest total score."""
+    OFFSET = "offset"
+    """The offset at which the search for preemption candidates starts."""
+
+
+def seeded_rng(seed: int, purpose: RandomPurpose, pod: PodRecord) -> random.Random:
+    """Return a generator that is the same for every call with this seed, purpose and pod name."""
+    return random.Random(f"{seed} {purpose} {pod.full_name}")
+
+
+class SchedulingPolicy(Struct, frozen=True):
+    """Decides how many nodes to evaluate and how to break ties.
+
+    Attributes:
+        configuration: Profiles, plugin arguments, version and feature gates.
+        options: The simulation options.
+        extenders: The extenders to call.
+        preempt: The function that selects preemption victims.
+    """
+
+    configuration: SchedulerConfiguration
+    options: SchedulingOptions
+    extenders: Extenders
+    preempt: PreemptFn = preempt
+
+    @property
+    def stops_at_nominated_node(self) -> bool:
+        """Whether to skip other nodes if the nominated node fits, as upstream does. Reports need all nodes."""
+        return self.options.sampling is Sampling.UPSTREAM
+
+    def target(self, framework: Framework, node_count: int) -> int | None:
+        """Return the number of feasible nodes at which the search stops, or None to search all nodes."""
+        if self.options.sampling is Sampling.OFF:
+            return None
+        # With nothing to rank or filter nodes further, upstream stops at the first feasible one.
+        if not framework.plugins_at(ExtensionPoint.SCORE) and not self.extenders.choose:
+            return 1
+        profile_percentage = framework.profile.percentage_of_nodes_to_score
+        global_percentage = self.configuration.percentage_of_nodes_to_score
+        return num_feasible_nodes_to_find(
+            node_count, global_percentage if profile_percentage is None else profile_percentage
+        )
+
+    def can_use_best_nodes_cache(self, framework: Framework, pod: PodRecord) -> bool:
+        """Return whether `BestNodes` applies: all nodes are searched and only search position breaks ties."""
+        ties_are_random = (
+            self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
+        )
+        return (
+            self.options.sampling is Sampling.OFF
+            and self.options.tie_break is TieBreak.UPSTREAM
+            and not ties_are_random
+            and not self.options.score_single
+            and not self.extenders.is_enabled
+        )
+
+    def choose(self, pod: PodRecord, tied: Ints, feasible: Ints, names: list[str]) -> int:
+        """Return the selected row among those with the highest total score.
+
+        Args:
+            pod: The candidate.
+            tied: int64 (T,), their positions among the feasible ones.
+            feasible: int64 (F,), rows in the order of the search.
+            names: Node names by row.
+        """
+        rule = self.options.tie_break
+        ties_are_random = (
+            self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
+        )
+
+        def make_rng() -> random.Random:
+            return seeded_rng(self.options.seed, RandomPurpose.NODE, pod)
+
+        return int(feasible[break_tie(tied, feasible, names, rule, bool(ties_are_random), make_rng)])
+
+    def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:
+        """Return kube-scheduler's limits on preemption candidates, or None to try every node."""
+        if self.options.sampling is Sampling.OFF:
+            return None
+        args = framework.profile.args_by_type(DefaultPreemptionArgs)
+        return CandidateLimits(
+            args.min_candidate_nodes_percentage,
+            args.min_candidate_nodes_absolute,
+            seeded_rng(self.options.seed, RandomPurpose.OFFSET, pod),
+        )

@@ -1,0 +1,72 @@
+"""Group Score plugins by what invalidates their cached results."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec import Struct, field
+
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.static_node_results import StaticNodeResults
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.plugin_spec import Reads
+from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
+
+
+class ScoreGroups(Struct):
+    """A profile's Score plugins other than those for taints, grouped by what their scores depend on.
+
+    Attributes:
+        pod: A pod that they apply to.
+        static: Results that depend only on each Node object.
+        node_count_plugins: Plugins whose scores also depend on the set of present nodes.
+        by_node_count: Their results.
+        by_row: Plugins that read a node's own pods, with their weights and states.
+        by_pods: Plugins that read pods across the cluster, with their weights.
+    """
+
+    pod: PodRecord
+    static: StaticNodeResults = field(default_factory=StaticNodeResults)
+    node_count_plugins: list[AnyPlugin] = field(default_factory=list)
+    by_node_count: StaticNodeResults = field(default_factory=StaticNodeResults)
+    by_row: list[tuple[AnyPlugin, int, Any]] = field(default_factory=list)
+    by_pods: list[tuple[AnyPlugin, int]] = field(default_factory=list)
+
+
+def group_score_plugins(
+    framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState
+) -> ScoreGroups | None:
+    """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
+    scores, rows = ScoreGroups(pod), Rows(cluster)
+    pre_scorers, scorers = (
+        framework.plugins_at(ExtensionPoint.PRE_SCORE),
+        framework.plugins_at(ExtensionPoint.SCORE),
+    )
+    if any(p.pre_score(pod, cluster, rows.index).status is not None for p in pre_scorers if p not in scorers):
+        return None
+    for plugin in scorers:
+        weight, reads = framework.profile.weight(plugin.name), plugin.spec.reads
+        if plugin not in pre_scorers and (reads is Reads.PODS or plugin.score_state_missing is not None):
+            return None
+        if reads is Reads.PODS:
+            scores.by_pods.append((plugin, weight))
+        if reads is Reads.PODS or plugin.spec.reads_only_taints:
+            continue
+        result = plugin.pre_score(pod, cluster, rows.index)
+        if plugin in pre_scorers and result.skip and result.status is None:
+            continue
+        if result.status is not None or result.reads_devices:
+            return None
+        scores.node_count_plugins += [plugin] * result.counts_nodes
+        if reads in (Reads.USAGE, Reads.ROW):
+            scores.by_row.append((plugin, weight, result.state))
+        elif reads is Reads.NODES or plugin.name in phase.skipped:
+            (scores.by_node_count if result.counts_nodes else scores.static).add_score(
+                plugin, weight, result.state, rows
+            )
+        else:
+            return None
+    return scores

@@ -1,0 +1,78 @@
+"""Cached plugin results that different workloads share."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from typing import Any
+from weakref import WeakValueDictionary
+
+import numpy as np
+
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.best_nodes import BestNodesCache
+from kschedctl.scheduler.cycle.row_results import RowResults
+from kschedctl.scheduler.cycle.static_node_results import StaticNodeResults
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.runtime import Framework
+
+_MAX_CACHE_BYTES = 64 * MIB
+
+
+class SharedResults:
+    """Results that are equal for pods of different templates."""
+
+    def __init__(self) -> None:
+        self._row_results: BoundedCache[Hashable, RowResults] = BoundedCache(_MAX_CACHE_BYTES)
+        self._best_nodes: BoundedCache[Hashable, BestNodesCache] = BoundedCache(_MAX_CACHE_BYTES)
+        self._live_best_nodes: WeakValueDictionary[Hashable, BestNodesCache] = WeakValueDictionary()
+        """Also those that `_best_nodes` has dropped but a template still uses. Sharing them costs no memory."""
+        self._taint_results: BoundedCache[Hashable, tuple[NodeTable, StaticNodeResults]] = BoundedCache(
+            _MAX_CACHE_BYTES
+        )
+
+    def taint_results(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> StaticNodeResults:
+        """Return the results of the taint plugins for a pod's tolerations."""
+        cached = self._taint_results.get(key := (framework, pod.pod.spec.tolerations))
+        if cached is None or cached[0] is not cluster.nodes:
+            cached = cluster.nodes, StaticNodeResults.from_taint_plugins(framework, pod, cluster)
+            self._taint_results.put(key, cached, cached[1].nbytes)
+        return cached[1]
+
+    def row_results(
+        self,
+        cluster: ClusterState,
+        filters: Sequence[tuple[AnyPlugin, Any]],
+        scorers: Sequence[tuple[AnyPlugin, int, Any]],
+    ) -> RowResults:
+        """Return the row results for these plugin states, shared between classes if the states are hashable."""
+        key = (tuple(filters), tuple(scorers))
+        try:
+            cached = self._row_results.get(key)
+        except TypeError:  # unhashable state
+            return RowResults.build(cluster, filters, scorers)
+        if cached is not None and cached.is_reusable_for(cluster):
+            cached.catch_up(cluster)
+            return cached
+        results = RowResults.build(cluster, filters, scorers)
+        self._row_results.put(key, results, results.nbytes)
+        return results
+
+    def best_nodes_cache(
+        self, row_results: RowResults, total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
+    ) -> BestNodesCache:
+        """Return the leaders for these scores."""
+        static_scores = np.zeros_like(row_results.total) + total
+        key = (
+            row_results,
+            static_scores.tobytes(),
+            *((plugin, weight, raw.tobytes()) for plugin, weight, raw in raw_scores),
+        )
+        cached = self._best_nodes.get(key) or self._live_best_nodes.get(key)
+        if cached is None:
+            cached = self._live_best_nodes[key] = BestNodesCache(row_results, static_scores, raw_scores)
+            self._best_nodes.put(key, cached, cached.nbytes)
+        return cached

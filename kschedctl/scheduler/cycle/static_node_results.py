@@ -1,0 +1,85 @@
+"""Cached results of the plugins that read only Node objects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+import numpy as np
+from msgspec import Struct, field
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.row_results import has_error, passing_rows
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.framework.scoring import score_without_error
+
+
+class StaticNodeResults(Struct):
+    """The combined verdicts and scores of some plugins. A scalar applies to every node.
+
+    Attributes:
+        states: The filter states by plugin name.
+        passes: bool (N,), the nodes that pass.
+        total: int64 (N,), the weighted scores that do not depend on which nodes are feasible.
+        raw_scores: The other plugins, with their weights and raw scores, int64 (N,).
+        needs_full_evaluation: Whether a filter error or an out-of-range score requires a full evaluation.
+    """
+
+    states: dict[str, Any] = field(default_factory=dict)
+    passes: Mask | bool = True
+    total: Ints | int = 0
+    raw_scores: list[tuple[AnyPlugin, int, Ints]] = field(default_factory=list)
+    needs_full_evaluation: bool = False
+
+    @classmethod
+    def from_taint_plugins(
+        cls, framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> StaticNodeResults:
+        """Run the plugins that compare tolerations with taints."""
+        scorers = (p for p in framework.plugins_at(ExtensionPoint.SCORE) if p.spec.reads_only_taints)
+        results = cls.from_score_plugins(scorers, framework, pod, cluster)
+        for plugin in framework.plugins_at(ExtensionPoint.FILTER):
+            if plugin.spec.reads_only_taints:
+                results.add_filter(plugin, plugin.pre_filter(pod, cluster).state, Rows(cluster))
+        return results
+
+    @classmethod
+    def from_score_plugins(
+        cls, plugins: Iterable[AnyPlugin], framework: Framework, pod: PodRecord, cluster: ClusterState
+    ) -> StaticNodeResults:
+        """Run Score plugins whose PreScore never skips or fails."""
+        results, rows = cls(), Rows(cluster)
+        for plugin in plugins:
+            state = plugin.pre_score(pod, cluster, rows.index).state
+            results.add_score(plugin, framework.profile.weight(plugin.name), state, rows)
+        return results
+
+    @property
+    def nbytes(self) -> int:
+        """The size of its arrays."""
+        arrays = (self.passes, self.total, *(raw for _, _, raw in self.raw_scores))
+        return sum(getattr(array, "nbytes", 0) for array in arrays)
+
+    def add_filter(self, plugin: AnyPlugin, state: Any, rows: Rows) -> None:
+        """Run a Filter plugin on all rows."""
+        self.states[plugin.name] = state
+        verdicts = plugin.filter(state, rows)
+        if verdicts.codes is not None:
+            self.passes = self.passes & passing_rows(verdicts)
+            self.needs_full_evaluation |= has_error(verdicts)
+
+    def add_score(self, plugin: AnyPlugin, weight: int, state: Any, rows: Rows) -> None:
+        """Run a Score plugin on all rows."""
+        raw = score_without_error(plugin, state, rows)
+        if not np.count_nonzero(raw):  # uniform scores stay uniform when they are normalized
+            self.total = self.total + weight * int(plugin.normalize(None, raw, rows.index)[0])
+        elif plugin.spec.keeps_scores:
+            self.total = self.total + weight * plugin.normalize(None, raw, rows.index)
+        else:
+            self.needs_full_evaluation |= int(raw.min()) < 0
+            self.raw_scores.append((plugin, weight, raw))

@@ -1,0 +1,144 @@
+"""Cost limits for one CEL evaluation, and propagation of interrupts through the CEL library."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, Final
+
+from kschedctl.scheduler.dra.cel_costs import call_cost
+from kschedctl.scheduler.dra.cel_text import Token, tokenize
+
+COST_LIMIT: Final = 1_000_000
+"""kube-scheduler's runtime cost limit for one expression."""
+COST_LIMIT_EXCEEDED: Final = "operation cancelled: actual cost limit exceeded"
+MAX_LIST_ITERATIONS: Final = 2_500
+"""The limit for `map` and `filter` together.
+
+The CEL library keeps a copy of the partial result for each iteration, so 10,000 of them take 1.6 GB.
+"""
+
+_MAX_STEPS: Final = 10_000_000
+"""A local step limit of about two seconds per evaluation, independent of kube-scheduler's cost."""
+_MAX_SIZE_BITS: Final = 26
+_DEFAULT_GROWTH_BITS: Final = 13
+"""The assumed growth factor, as a power of two, if it is not a literal: 10,000 iterations or characters."""
+_LOOP_PATTERN = re.compile(r"\.\s*(?:map|filter|all|exists|existsOne|exists_one)\s*\(|\blists\s*\.\s*range\b")
+_BIND_PATTERN = re.compile(r"\bcel\s*\.\s*bind\b")
+
+
+class CostBudget:
+    """The remaining budget of the current evaluation.
+
+    Attributes:
+        interruption: An exception raised in a callback, saved because the CEL library cannot propagate it.
+    """
+
+    def __init__(self) -> None:
+        self._remaining_cost: float = COST_LIMIT
+        self._remaining_steps = _MAX_STEPS
+        self._list_iterations = 0
+        self.interruption: BaseException | None = None
+
+    def reset(self) -> None:
+        """Reset the limits for a new evaluation."""
+        self._remaining_cost = COST_LIMIT
+        self._remaining_steps = _MAX_STEPS
+        self._list_iterations = 0
+        self.interruption = None
+
+    @property
+    def is_exceeded(self) -> bool:
+        """Whether the evaluation has cost more than kube-scheduler allows."""
+        return self._remaining_cost < 0
+
+    def charge(self, cost: float) -> None:
+        """Deduct the cost of an upcoming operation.
+
+        Raises:
+            ValueError: The cost limit is exceeded. The message matches kube-scheduler's.
+        """
+        self._remaining_cost -= cost
+        if self.is_exceeded:
+            raise ValueError(COST_LIMIT_EXCEEDED)
+
+    def count_steps(self, steps: int) -> None:
+        """Count steps for an operation that is slower than its CEL cost suggests.
+
+        Raises:
+            MemoryError: The step limit is exceeded.
+        """
+        self._remaining_steps -= steps
+        if self._remaining_steps < 0:
+            raise MemoryError
+
+    def count_list_iteration(self) -> None:
+        """Count one iteration of `map` or `filter`.
+
+        Raises:
+            MemoryError: MAX_LIST_ITERATIONS is exceeded.
+        """
+        self._list_iterations += 1
+        if self._list_iterations > MAX_LIST_ITERATIONS:
+            raise MemoryError
+
+    def raise_if_interrupted(self) -> None:
+        """Re-raise the saved interruption, if any."""
+        if self.interruption is not None:
+            raise self.interruption
+
+    def with_cost_tracking(self, name: str, call: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap a CEL function so that each call is charged."""
+
+        @wraps(call)
+        def paid(*arguments: Any) -> Any:
+            if self.is_exceeded or self.interruption is not None:
+                raise ValueError(COST_LIMIT_EXCEEDED)
+            try:
+                self.charge(call_cost(name, arguments))
+                # The library converts every element of a list argument, however cheap the function is.
+                self.count_steps(sum(len(argument) for argument in arguments if isinstance(argument, list)))
+                return call(*arguments)
+            except MemoryError as error:
+                self.interruption = error
+                raise ValueError(COST_LIMIT_EXCEEDED) from None
+            except Exception:
+                raise
+            except BaseException as error:
+                self.interruption = error
+                raise ValueError(COST_LIMIT_EXCEEDED) from None
+
+        return paid
+
+
+BUDGET: Final = CostBudget()
+"""The current evaluation's budget. It is global because the library's callbacks receive no context."""
+
+
+def may_grow_beyond_memory(expression: str) -> bool:
+    """Return whether an expression's strings or lists could exceed 64 MB. The library has no such limit."""
+    code_tokens = [token for token in tokenize(expression) if token[0] not in ("space", "comment")]
+    has_loops, has_binds = (
+        _LOOP_PATTERN.search(expression) is not None,
+        _BIND_PATTERN.search(expression) is not None,
+    )
+    size_bits = math.log2(len(expression) + 1)
+    for i, (kind, text) in enumerate(code_tokens):
+        if kind == "name" and text == "replace":
+            size_bits += _replace_growth_bits(code_tokens[i + 1 : i + 5])
+        elif kind == "name" and text in ("join", "format") and (has_loops or has_binds):
+            size_bits += _DEFAULT_GROWTH_BITS
+        elif text == "+" and has_binds:
+            size_bits += 1
+    return size_bits > _MAX_SIZE_BITS
+
+
+def _replace_growth_bits(next_tokens: list[Token]) -> float:
+    """Return the most that `replace("old", "new")` can grow a string, as a power of two."""
+    kinds = [kind for kind, _ in next_tokens]
+    if kinds != ["other", "string", "other", "string"]:
+        return _DEFAULT_GROWTH_BITS
+    old_length, new_length = (len(text) for kind, text in next_tokens if kind == "string")
+    return math.log2(max(new_length / max(old_length - 2, 1), 1))

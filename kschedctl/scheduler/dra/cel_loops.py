@@ -1,0 +1,34 @@
+"""Rewriting of CEL loops so that the budget can stop them.
+
+The CEL library cannot be canceled, and `all` and `exists` continue after an error. Each iteration therefore
+starts with a callback. Once that fails, the remaining iterations skip their body.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.scheduler.dra.cel_text import tokenize
+
+ITERATION_FUNCTION: Final = "k8s_iteration"
+"""The callback. Its argument is whether the loop builds a list. It returns false or fails."""
+
+_LIST_MACROS: Final = ("map", "filter")
+_MACROS: Final = (*_LIST_MACROS, "all", "exists", "exists_one", "existsOne")
+
+
+def with_counted_loops(expression: str) -> str:
+    """Return the expression with a call to ITERATION before the body of every loop."""
+    parts: list[str] = []
+    previous = guard = ""
+    for kind, text in tokenize(expression):
+        parts.append(text)
+        if text == "(" and previous in _MACROS:
+            # The conditional has the lowest precedence, so the body needs no parentheses.
+            guard = f"{ITERATION_FUNCTION}({str(previous in _LIST_MACROS).lower()}) ? dyn(false) : "
+        elif text == ",":  # the first one follows the loop variable
+            parts.append(guard)
+            guard = ""
+        if kind not in ("space", "comment"):
+            previous = text
+    return "".join(parts)

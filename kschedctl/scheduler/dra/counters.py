@@ -1,0 +1,110 @@
+"""Counters that the devices of a pool share."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from kschedctl.scheduler.dra.capacity import format_nano
+from kschedctl.scheduler.dra.compatibility_groups import GroupsInUse, groups_in_use
+from kschedctl.scheduler.dra.devices import ParsedDevice
+from kschedctl.scheduler.dra.pools import CounterPool, PoolView
+from kschedctl.scheduler.dra.usage import PoolUsage
+from kschedctl.scheduler.dra.version_rules import AllocatorRules
+
+Counters = dict[str, dict[str, int]]
+"""Counter set -> counter -> nano units."""
+
+
+def available_counters(counter_pool: CounterPool, usage: PoolUsage, rules: AllocatorRules) -> Counters:
+    """Return a book's counters minus what allocated devices consume. Amounts may be negative."""
+    remaining = {name: dict(values) for name, values in counter_pool.counter_sets.items()}
+    for device in counter_pool.devices:
+        if not device.consumes_counters or not _holds_counters(device.name, usage, rules):
+            continue
+        for set_name, values in device.consumes_counters:
+            for counter, amount in values:
+                if counter in remaining.get(set_name, {}):
+                    remaining[set_name][counter] -= amount
+    return remaining
+
+
+def competing_device_indexes(
+    device: ParsedDevice, pool: PoolView, remaining: Counters, usage: PoolUsage, rules: AllocatorRules
+) -> tuple[int, ...]:
+    """Return the indexes of a pool's allocated devices that consume a counter of which `device` needs more."""
+    exhausted = {
+        key
+        for key, amount in _counter_consumption(device).items()
+        if amount > remaining.get(key[0], {}).get(key[1], amount)
+    }
+    return tuple(
+        index
+        for index, (_, other) in enumerate(pool.devices)
+        if _holds_counters(other.name, usage, rules) and not exhausted.isdisjoint(_counter_consumption(other))
+    )
+
+
+def _counter_consumption(device: ParsedDevice) -> dict[tuple[str, str], int]:
+    return {
+        (name, counter): amount for name, values in device.consumes_counters for counter, amount in values
+    }
+
+
+def _holds_counters(device: str, usage: PoolUsage, rules: AllocatorRules) -> bool:
+    return usage.is_used(device) if rules.shared_devices_hold_counters else device in usage.exclusive
+
+
+class AvailableCounters:
+    """The counters available at the start of a cycle, cached by book key."""
+
+    def __init__(self) -> None:
+        self._by_key: dict[Hashable, Counters] = {}
+        self._groups: dict[Hashable, GroupsInUse] = {}
+
+    def for_pool(self, counter_pool: CounterPool, usage: PoolUsage, rules: AllocatorRules) -> Counters:
+        """Return the available counters for a book."""
+        counters = self._by_key.get(counter_pool.key)
+        if counters is None:
+            counters = self._by_key[counter_pool.key] = available_counters(counter_pool, usage, rules)
+        return counters
+
+    def compatibility_groups(self, counter_pool: CounterPool, usage: PoolUsage) -> GroupsInUse:
+        """Return the compatibility groups in use for a book."""
+        groups = self._groups.get(counter_pool.key)
+        if groups is None:
+            groups = self._groups[counter_pool.key] = groups_in_use(counter_pool, usage)
+        return groups
+
+
+class ConsumedCounters:
+    """The counters consumed during one search. Some versions do not release them all on backtracking."""
+
+    def __init__(self) -> None:
+        self._by_key: dict[Hashable, Counters] = {}
+
+    def consume(self, counter_pool: CounterPool, device: ParsedDevice, remaining: Counters) -> str:
+        """Consume a device's counters. If one is insufficient, consume nothing and return the reason."""
+        self._add(counter_pool, device, 1)
+        totals = self._by_key[counter_pool.key]
+        for set_name, counters in remaining.items():
+            for counter, amount in counters.items():
+                shortfall = totals.get(set_name, {}).get(counter, 0) - amount
+                if shortfall > 0:
+                    self._add(counter_pool, device, -1)
+                    needed = _counter_consumption(device).get((set_name, counter), 0)
+                    if not needed:
+                        return f"shared counter {set_name}/{counter} is overcommitted"
+                    free = format_nano(max(0, needed - shortfall))
+                    return f"needs {format_nano(needed)} of shared counter {set_name}/{counter}, {free} free"
+        return ""
+
+    def release(self, counter_pool: CounterPool, device: ParsedDevice) -> None:
+        """Release a device's counters."""
+        self._add(counter_pool, device, -1)
+
+    def _add(self, counter_pool: CounterPool, device: ParsedDevice, sign: int) -> None:
+        totals = self._by_key.setdefault(counter_pool.key, {})
+        for set_name, counters in device.consumes_counters:
+            values = totals.setdefault(set_name, {})
+            for counter, amount in counters:
+                values[counter] = values.get(counter, 0) + sign * amount

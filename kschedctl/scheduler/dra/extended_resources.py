@@ -1,0 +1,204 @@
+"""Extended resources backed by DRA devices.
+
+The scheduler allocates them through a ResourceClaim that it generates for the pod, called the "special"
+claim.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.containers import Container
+from kschedctl.objects.dra import (
+    DeviceClaim,
+    DeviceRequest,
+    ExactDeviceRequest,
+    ResourceClaim,
+    ResourceClaimSpec,
+)
+from kschedctl.objects.meta import ObjectMeta, OwnerReference
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
+from kschedctl.scheduler.dra.device_classes import DeviceClassIndex, may_be_device_backed
+from kschedctl.scheduler.dra.requests import MODE_EXACT_COUNT
+from kschedctl.scheduler.dra.version_rules import ExtendedResourceRules
+
+EXTENDED_CLAIM_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
+IN_MEMORY_CLAIM_NAME = "<extended-resources>"
+"""The placeholder name of the extended resource claim until it is created."""
+
+
+def device_backed_resources(
+    requests: Mapping[str, int],
+    allocatable: Mapping[str, int],
+    classes: DeviceClassIndex,
+    rules: ExtendedResourceRules,
+) -> frozenset[str] | DeviceClaimProblem:
+    """Return the pod's extended resources that must come from devices on a node.
+
+    `requests` and the node's own `allocatable` map resource names to whole units.
+    """
+    device_backed: set[str] = set()
+    for name in requests:
+        in_allocatable = name in allocatable and (rules.zero_allocatable_counts or bool(allocatable[name]))
+        if classes.class_for_resource(name) is not None and not in_allocatable:
+            device_backed.add(name)
+        elif name not in allocatable:
+            return unresolvable("cannot fit resource")
+    return frozenset(device_backed)
+
+
+def extended_resource_requests(
+    requests: Mapping[str, int], rules: ExtendedResourceRules
+) -> Mapping[str, int]:
+    """Return the requests that devices could back, in whole units."""
+    return {
+        name: amount
+        for name, amount in requests.items()
+        if amount and may_be_device_backed(name, implicit=rules.implicit_names)
+    }
+
+
+def has_device_backed_request(requests: Mapping[str, int], classes: DeviceClassIndex) -> bool:
+    """Return whether any of these extended resources is backed by a class."""
+    return any(classes.class_for_resource(name) for name in requests)
+
+
+def find_extended_resource_claim(pod: AdmittedPod, claims: Iterable[ResourceClaim]) -> ResourceClaim:
+    """Return the special claim of a pod from an earlier cycle, or a new one without requests."""
+    for claim in claims:
+        if is_extended_resource_claim(claim) and _is_owned_by(claim, pod):
+            return claim
+    return ResourceClaim(metadata=_claim_metadata(pod, IN_MEMORY_CLAIM_NAME))
+
+
+def is_extended_resource_claim(claim: ResourceClaim) -> bool:
+    """Return whether the scheduler made the claim for extended resources of a pod."""
+    return claim.metadata.annotations.get(EXTENDED_CLAIM_ANNOTATION) == "true"
+
+
+def with_requests(
+    extended_claim: ResourceClaim,
+    pod: AdmittedPod,
+    resources: Iterable[str],
+    classes: DeviceClassIndex,
+    rules: ExtendedResourceRules,
+) -> ResourceClaim:
+    """Return the special claim with requests for these resources, as far as classes back them."""
+    requests: list[DeviceRequest] = []
+    for resource in sorted(resources):
+        device_class = classes.class_for_resource(resource)
+        if device_class is None:
+            continue
+        container_requests = [
+            n
+            for i, c, long_lived in _indexed_containers(pod)
+            if (n := _container_request(i, c, resource, long_lived)) is not None
+        ]
+        counts = (
+            _shared_request_counts(container_requests)
+            if rules.init_containers_reuse_devices
+            else [
+                (container_request.name, container_request.quantity)
+                for container_request in container_requests
+            ]
+        )
+        requests += [_device_request(name, count, device_class.name) for name, count in counts]
+    if rules.init_containers_reuse_devices:
+        requests.sort(key=lambda request: request.name)
+    spec = ResourceClaimSpec(devices=DeviceClaim(requests=tuple(requests)))
+    return msgspec.structs.replace(extended_claim, spec=spec)
+
+
+def with_created_metadata(extended_claim: ResourceClaim, pod: AdmittedPod, name: str) -> ResourceClaim:
+    """Return the special claim as it is written to the cluster."""
+    return msgspec.structs.replace(extended_claim, metadata=_claim_metadata(pod, name))
+
+
+class _ContainerRequest(Struct, frozen=True):
+    """One container's request for an extended resource."""
+
+    index: int
+    name: str
+    quantity: int
+    long_lived: bool
+
+
+def _shared_request_counts(container_requests: Sequence[_ContainerRequest]) -> list[tuple[str, int]]:
+    """Return one request per long-running container, plus one for any extra need of init containers."""
+    long_lived_requests = [
+        container_request for container_request in container_requests if container_request.long_lived
+    ]
+    counts = [
+        (container_request.name, container_request.quantity) for container_request in long_lived_requests
+    ]
+    remainders = [
+        (container_request.name, excess)
+        for container_request in container_requests
+        if (excess := _init_container_excess(container_request, long_lived_requests)) > 0
+    ]
+    if remainders:
+        counts.append(max(remainders, key=lambda r: r[1]))
+    return counts
+
+
+def _device_request(name: str, count: int, class_name: str) -> DeviceRequest:
+    exactly = ExactDeviceRequest(device_class_name=class_name, allocation_mode=MODE_EXACT_COUNT, count=count)
+    return DeviceRequest(name=name, exactly=exactly)
+
+
+def _indexed_containers(pod: AdmittedPod) -> Iterable[tuple[int, Container, bool]]:
+    """Yield each container with its index and whether it runs for the life of the pod."""
+    init: Sequence[Container] = pod.spec.init_containers
+    for i, container in enumerate(init):
+        yield i, container, container.is_sidecar
+    for i, container in enumerate(pod.spec.containers, start=len(init)):
+        yield i, container, True
+
+
+def _container_request(
+    index: int, container: Container, resource: str, long_lived: bool
+) -> _ContainerRequest | None:
+    requests = container.resources.requests
+    if resource not in requests:
+        return None
+    quantity = parse_quantity(requests[resource]).value()
+    position = sorted(requests).index(resource)
+    return (
+        _ContainerRequest(index, f"container-{index}-request-{position}", quantity, long_lived)
+        if quantity
+        else None
+    )
+
+
+def _init_container_excess(
+    container_request: _ContainerRequest, long_lived_requests: Sequence[_ContainerRequest]
+) -> int:
+    """Return what an init container needs beyond the devices of the containers that start after it."""
+    if container_request.long_lived:
+        return 0
+    return container_request.quantity - sum(
+        other.quantity for other in long_lived_requests if other.index >= container_request.index
+    )
+
+
+def _claim_metadata(pod: AdmittedPod, name: str) -> ObjectMeta:
+    owner = OwnerReference(api_version="v1", kind="Pod", name=pod.name, uid=pod.uid, controller=True)
+    return ObjectMeta(
+        name=name,
+        namespace=pod.namespace,
+        uid=f"{pod.uid}/{name}",
+        annotations={EXTENDED_CLAIM_ANNOTATION: "true"},
+        owner_references=(owner,),
+    )
+
+
+def _is_owned_by(claim: ResourceClaim, pod: AdmittedPod) -> bool:
+    owner = claim.metadata.controller
+    if owner is None or claim.namespace != pod.namespace:
+        return False
+    return (owner.name, owner.uid) == (pod.name, pod.uid)

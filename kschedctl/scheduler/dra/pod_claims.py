@@ -1,0 +1,381 @@
+"""The DRA logic for PreFilter, Filter and Score.
+
+Results are in terms of claims and devices. The plugin converts them to statuses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.dra import AllocationResult, ResourceClaim, ResourceClaimStatus
+from kschedctl.objects.node import Node
+from kschedctl.objects.selectors import NodeTerm, SelectorError, parse_node_selector
+from kschedctl.scheduler.dra.allocator import AllocationCycle, AllocatorFailure, DeviceSolution, NoSolution
+from kschedctl.scheduler.dra.binding_conditions import Readiness, claim_readiness, is_claim_timed_out
+from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
+from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims, unresolvable
+from kschedctl.scheduler.dra.extended_resources import (
+    device_backed_resources,
+    extended_resource_requests,
+    find_extended_resource_claim,
+    has_device_backed_request,
+    with_requests,
+)
+from kschedctl.scheduler.dra.group_claims import GroupClaims
+from kschedctl.scheduler.dra.node_operations import (
+    OPTIONAL_OPERATIONS_FEATURE,
+    declares_optional_operations,
+    needs_optional_operations,
+)
+from kschedctl.scheduler.dra.version_rules import DeviceRules
+
+CANNOT_ALLOCATE = "cannot allocate all claims"
+INVALID_POOLS = "invalid resource pools were encountered"
+NOT_AVAILABLE = "resourceclaim not available on the node"
+CANNOT_SCHEDULE_EXTENDED = "cannot schedule extended resource claim"
+ALLOCATION_NOT_FOUND = "claim allocation not found for node"
+
+BINDING_TIMEOUT = 600 * 10**9
+"""The default binding timeout, in nanoseconds."""
+
+
+class AllocatedClaim(Struct, frozen=True):
+    """An allocated claim and the nodes that can use its devices."""
+
+    claim: ResourceClaim
+    node_terms: tuple[NodeTerm, ...] | None
+    """None means all nodes."""
+
+    needs_optional_operations: bool = False
+    """Whether nodes must declare DRAOptionalNodeOperations to use the devices."""
+
+    def is_available_on(self, node: Node) -> bool:
+        """Return whether the devices can be used from a node."""
+        if self.needs_optional_operations and not declares_optional_operations(node):
+            return False
+        if self.node_terms is None:
+            return True
+        return any(term.matches(node.metadata.labels, node.name) for term in self.node_terms)
+
+
+class ExtendedResourceClaim(Struct, frozen=True):
+    """The extended resource claim, and all of the pod's extended resource requests."""
+
+    claim: ResourceClaim
+    requests: Mapping[str, int]
+
+    @property
+    def is_left_over(self) -> bool:
+        """Whether the claim is left over from an earlier cycle and must be deleted before the pod can schedule."""
+        return bool(self.claim.spec.devices.requests)
+
+
+class PodClaims(Struct):
+    """A pod's ResourceClaims during one scheduling cycle."""
+
+    pod: AdmittedPod
+    allocated: tuple[tuple[int, AllocatedClaim], ...]
+    """`(index among the pod's claims, claim)` pairs."""
+    pending: tuple[ResourceClaim, ...]
+    extended_claim: ExtendedResourceClaim | None
+    group: GroupClaims | None = None
+    """The group with which the pod shares claims."""
+    group_claim_indexes: frozenset[int] = frozenset()
+    """Positions of the claims that belong to the group."""
+    in_flight: tuple[tuple[int, AllocatedClaim], ...] = ()
+    """`(index, claim)` for claims that another pod allocated in the same cycle."""
+    unallocated: tuple[tuple[int, ResourceClaim], ...] = ()
+    """`(index, claim)` for claims that are unallocated in the API, including in-flight ones."""
+    cycles: dict[frozenset[str], AllocationCycle] = field(default_factory=dict)
+    """Keyed by the extended resources that devices must provide on a node."""
+
+    def stored_claim(self, index: int) -> ResourceClaim:
+        """Return an allocated claim as the API server has it, which does not know an in-flight allocation yet."""
+        if (allocated := dict(self.allocated).get(index)) is not None:
+            return allocated.claim
+        return replace(dict(self.in_flight)[index].claim, status=ResourceClaimStatus())
+
+
+class NodeFit(Struct, frozen=True):
+    """The result for a node that can satisfy the claims."""
+
+    cycle: AllocationCycle | None = None
+    solution: DeviceSolution | None = None
+    """Devices for the claims that have none yet, or None if there are no such claims."""
+    extended_claim: ResourceClaim | None = None
+    """The extended resource claim with its requests. It is the last claim in the solution."""
+
+
+class NodeRejection(Struct, frozen=True):
+    """The result when a node cannot satisfy the claims, or when the pod cannot be scheduled on any node."""
+
+    problem: DeviceClaimProblem
+    unavailable_claims: tuple[int, ...] = ()
+    """Indices of the allocated claims whose devices are unavailable on this node. PostFilter may deallocate them."""
+    cycle: AllocationCycle | None = None
+    """The allocation that failed, or None if none was tried."""
+    fit: NodeFit | None = None
+    """The devices found for the pending claims, if only already allocated claims caused the failure."""
+    is_node_specific: bool = False
+    """Whether the text may name a pool or device, and so differs between equivalent nodes."""
+
+
+NodeFilterResult = NodeFit | NodeRejection
+
+
+def pre_filter(
+    pod: AdmittedPod,
+    requests: Mapping[str, int],
+    ledger: ClaimTracker,
+    group: GroupClaims | None = None,
+    *,
+    in_flight_anywhere: bool = False,
+) -> PodClaims | DeviceClaimProblem | None:
+    """Return a pod's claims, a problem that rejects it on all nodes, or None if it needs no devices.
+
+    Args:
+        pod: The pod.
+        requests: Its effective requests, in whole units.
+        ledger: The cluster's claims.
+        group: The pod's group, if group claims are enabled.
+        in_flight_anywhere: Do not restrict the pod to nodes that can reach in-flight allocations.
+    """
+    claims = resolve_pod_claims(
+        pod, ledger.find, ledger.features.rules, () if group is None else (group.uid,)
+    )
+    if isinstance(claims, DeviceClaimProblem):
+        return claims
+    extended_claim = None
+    extended_requests = extended_resource_requests(requests, ledger.features.extended_rules)
+    if ledger.features.extended_resource and has_device_backed_request(extended_requests, ledger.classes):
+        extended_claim = ExtendedResourceClaim(
+            find_extended_resource_claim(pod, ledger.claims_for_pod(pod)), extended_requests
+        )
+    if not claims and extended_claim is None:
+        return None
+    allocated: list[tuple[int, AllocatedClaim]] = []
+    in_flight: list[tuple[int, AllocatedClaim]] = []
+    for i, claim in enumerate(claims):
+        inspected = _inspect_claim(claim, ledger)
+        if isinstance(inspected, DeviceClaimProblem):
+            return inspected
+        if inspected is not None:
+            is_in_flight = (claim.namespace, claim.name) in ledger.in_flight
+            if is_in_flight and in_flight_anywhere:
+                inspected = replace(inspected, node_terms=None)
+            (in_flight if is_in_flight else allocated).append((i, inspected))
+    if (extended_claim is not None or len(allocated) < len(claims)) and (
+        text := ledger.negative_consumption_error()
+    ):
+        return DeviceClaimProblem("error", f"gather allocation state: {text}")
+    allocated_indexes = {i for i, _ in allocated}
+    return PodClaims(
+        pod,
+        tuple(allocated),
+        tuple(claim for claim in claims if claim.status.allocation is None),
+        extended_claim,
+        group=group,
+        group_claim_indexes=_group_claim_indexes(pod, group),
+        in_flight=tuple(in_flight),
+        unallocated=tuple((i, claim) for i, claim in enumerate(claims) if i not in allocated_indexes),
+    )
+
+
+def _group_claim_indexes(pod: AdmittedPod, group: GroupClaims | None) -> frozenset[int]:
+    """Return the positions of the claims that belong to the group."""
+    if group is None:
+        return frozenset()
+    return frozenset(i for i, entry in enumerate(pod.spec.resource_claims) if group.shares_claim(entry))
+
+
+def filter_node(
+    claims: PodClaims,
+    node: Node,
+    allocatable: Mapping[str, int],
+    ledger: ClaimTracker,
+    *,
+    now: int | None = None,
+    binding_timeout: int = BINDING_TIMEOUT,
+) -> NodeFilterResult:
+    """Check whether a node can satisfy the claims.
+
+    Args:
+        claims: The result of `pre_filter`.
+        node: The node.
+        allocatable: The node's own allocatable resources, in whole units.
+        ledger: The cluster's claims.
+        now: The time in nanoseconds since 1970. If None, nothing times out.
+        binding_timeout: How long a device may take to become ready, in nanoseconds.
+
+    Raises:
+        UnsupportedError: A selector is unsupported, or the search is too large.
+    """
+    device_backed = _device_backed_resources(claims.extended_claim, allocatable, ledger)
+    if isinstance(device_backed, DeviceClaimProblem):
+        return NodeRejection(device_backed)
+    if not device_backed and not claims.pending and not claims.allocated and not claims.in_flight:
+        return NodeFit()
+    unavailable = tuple(
+        i
+        for i, claim in claims.allocated
+        if not claim.is_available_on(node)
+        or not _binding_conditions_allow(claim.claim, ledger, now, binding_timeout)
+    )
+    for _, claim in claims.in_flight:
+        if claim.needs_optional_operations and not declares_optional_operations(node):
+            text = (
+                f"resource claim {claim.claim.full_name} allocation requires "
+                f"{OPTIONAL_OPERATIONS_FEATURE} feature on the node"
+            )
+            return NodeRejection(unresolvable(text))
+    result = _allocate(claims, node, device_backed, ledger)
+    unavailable += tuple(i for i, claim in claims.in_flight if not claim.is_available_on(node))
+    if isinstance(result, NodeFit) and unavailable:
+        return NodeRejection(unresolvable(NOT_AVAILABLE), unavailable, fit=result)
+    return result
+
+
+def allocation_cycle(
+    claims: PodClaims, allocatable: Mapping[str, int], ledger: ClaimTracker
+) -> AllocationCycle | None:
+    """Return the allocation for nodes with this allocatable, or None if none is needed or they are rejected."""
+    device_backed = _device_backed_resources(claims.extended_claim, allocatable, ledger)
+    if isinstance(device_backed, DeviceClaimProblem) or not (device_backed or claims.pending):
+        return None
+    return _cached_cycle(claims, device_backed, ledger)
+
+
+def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceClaimProblem:
+    """Return a node's raw score, which is higher the earlier the chosen `firstAvailable` alternatives.
+
+    Versions that pair claims with results by position return an error if they run out of results.
+    """
+    if fit.cycle is None or fit.solution is None:
+        return 0
+    new_result_names = [
+        [placement.request.result_name for placement in placed] for placed in fit.solution.placements
+    ]
+    new_claims = fit.cycle.claims
+    allocated = [claim.claim for _, claim in claims.allocated]
+    if rules.results_are_paired_by_position is None:
+        existing_result_names = [_result_names(claim.status.allocation) for claim in allocated]
+        pairs = zip((*allocated, *new_claims), (*existing_result_names, *new_result_names), strict=True)
+    elif allocated:
+        text = f"number of allocations {len(new_result_names)} is smaller than number of claims"
+        return DeviceClaimProblem("error", text, rules.results_are_paired_by_position)
+    else:
+        pairs = zip(new_claims, new_result_names, strict=True)
+    return sum(_subrequest_score(claim, frozenset(names)) for claim, names in pairs)
+
+
+def _device_backed_resources(
+    extended_claim: ExtendedResourceClaim | None, allocatable: Mapping[str, int], ledger: ClaimTracker
+) -> frozenset[str] | DeviceClaimProblem:
+    """Return the extended resources that must come from devices on a node."""
+    if extended_claim is None:
+        return frozenset()
+    if extended_claim.is_left_over:
+        return unresolvable(CANNOT_SCHEDULE_EXTENDED)
+    return device_backed_resources(
+        extended_claim.requests, allocatable, ledger.classes, ledger.features.extended_rules
+    )
+
+
+def _inspect_claim(claim: ResourceClaim, ledger: ClaimTracker) -> AllocatedClaim | DeviceClaimProblem | None:
+    """Parse an allocated claim, or validate the requests of an unallocated one."""
+    allocation = claim.status.allocation
+    if allocation is None:
+        return _request_problem(claim, ledger)
+    needs_feature = ledger.features.rules.alpha_fields_exist and needs_optional_operations(allocation)
+    if allocation.node_selector is None:
+        return AllocatedClaim(claim, None, needs_feature)
+    try:
+        return AllocatedClaim(claim, parse_node_selector(allocation.node_selector), needs_feature)
+    except SelectorError as error:
+        return DeviceClaimProblem("error", str(error))
+
+
+def _request_problem(claim: ResourceClaim, ledger: ClaimTracker) -> DeviceClaimProblem | None:
+    for request in claim.spec.devices.requests:
+        error_prefix = f"resource claim {claim.full_name}, request {request.name}"
+        classes: list[tuple[str, str]] = []
+        if request.exactly is not None:
+            classes = [(request.name, request.exactly.device_class_name)]
+        elif not request.first_available:
+            return unresolvable(f"{error_prefix}: unknown request type")
+        elif not ledger.features.prioritized_list:
+            text = "has subrequests, but the DRAPrioritizedList feature is disabled"
+            return unresolvable(f"{error_prefix}: {text}")
+        else:
+            classes = [(f"{request.name}/{s.name}", s.device_class_name) for s in request.first_available]
+        for name, device_class in classes:
+            if not device_class:
+                return DeviceClaimProblem("error", f"request {name}: unsupported request type")
+            if ledger.classes.find(device_class) is None:
+                return unresolvable(f"request {name}: device class {device_class} does not exist")
+    return None
+
+
+def _binding_conditions_allow(
+    claim: ResourceClaim, ledger: ClaimTracker, now: int | None, timeout: int
+) -> bool:
+    if not ledger.features.binding_conditions:
+        return True
+    state = claim_readiness(claim)
+    if state is Readiness.FAILED:
+        return False
+    return state is Readiness.READY or not is_claim_timed_out(claim, timeout, now)
+
+
+def _allocate(
+    claims: PodClaims, node: Node, device_backed: frozenset[str], ledger: ClaimTracker
+) -> NodeFilterResult:
+    if not claims.pending and claims.extended_claim is None:
+        return NodeFit()
+    cycle = _cached_cycle(claims, device_backed, ledger)
+    outcome = cycle.allocate(node)
+    if isinstance(outcome, AllocatorFailure):
+        problem = DeviceClaimProblem("unresolvable" if outcome.node_only else "error", outcome.message)
+        return NodeRejection(problem, cycle=cycle, is_node_specific=True)
+    if isinstance(outcome, NoSolution):
+        problem = unresolvable(INVALID_POOLS if outcome.invalid_pools else CANNOT_ALLOCATE)
+        return NodeRejection(problem, cycle=cycle)
+    return NodeFit(cycle, outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
+
+
+def _cached_cycle(claims: PodClaims, device_backed: frozenset[str], ledger: ClaimTracker) -> AllocationCycle:
+    cycle = claims.cycles.get(device_backed)
+    if cycle is None:
+        cycle = claims.cycles[device_backed] = ledger.allocator.start_cycle(
+            _claims_to_allocate(claims, device_backed, ledger)
+        )
+    return cycle
+
+
+def _claims_to_allocate(
+    claims: PodClaims, device_backed: frozenset[str], ledger: ClaimTracker
+) -> tuple[ResourceClaim, ...]:
+    if claims.extended_claim is None:
+        return claims.pending
+    rules = ledger.features.extended_rules
+    resources = claims.extended_claim.requests if rules.requests_node_provided_too else device_backed
+    extended_claim = with_requests(claims.extended_claim.claim, claims.pod, resources, ledger.classes, rules)
+    return (*claims.pending, extended_claim)
+
+
+def _result_names(allocation: AllocationResult | None) -> Iterable[str]:
+    return (result.request for result in allocation.devices.results) if allocation is not None else ()
+
+
+def _subrequest_score(claim: ResourceClaim, names: frozenset[str]) -> int:
+    return sum(
+        # Upstream counts down from 8, the maximum number of alternatives in a request.
+        8 - i
+        for request in claim.spec.devices.requests
+        for i, subrequest in enumerate(request.first_available)
+        if f"{request.name}/{subrequest.name}" in names
+    )

@@ -1,0 +1,100 @@
+"""Device selector results, cached across claims that differ only in name."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+
+from msgspec import Struct
+
+from kschedctl.scheduler.dra.cel import DeviceSelectors
+from kschedctl.scheduler.dra.cel_problem import CelProblem
+from kschedctl.scheduler.dra.constraints import AttributeValue, attribute_value, typed_value
+from kschedctl.scheduler.dra.devices import DeviceSelectorInput, Interner, ParsedDevice
+from kschedctl.scheduler.dra.requests import ExactRequest, ParsedClaim
+
+
+class SelectorResult(Struct, frozen=True):
+    """The result of a request's selectors for one device."""
+
+    failed_index: int = -1
+    """Position of the first selector that does not select it, or -1 if all do."""
+    problem: CelProblem | None = None
+    """That selector's error, or None if it evaluated to false."""
+
+
+SELECTED = SelectorResult()
+
+
+class SelectorCache:
+    """Selector verdicts and device equivalence for a set of requests.
+
+    One instance serves all claims that differ only in name.
+    """
+
+    def __init__(self, claims: Sequence[ParsedClaim], selectors: DeviceSelectors) -> None:
+        self._requests = [
+            alternative for claim in claims for request in claim.requests for alternative in request.asks
+        ]
+        constraints = [constraint for claim in claims for constraint in claim.constraints]
+        names = (c.match_attribute or c.distinct_attribute for c in constraints)
+        self._attributes = tuple(dict.fromkeys(name for name in names if name))
+        self._selectors = selectors
+        self._results: dict[tuple[int, DeviceSelectorInput], SelectorResult] = {}
+        self._equivalence_ids: dict[int, int] = {}
+        self._interner = Interner()
+
+    def selector_result(self, request: ExactRequest, device: DeviceSelectorInput) -> SelectorResult:
+        """Evaluate the class's and then the request's selectors, stopping at the first that does not match.
+
+        Raises:
+            UnsupportedError: A selector uses an unsupported CEL feature.
+        """
+        key = (request.serial, device)
+        result = self._results.get(key)
+        if result is None:
+            result = self._results[key] = self._evaluate(request, device)
+        return result
+
+    def _evaluate(self, request: ExactRequest, device: DeviceSelectorInput) -> SelectorResult:
+        for i, selector in enumerate(request.selectors):
+            result = self._selectors.matches(selector.expression, device)
+            if result is not True:
+                return SelectorResult(i, result or None)
+        return SELECTED
+
+    def constraint_value(
+        self, request: ExactRequest, device: DeviceSelectorInput, name: str
+    ) -> AttributeValue | CelProblem | None:
+        """Return the value that a constraint compares: the derived attribute, if any, or the device's own.
+
+        Raises:
+            UnsupportedError: The expression uses an unsupported CEL feature.
+        """
+        expression = request.derived_attributes.get(name)
+        if expression is None:
+            return attribute_value(device, name)
+        derived = self._selectors.derived_attribute(expression, device)
+        return derived if isinstance(derived, CelProblem) else typed_value(derived)
+
+    def equivalence_id(self, device: ParsedDevice) -> int:
+        """Return a number that is equal for devices that are interchangeable for these claims.
+
+        Raises:
+            UnsupportedError: A selector uses an unsupported CEL feature.
+        """
+        device_id = self._equivalence_ids.get(device.content_id)
+        if device_id is None:
+            device_id = self._equivalence_ids[device.content_id] = self._interner.intern(
+                self._device_signature(device)
+            )
+        return device_id
+
+    def _device_signature(self, device: ParsedDevice) -> Hashable:
+        selector_input = device.selector_input
+        verdicts = tuple(self.selector_result(request, selector_input) for request in self._requests)
+        values = tuple(
+            self.constraint_value(request, selector_input, name)
+            for request in self._requests
+            for name in self._attributes
+        )
+        return (device.id_without_attributes, verdicts, values)

@@ -1,0 +1,246 @@
+"""Loading of a scheduler configuration: decode, default, merge, validate, and create profiles."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kschedctl.errors import ConfigurationError
+from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.selectors import aggregate_errors
+from kschedctl.scheduler.framework.configuration.args_validation import validate_fit_args
+from kschedctl.scheduler.framework.configuration.defaults import args_with_defaults, with_defaults
+from kschedctl.scheduler.framework.configuration.merge import MergedPlugins, merge_plugins
+from kschedctl.scheduler.framework.configuration.multi_point import (
+    check_plugin_counts,
+    expand_multi_point_plugins,
+    placement_weights,
+    score_weights,
+)
+from kschedctl.scheduler.framework.configuration.plugin_args import (
+    REQUESTED_TO_CAPACITY_RATIO,
+    NodeResourcesFitArgs,
+    PluginArgs,
+)
+from kschedctl.scheduler.framework.configuration.profile import Profile, SchedulerConfiguration
+from kschedctl.scheduler.framework.configuration.types import (
+    Extender,
+    KubeSchedulerConfiguration,
+    KubeSchedulerProfile,
+    PluginRef,
+    PluginSet,
+)
+from kschedctl.scheduler.framework.configuration.validation import ConfiguredArgs, MergedProfile, validate
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
+from kschedctl.scheduler.framework.registry import Registry
+from kschedctl.scheduler.framework.versions import FeatureGates, Version
+
+_FALLBACK_PLUGINS: Final = {ExtensionPoint.QUEUE_SORT: "PrioritySort", ExtensionPoint.BIND: "DefaultBinder"}
+"""Fallback plugins for mandatory extension points whose configured plugin is unknown."""
+
+
+def unknown_plugin_names(plugins: MergedPlugins, known_names: Collection[str]) -> Iterator[str]:
+    """Yield the enabled plugin names that are not in `known_names`, in set order."""
+    for plugin_set in (plugins.multi_point, *plugins.points.values()):
+        yield from (entry.name for entry in plugin_set.enabled if entry.name not in known_names)
+
+
+def without_unknown_plugins(plugins: MergedPlugins, known_names: Collection[str]) -> MergedPlugins:
+    """Remove the plugins that are not in `known_names` from a profile's merged sets."""
+    if not any(True for _ in unknown_plugin_names(plugins, known_names)):
+        return plugins
+    points = {
+        point: _keep_known_plugins(plugin_set, known_names) for point, plugin_set in plugins.points.items()
+    }
+    for point, name in _FALLBACK_PLUGINS.items():
+        if not points[point].enabled:
+            points[point] = PluginSet(enabled=(PluginRef(name=name),), disabled=points[point].disabled)
+    return MergedPlugins(points=points, multi_point=_keep_known_plugins(plugins.multi_point, known_names))
+
+
+def _keep_known_plugins(plugin_set: PluginSet, known_names: Collection[str]) -> PluginSet:
+    enabled = tuple(entry for entry in plugin_set.enabled if entry.name in known_names)
+    return PluginSet(enabled=enabled, disabled=plugin_set.disabled)
+
+
+def load_configuration(
+    data: Mapping[str, Any] | None,
+    version: Version,
+    gates: FeatureGates,
+    registry: Registry,
+    *,
+    origin: str | None = None,
+    ignore_unknown: bool = False,
+) -> SchedulerConfiguration:
+    """Return the configuration that this kube-scheduler version would run with.
+
+    Args:
+        data: The parsed file, or None for the defaults.
+        version: The kube-scheduler version.
+        gates: Its feature gates.
+        registry: The available plugins.
+        origin: The file name, for reports.
+        ignore_unknown: Drop plugins that are not in the registry instead of rejecting them.
+
+    Raises:
+        ConfigurationError: kube-scheduler would fail to start, with this message.
+    """
+    if data is not None:
+        from kschedctl.scheduler.framework.configuration.decode import decode_configuration
+
+        config, typed_args = decode_configuration(data, version, registry.args_types)
+    else:
+        config, typed_args = KubeSchedulerConfiguration(), ()
+    config = with_defaults(config)
+    # A configuration without profiles gets a default profile, which has no arguments yet.
+    profiles = [
+        _merge_profile(profile, args, version, gates, registry)
+        for profile, args in zip(config.profiles, typed_args or ((),), strict=True)
+    ]
+    ignored_plugins: tuple[str, ...] = ()
+    if ignore_unknown:
+        ignored_plugins = tuple(
+            dict.fromkeys(name for p in profiles for name in unknown_plugin_names(p.plugins, registry))
+        )
+        profiles = [replace(p, plugins=without_unknown_plugins(p.plugins, registry)) for p in profiles]
+    if problems := validate(config, profiles, gates):
+        raise ConfigurationError(aggregate_errors(problems))
+    profiles = _with_ignored_resources(profiles, config.extenders)
+    return SchedulerConfiguration(
+        version=version,
+        gates=gates,
+        registry=registry,
+        profiles=create_profiles(profiles, version.available_points(registry.points), version),
+        parallelism=config.parallelism,
+        percentage_of_nodes_to_score=config.percentage_of_nodes_to_score,
+        pod_initial_backoff_seconds=config.pod_initial_backoff_seconds,
+        pod_max_backoff_seconds=config.pod_max_backoff_seconds,
+        extenders=tuple(sorted(config.extenders, key=lambda extender: extender.ignorable)),
+        delay_cache_until_active=config.delay_cache_until_active,
+        enable_profiling=config.enable_profiling,
+        enable_contention_profiling=bool(config.enable_contention_profiling),
+        leader_election=config.leader_election,
+        client_connection=config.client_connection,
+        ignored_plugins=ignored_plugins,
+        origin=origin,
+        percentage_of_placements_to_score=config.percentage_of_placements_to_score,
+    )
+
+
+def _merge_profile(
+    profile: KubeSchedulerProfile,
+    typed_args: Sequence[PluginArgs | None],
+    version: Version,
+    gates: FeatureGates,
+    registry: Registry,
+) -> MergedProfile:
+    """Return the profile with merged plugin sets, and arguments for every plugin that takes some."""
+    disabled_at_reserve = [
+        PluginRef(name=p.name)
+        for p in version.plugins
+        if p.reserve_gate and not gates.enabled(p.reserve_gate)
+    ]
+    reserve = replace(
+        profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *disabled_at_reserve)
+    )
+    plugins = merge_plugins(version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve))
+    entries = [
+        ConfiguredArgs(entry.name, args and args_with_defaults(args, gates), entry.args)
+        for entry, args in zip(profile.plugin_config, typed_args, strict=True)
+    ]
+    args_types = registry.args_types
+    missing = plugins.enabled_anywhere - {entry.name for entry in entries}
+    entries += (
+        ConfiguredArgs(name, args_with_defaults(args_types[name](), gates))
+        for name in sorted(missing & args_types.keys())
+    )
+    return MergedProfile(
+        profile.scheduler_name or "",
+        profile.percentage_of_nodes_to_score,
+        plugins,
+        tuple(entries),
+        profile.percentage_of_placements_to_score,
+    )
+
+
+def _with_ignored_resources(
+    profiles: list[MergedProfile], extenders: Sequence[Extender]
+) -> list[MergedProfile]:
+    """Replace each profile's `ignoredResources` with the extenders' `ignoredByScheduler` resources."""
+    ignored = tuple(r.name for e in extenders for r in e.managed_resources if r.ignored_by_scheduler)
+    return [_set_ignored_resources(profile, ignored) for profile in profiles] if ignored else profiles
+
+
+def _set_ignored_resources(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfile:
+    entries = tuple(
+        ConfiguredArgs(entry.name, replace(entry.args, ignored_resources=resources))
+        if isinstance(entry.args, NodeResourcesFitArgs)
+        else entry
+        for entry in profile.plugin_config
+    )
+    if not any(isinstance(entry.args, NodeResourcesFitArgs) for entry in entries):
+        raise ConfigurationError("couldn't build extenders: can't find NodeResourcesFitArgs in plugin config")
+    return replace(profile, plugin_config=entries)
+
+
+def create_profiles(
+    profiles: Sequence[MergedProfile], points_by_plugin: PointsByPlugin, version: Version
+) -> tuple[Profile, ...]:
+    """Expand the profiles using the available plugins.
+
+    Raises:
+        ConfigurationError: A profile is invalid, or its QueueSort differs from the first profile's.
+    """
+    created: list[Profile] = []
+    for profile in profiles:
+        name = profile.scheduler_name
+        try:
+            created.append(_create_profile(profile, points_by_plugin, version))
+        except ConfigurationError as error:
+            text = f"initializing profiles: creating profile for scheduler name {name}: {error.message}"
+            raise ConfigurationError(text, hint=error.hint) from error
+        queue_sort, first_queue_sort = (
+            p.plugins(ExtensionPoint.QUEUE_SORT)[0] for p in (created[-1], created[0])
+        )
+        if queue_sort != first_queue_sort:
+            raise ConfigurationError(
+                "initializing profiles: different queue sort plugins for profile "
+                f"{quote(name)}: {quote(queue_sort)}, first: {quote(first_queue_sort)}"
+            )
+    return tuple(created)
+
+
+def _create_profile(profile: MergedProfile, points_by_plugin: PointsByPlugin, version: Version) -> Profile:
+    args = {entry.name: entry.args for entry in profile.plugin_config if entry.args is not None}
+    other_args = {entry.name: entry.raw for entry in profile.plugin_config if entry.args is None}
+    for name in sorted(args.keys() & profile.plugins.enabled_anywhere):
+        if isinstance(fit_args := args[name], NodeResourcesFitArgs):
+            _check_fit_args(name, fit_args, version)
+    points = expand_multi_point_plugins(profile.plugins, points_by_plugin)
+    check_plugin_counts(
+        points, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements
+    )
+    return Profile(
+        scheduler_name=profile.scheduler_name,
+        percentage_of_nodes_to_score=profile.percentage_of_nodes_to_score,
+        points=points,
+        score_weights=score_weights(profile.plugins, points_by_plugin, version.facts),
+        placement_weights=placement_weights(profile.plugins, points_by_plugin),
+        plugin_args=args,
+        other_args=other_args,
+        percentage_of_placements_to_score=profile.percentage_of_placements_to_score,
+    )
+
+
+def _check_fit_args(name: str, args: NodeResourcesFitArgs, version: Version) -> None:
+    """Check the arguments of NodeResourcesFit as its constructor does."""
+    if problems := validate_fit_args(args, version.facts):
+        raise ConfigurationError(f"initializing plugin {quote(name)}: {aggregate_errors(problems)}")
+    strategy = args.scoring_strategy
+    if strategy.type == REQUESTED_TO_CAPACITY_RATIO and strategy.requested_to_capacity_ratio is None:
+        raise ConfigurationError(
+            f"initializing plugin {quote(name)}: scoringStrategy.requestedToCapacityRatio is missing",
+            hint=f"kube-scheduler {version} would crash. Set requestedToCapacityRatio.shape.",
+        )

@@ -1,0 +1,58 @@
+"""Merge of a profile's plugin sets with the built-in ones."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+
+from kschedctl.scheduler.framework.configuration.types import PluginRef, Plugins, PluginSet
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.versions import DefaultPlugin
+
+ALL_PLUGINS = "*"
+
+
+class MergedPlugins(Struct, frozen=True):
+    """The plugin sets of a profile after the merge, before `multiPoint` is expanded."""
+
+    points: Mapping[ExtensionPoint, PluginSet]
+    multi_point: PluginSet
+
+    @property
+    def enabled_anywhere(self) -> frozenset[str]:
+        """The plugins enabled in any set. These are instantiated and receive arguments."""
+        sets = (*self.points.values(), self.multi_point)
+        return frozenset(plugin.name for plugin_set in sets for plugin in plugin_set.enabled)
+
+
+def merge_plugins(defaults: Sequence[DefaultPlugin], custom: Plugins) -> MergedPlugins:
+    """Return the sets of a profile, merged with the default `multiPoint` list; no other point has defaults."""
+    built_in = tuple(PluginRef(name=plugin.name, weight=plugin.weight) for plugin in defaults)
+    return MergedPlugins(
+        points={point: merge_plugin_set((), custom.plugin_set(point)) for point in ExtensionPoint},
+        multi_point=merge_plugin_set(built_in, custom.multi_point),
+    )
+
+
+def merge_plugin_set(defaults: Sequence[PluginRef], custom: PluginSet) -> PluginSet:
+    """Merge one plugin set. Defaults keep their positions, and other custom entries are appended.
+
+    Listing a default again replaces the whole entry, including its weight. If it is listed several times, the
+    last entry replaces it and the others are rejected later as duplicates.
+    """
+    disabled = tuple(PluginRef(name=plugin.name) for plugin in custom.disabled)
+    disabled_names = {plugin.name for plugin in disabled}
+    index_by_name = {plugin.name: i for i, plugin in enumerate(custom.enabled)}
+    enabled: list[PluginRef] = []
+    replaced_indexes: set[int] = set()
+    if ALL_PLUGINS not in disabled_names:
+        for default in defaults:
+            if default.name in disabled_names:
+                continue
+            index = index_by_name.get(default.name)
+            if index is not None:
+                replaced_indexes.add(index)
+            enabled.append(default if index is None else custom.enabled[index])
+    enabled += (plugin for i, plugin in enumerate(custom.enabled) if i not in replaced_indexes)
+    return PluginSet(enabled=tuple(enabled), disabled=disabled)

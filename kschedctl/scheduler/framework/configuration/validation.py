@@ -1,0 +1,225 @@
+"""Configuration validation, which runs before profiles are created.
+
+It follows upstream `ValidateKubeSchedulerConfiguration`: all errors are collected in the same order and
+reported as one message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+from kschedctl.objects.pod_requests import is_extended_resource
+from kschedctl.scheduler.framework.configuration.args_validation import validate_args
+from kschedctl.scheduler.framework.configuration.base import API_VERSION
+from kschedctl.scheduler.framework.configuration.field_errors import (
+    duplicate,
+    invalid,
+    required,
+    validate_label_name,
+)
+from kschedctl.scheduler.framework.configuration.merge import MergedPlugins
+from kschedctl.scheduler.framework.configuration.plugin_args import PluginArgs
+from kschedctl.scheduler.framework.configuration.types import (
+    ClientConnection,
+    Extender,
+    KubeSchedulerConfiguration,
+    LeaderElection,
+    PluginRef,
+    PluginSet,
+)
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.versions import FeatureGates
+
+_REMOVED_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
+_REMOVED_PLUGIN_ERROR: Final = (
+    f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
+)
+
+_P = ExtensionPoint
+_CHECKED_FOR_REMOVED: Final = (
+    _P.PRE_ENQUEUE,
+    _P.QUEUE_SORT,
+    _P.PRE_FILTER,
+    _P.FILTER,
+    _P.POST_FILTER,
+    _P.PRE_SCORE,
+    _P.SCORE,
+    _P.RESERVE,
+    _P.PERMIT,
+    _P.PRE_BIND,
+    _P.BIND,
+    _P.POST_BIND,
+)
+
+
+class ConfiguredArgs(Struct, frozen=True):
+    """A `pluginConfig` entry: typed arguments, or the raw value if the plugin has no argument type."""
+
+    name: str
+    args: PluginArgs | None
+    raw: object = None
+
+
+class MergedProfile(Struct, frozen=True):
+    """A profile after defaulting and merge."""
+
+    scheduler_name: str
+    percentage_of_nodes_to_score: int | None
+    plugins: MergedPlugins
+    plugin_config: tuple[ConfiguredArgs, ...]
+    percentage_of_placements_to_score: int | None = None
+
+
+def validate(
+    config: KubeSchedulerConfiguration, profiles: Sequence[MergedProfile], gates: FeatureGates
+) -> list[str]:
+    """Return all errors in a defaulted configuration."""
+    problems = _validate_client_connection(config.client_connection)
+    problems += _validate_leader_election(config.leader_election)
+    if config.parallelism <= 0:
+        detail = "should be an integer value greater than zero"
+        problems.append(invalid("parallelism", config.parallelism, detail))
+    scheduler_names: set[str] = set()
+    for i, profile in enumerate(profiles):
+        path = f"profiles[{i}]"
+        problems += _validate_profile(profile, path, gates)
+        if profile.scheduler_name in scheduler_names:
+            # Upstream prints the first profile's path object here, which has no exported fields.
+            problems.append(f"{path}.schedulerName: Duplicate value: {{}}")
+        scheduler_names.add(profile.scheduler_name)
+    problems += _validate_common_queue_sort([profile.plugins.points[_P.QUEUE_SORT] for profile in profiles])
+    problems += _validate_percentage(config.percentage_of_nodes_to_score, "percentageOfNodesToScore")
+    problems += _validate_placement_percentage(config.percentage_of_placements_to_score, "", gates)
+    initial, maximum = config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds
+    if initial <= 0:
+        problems.append(invalid("podInitialBackoffSeconds", initial, "must be greater than 0"))
+    if maximum < initial:
+        detail = "must be greater than or equal to PodInitialBackoffSeconds"
+        problems.append(invalid("podMaxBackoffSeconds", maximum, detail))
+    return problems + _validate_extenders(config.extenders)
+
+
+def _validate_client_connection(connection: ClientConnection) -> list[str]:
+    if connection.burst >= 0:
+        return []
+    return [invalid("clientConnection.burst", connection.burst, "must be non-negative")]
+
+
+def _validate_leader_election(election: LeaderElection) -> list[str]:
+    if not election.leader_elect:
+        return []
+    durations = {
+        "leaseDuration": election.lease_duration,
+        "renewDeadline": election.renew_deadline,
+        "retryPeriod": election.retry_period,
+    }
+    problems = [
+        invalid(f"leaderElection.{name}", str(duration), "must be greater than zero")
+        for name, duration in durations.items()
+        if duration <= 0
+    ]
+    if election.lease_duration < election.renew_deadline:
+        detail = "must be greater than `RenewDeadline`"
+        problems.append(invalid("leaderElection.leaseDuration", str(election.lease_duration), detail))
+    if election.resource_lock != "leases":
+        detail = 'resourceLock value must be "leases"'
+        problems.append(invalid("leaderElection.resourceLock", election.resource_lock, detail))
+    return problems
+
+
+def _validate_percentage(percentage: int | None, path: str) -> list[str]:
+    if percentage is None or 0 <= percentage <= 100:
+        return []
+    return [invalid(path, percentage, "not in valid range [0-100]")]
+
+
+def _validate_placement_percentage(percentage: int | None, prefix: str, gates: FeatureGates) -> list[str]:
+    name, gate = "percentageOfPlacementsToScore", "TopologyAwareWorkloadScheduling"
+    if percentage is not None and not gates.enabled(gate):
+        return [f"{prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
+    return _validate_percentage(percentage, prefix + name)
+
+
+def _validate_profile(profile: MergedProfile, path: str, gates: FeatureGates) -> list[str]:
+    problems = [] if profile.scheduler_name else [required(f"{path}.schedulerName")]
+    problems += _validate_percentage(profile.percentage_of_nodes_to_score, f"{path}.percentageOfNodesToScore")
+    problems += _validate_placement_percentage(profile.percentage_of_placements_to_score, f"{path}.", gates)
+    # Upstream started to check every extension point when it added the last one.
+    for point in _CHECKED_FOR_REMOVED if gates.version.facts.unknown_points else tuple(ExtensionPoint):
+        for i, plugin in enumerate(profile.plugins.points[point].enabled):
+            if plugin.name in _REMOVED_PLUGINS:
+                problems.append(
+                    invalid(f"{path}.plugins.{point}.enabled[{i}]", plugin.name, _REMOVED_PLUGIN_ERROR)
+                )
+    return problems + _validate_plugin_config(profile.plugin_config, path, gates)
+
+
+def _validate_plugin_config(entries: Sequence[ConfiguredArgs], path: str, gates: FeatureGates) -> list[str]:
+    problems = []
+    seen = set()
+    for i, entry in enumerate(entries):
+        field_path = f"{path}.pluginConfig[{i}]"
+        if entry.name in seen:
+            problems.append(duplicate(field_path, entry.name))
+        seen.add(entry.name)
+        if entry.name in _REMOVED_PLUGINS:
+            problems.append(invalid(field_path, entry.name, _REMOVED_PLUGIN_ERROR))
+        elif entry.args is not None:
+            problems += validate_args(entry.args, f"{field_path}.args", gates)
+    return problems
+
+
+def _validate_common_queue_sort(sets: Sequence[PluginSet]) -> list[str]:
+    """Check that all profiles have the same queueSort set. The sets are compared before `multiPoint` is expanded."""
+    problems = []
+    if len(sets[0].enabled) > 1:
+        detail = "only one queue sort plugin can be enabled"
+        problems.append(invalid("profiles[0].plugins.queueSort.Enabled", len(sets[0].enabled), detail))
+    for i, plugin_set in enumerate(sets):
+        if plugin_set != sets[0]:
+            path, formatted = f"profiles[{i}].plugins.queueSort", _format_plugin_set(plugin_set)
+            problems.append(f"{path}: Invalid value: {formatted}: must be the same for all profiles")
+    return problems
+
+
+def _format_plugin_set(plugin_set: PluginSet) -> str:
+    """Format a plugin set as kube-scheduler does, with Go field names and `null` for an empty list."""
+
+    def plugins(refs: Sequence[PluginRef]) -> list[Mapping[str, object]] | None:
+        return [{"Name": ref.name, "Weight": ref.weight} for ref in refs] or None
+
+    body = {"Enabled": plugins(plugin_set.enabled), "Disabled": plugins(plugin_set.disabled)}
+    return msgspec.json.encode(body).decode()
+
+
+def _validate_extenders(extenders: Sequence[Extender]) -> list[str]:
+    problems: list[str] = []
+    resources: set[str] = set()
+    for i, extender in enumerate(extenders):
+        if extender.prioritize_verb and extender.weight <= 0:
+            detail = "must have a positive weight applied to it"
+            problems.append(invalid(f"extenders[{i}].weight", extender.weight, detail))
+        for j, resource in enumerate(extender.managed_resources):
+            field_path = f"extenders[{i}].managedResources[{j}].name"
+            problems += _validate_extended_resource_name(resource.name, field_path)
+            if resource.name in resources:
+                problems.append(
+                    invalid(field_path, resource.name, "duplicate extender managed resource name")
+                )
+            resources.add(resource.name)
+    binder_count = sum(bool(extender.bind_verb) for extender in extenders)
+    if binder_count > 1:
+        summary = f"found {binder_count} extenders implementing bind"
+        problems.append(invalid("extenders", summary, "only one extender can implement bind"))
+    return problems
+
+
+def _validate_extended_resource_name(name: str, path: str) -> Iterator[str]:
+    if problems := validate_label_name(path, name):
+        yield from problems
+    elif not is_extended_resource(name):
+        yield invalid(path, name, "is an invalid extended resource name")

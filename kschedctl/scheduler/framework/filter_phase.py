@@ -1,0 +1,260 @@
+"""Filter results over many nodes: the first failure, as kube-scheduler reports it, and all failures."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cached_property
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.bounded_cache import array_bytes
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.status import Code, Detail, Status
+from kschedctl.scheduler.framework.verdicts import Codes, Verdicts
+
+
+class FilterPhase:
+    """The merged verdicts of all filters over R rows, along with each filter's own verdicts.
+
+    Attributes:
+        rows: The rows.
+        codes: uint8 (R,), the code of the first failing plugin in profile order, or 0.
+        verdicts: The plugins that rejected any row, in profile order, with their verdicts.
+        evaluated: bool (R,), the rows that were evaluated.
+    """
+
+    def __init__(self, rows: Rows, evaluated: Mask) -> None:
+        self.rows = rows
+        self.codes: Codes = np.zeros(len(rows), np.uint8)
+        self.verdicts: list[tuple[AnyPlugin, Verdicts]] = []
+        self.evaluated = evaluated
+        self._first_failing_plugin = np.full(len(rows), -1, np.int16)
+        self._nominated_rejections: NominatedPodRejections | None = None
+        self._has_errors: bool | None = None
+        self._rejecting_plugins: set[str] | None = None
+
+    def merge(self, plugin: AnyPlugin, verdicts: Verdicts, undecided: Mask) -> None:
+        """Add the next plugin's verdicts, and clear the rows that it rejects from `undecided`."""
+        assert verdicts.codes is not None
+        rejected = undecided & (verdicts.codes != 0)
+        self._first_failing_plugin[rejected] = len(self.verdicts)
+        np.putmask(self.codes, rejected, verdicts.codes)
+        self.verdicts.append((plugin, verdicts))
+        undecided ^= rejected
+        self._has_errors = self._rejecting_plugins = None
+
+    def apply_nominated_rejections(self, rejections: NominatedPodRejections) -> None:
+        """Override the status of rows that fail once their nominated pods are added."""
+        self._nominated_rejections = rejections
+        self.codes[rejections.rows] = rejections.filters.codes[rejections.positions]
+        self._has_errors = self._rejecting_plugins = None
+
+    @property
+    def has_errors(self) -> bool:
+        """Whether any row has a filter error. Cached, because equivalent pods share this object."""
+        if self._has_errors is None:
+            self._has_errors = bytes([Code.ERROR]) in self.codes.tobytes()
+        return self._has_errors
+
+    def first_rejections(self) -> Iterator[tuple[AnyPlugin, Mask]]:
+        """Yield each plugin with the rows that it rejects first, bool (R,), ignoring nominated pods."""
+        for position, (plugin, _) in enumerate(self.verdicts):
+            rejected = self._first_failing_plugin == position
+            if rejected.any():
+                yield plugin, rejected
+
+    @property
+    def nbytes(self) -> int:
+        """The size of its arrays."""
+        verdicts = [(plugin_verdicts.codes, plugin_verdicts.reasons) for _, plugin_verdicts in self.verdicts]
+        own_bytes = array_bytes(self.codes, self.evaluated, self._first_failing_plugin, verdicts)
+        return (
+            own_bytes
+            if self._nominated_rejections is None
+            else own_bytes + self._nominated_rejections.filters.nbytes
+        )
+
+    @property
+    def feasible(self) -> Mask:
+        """The rows that were evaluated and passed, bool (R,)."""
+        return np.asarray((self.codes == 0) & self.evaluated)
+
+    def row_status(self, row: int) -> Status | None:
+        """Return a row's status from the first failing plugin, as kube-scheduler does, or None if it passes."""
+        if self._nominated_rejections is not None and row in self._nominated_rejections.position_by_row:
+            return self._nominated_rejections.filters.row_status(
+                self._nominated_rejections.position_by_row[row]
+            )
+        first = int(self._first_failing_plugin[row])
+        if first < 0:
+            return None
+        plugin, verdicts = self.verdicts[first]
+        return Status(Code(int(self.codes[row])), verdicts.reasons_of(row), plugin.name)
+
+    def row_failures(self, row: int) -> tuple[Status, ...]:
+        """Return all rejections of a row, in profile order. Complete only if filters ran with `every`."""
+        failures = tuple(
+            Status(Code(v.codes.item(row)), v.reasons_of(row), plugin.name)
+            for plugin, v in self.verdicts
+            if v.codes is not None and v.codes.item(row)
+        )
+        if (
+            failures
+            or self._nominated_rejections is None
+            or row not in self._nominated_rejections.position_by_row
+        ):
+            return failures
+        status = self.row_status(row)
+        return () if status is None else (status,)
+
+    def row_details(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
+        """Return the objects and numbers behind every rejection of one row, from the states of PreFilter by plugin."""
+        details = tuple(
+            detail
+            for plugin, verdicts in self.verdicts
+            if verdicts.codes is not None and verdicts.codes[row]
+            for detail in self._plugin_details(plugin, verdicts, states, np.array([row]))[0]
+        )
+        return details or (
+            () if self._nominated_rejections is None else self._nominated_rejections.row_details(row, states)
+        )
+
+    def _plugin_details(
+        self, plugin: AnyPlugin, verdicts: Verdicts, states: Mapping[str, Any], index: npt.NDArray[np.int64]
+    ) -> list[tuple[Detail, ...]]:
+        """Return details for the rows at `index`, int64 (k,). A plugin without state has only its error text."""
+        if plugin.name in states:
+            return plugin.details_of(states[plugin.name], self.rows, index)
+        reasons = [verdicts.reasons_of(row) for row in index.tolist()]
+        return [tuple(Detail(plugin.name, text, text, text) for text in texts) for texts in reasons]
+
+    def equivalence_keys(self) -> list[bytes]:
+        """Return a key for each row. Rows with equal keys have equal statuses and failures."""
+        columns: list[npt.NDArray[np.generic]] = [
+            self._first_failing_plugin.astype("<i2").view(np.uint8).reshape(-1, 2)
+        ]
+        has_own_text = np.zeros(len(self.rows), np.int64)  # rows with their own text
+        if self._nominated_rejections is not None:
+            has_own_text[self._nominated_rejections.rows] = 1
+        for _, verdicts in self.verdicts:
+            if verdicts.codes is not None:
+                columns.append(verdicts.codes)
+            for mask, reason in verdicts.reasons:
+                columns.append(mask)
+                if not isinstance(reason, str):
+                    has_own_text[mask] = 1
+        unique_ids = np.where(has_own_text, np.arange(1, len(has_own_text) + 1), 0)
+        table = np.column_stack([*columns, unique_ids.astype("<i8").view(np.uint8).reshape(-1, 8)]).astype(
+            np.uint8
+        )
+        return list(np.ascontiguousarray(table).view(f"V{table.shape[1]}").ravel().tolist())
+
+    def details_by_plugin(
+        self, rows: Mask, states: Mapping[str, Any]
+    ) -> dict[str, dict[int, tuple[Detail, ...]]]:
+        """Return rejection details by plugin name and row, for `rows`, bool (R,).
+
+        Rows with equal details share one tuple. Rows rejected only because of nominated pods are omitted.
+        """
+        by_plugin = {}
+        for plugin, verdicts in self.verdicts:
+            if verdicts.codes is not None:
+                index = np.flatnonzero((verdicts.codes != 0) & rows)
+                details = self._plugin_details(plugin, verdicts, states, index)
+                by_plugin[plugin.name] = dict(zip(index.tolist(), details, strict=True))
+        return by_plugin
+
+    def rejecting_plugins(self, rows: Mask) -> set[str]:
+        """Return the plugins that are the first to reject any of `rows`, bool (R,)."""
+        is_all_rows = bool(rows.all())
+        if is_all_rows and self._rejecting_plugins is not None:
+            return self._rejecting_plugins
+        plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
+        plugin_positions = set(self._first_failing_plugin[plain_rows].tolist()) - {-1}
+        plugin_names = {self.verdicts[first][0].name for first in plugin_positions}
+        if self._nominated_rejections is not None:
+            plugin_names |= self._nominated_rejections.filters.rejecting_plugins(nominated_rows)
+        if is_all_rows:
+            self._rejecting_plugins = plugin_names
+        return plugin_names
+
+    def reason_counts(self, rows: Mask) -> dict[str, int]:
+        """Count the failed `rows`, bool (R,), by reason, using only the first failing plugin."""
+        plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
+        counts = (
+            {}
+            if self._nominated_rejections is None
+            else self._nominated_rejections.filters.reason_counts(nominated_rows)
+        )
+        for position, (_, verdicts) in enumerate(self.verdicts):
+            plugin_rows = plain_rows & (self._first_failing_plugin == position)
+            for mask, reason in verdicts.reasons:
+                reason_rows = mask & plugin_rows
+                if isinstance(reason, str):
+                    if row_count := int(np.count_nonzero(reason_rows)):
+                        counts[reason] = counts.get(reason, 0) + row_count
+                    continue
+                for row in np.flatnonzero(reason_rows).tolist():
+                    message = reason(row)
+                    counts[message] = counts.get(message, 0) + 1
+        return counts
+
+    def _split_by_nominated_pass(self, rows: Mask) -> tuple[Mask, Mask]:
+        """Split `rows` into a mask of those with their own status and a mask into the nominated-pod pass."""
+        if self._nominated_rejections is None:
+            return rows, np.zeros(0, bool)
+        plain_rows, nominated_rows = (
+            rows.copy(),
+            np.zeros(len(self._nominated_rejections.filters.codes), bool),
+        )
+        plain_rows[self._nominated_rejections.rows] = False
+        nominated_rows[self._nominated_rejections.positions] = rows[self._nominated_rejections.rows]
+        return plain_rows, nominated_rows
+
+    def row_error(self, row: int) -> str | None:
+        """Return the message with which a row's error fails the cycle, or None if it has no error."""
+        if self.codes[row] != Code.ERROR:
+            return None
+        status = self.row_status(row)
+        assert status is not None
+        return f'running "{status.plugin}" filter plugin: {status.message}'
+
+
+class NominatedPodRejections(Struct, frozen=True, dict=True):
+    """Rows that reject a pod once their nominated pods (rivals) are added.
+
+    Attributes:
+        rows: int64 (k,), the rejected rows.
+        filters: The verdicts for all rows that have rivals, with the rivals added.
+        positions: int64 (k,), the positions of the rejected rows in `filters`.
+        nominated_pods: int64 (depth, rows with rivals), the rivals' ids, padded with -1.
+    """
+
+    rows: npt.NDArray[np.int64]
+    filters: FilterPhase
+    positions: npt.NDArray[np.int64]
+    nominated_pods: npt.NDArray[np.int64]
+
+    @cached_property
+    def position_by_row(self) -> dict[int, int]:
+        """Each rejected row's index in `filters`."""
+        return dict(zip(self.rows.tolist(), self.positions.tolist(), strict=True))
+
+    def row_details(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
+        """Return a row's details, naming the nominated pods because the figures include them."""
+        position = self.position_by_row.get(row)
+        if position is None:
+            return ()
+        records = self.filters.rows.cluster.pods.records
+        pods = [records[pod] for pod in self.nominated_pods[:, position].tolist() if pod >= 0]
+        names, noun = " and ".join(pod.full_name for pod in pods), "pods" if pods[1:] else "pod"
+        return tuple(
+            Detail(detail.plugin, detail.reason, text, text, cause=detail.cause)
+            for detail in self.filters.row_details(position, states)
+            for text in [f"{detail.text} (counting nominated {noun} {names})"]
+        )

@@ -1,0 +1,87 @@
+"""Rivals: nominated pods of equal or higher priority, which Filter treats as already on their nodes."""
+
+from __future__ import annotations
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class NominatedPods(Struct, frozen=True):
+    """A pod's rivals, for the rows that have any.
+
+    Attributes:
+        positions: int64 (k,), the positions of those rows.
+        pods: int64 (depth, k), the rivals' ids in nominator order, padded with -1.
+        in_flight_counts: int64 (k,), the number of in-flight nominated pods. They are seen as having no requests and
+            priority 0, so they affect only the pod count.
+    """
+
+    positions: Ints
+    pods: Ints
+    in_flight_counts: Ints
+
+    def __len__(self) -> int:
+        return len(self.positions)
+
+
+def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None) -> NominatedPods:
+    """Find a pod's rivals on `rows`, optionally restricted to `row_mask`, bool (R,)."""
+    cluster = rows.cluster
+    nodes, pods = cluster.nominations.by_row(cluster.nodes)
+    counts_in_full, counts_as_empty = _classify_nominated(pod, pods, cluster)
+    is_relevant = counts_in_full | counts_as_empty
+    nodes, pods, counts_in_full, counts_as_empty = (
+        nodes[is_relevant],
+        pods[is_relevant],
+        counts_in_full[is_relevant],
+        counts_as_empty[is_relevant],
+    )
+    starts_node = np.diff(nodes, prepend=-1) != 0
+    nominated_nodes, node_position = nodes[starts_node], np.cumsum(starts_node) - 1
+    column = np.full(cluster.nodes.count, -1, np.int64)
+    column[nominated_nodes] = np.arange(len(nominated_nodes))
+    row_columns = column[rows.index]
+    positions = np.flatnonzero(row_columns >= 0 if row_mask is None else (row_columns >= 0) & row_mask)
+    selected_columns = row_columns[positions]
+    table = _stack_by_column(node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes))
+    return NominatedPods(
+        positions,
+        table[:, selected_columns],
+        np.bincount(node_position[counts_as_empty], minlength=len(nominated_nodes))[selected_columns],
+    )
+
+
+def _classify_nominated(pod: PodRecord, nominated: Ints, cluster: ClusterState) -> tuple[Mask, Mask]:
+    """Return which nominated pods count in full and which count only toward the pod limit, bool (K,)."""
+    table = cluster.pods
+    counts_in_full = table.classes.priority[table.pod_class[nominated]] >= pod.priority
+    if cluster.nominations.nodes_for_uid(pod.pod.uid):
+        counts_in_full &= ~_is_same_pod(pod, nominated, cluster)
+    if not cluster.in_flight:
+        return counts_in_full, np.zeros(len(nominated), bool)
+    is_in_flight = np.isin(nominated, list(cluster.in_flight))
+    counts_as_empty = is_in_flight & ~_is_same_pod(pod, nominated, cluster) & (pod.priority <= 0)
+    return counts_in_full & ~is_in_flight, counts_as_empty
+
+
+def _is_same_pod(pod: PodRecord, nominated: Ints, cluster: ClusterState) -> Mask:
+    """Return which of the nominated pods are the candidate, perhaps as another record: bool (K,)."""
+    records = cluster.pods.records
+    return np.array(
+        [other_id == pod.id or records[other_id].pod.uid == pod.pod.uid for other_id in nominated.tolist()],
+        bool,
+    )
+
+
+def _stack_by_column(columns: Ints, pods: Ints, count: int) -> Ints:
+    """Stack pods into their columns, int64 (depth, count). `columns`, int64 (K,), must be ascending."""
+    starts = np.flatnonzero(np.diff(columns, prepend=-1))
+    depths = np.arange(len(columns)) - np.repeat(starts, np.diff(starts, append=len(columns)))
+    table = np.full((int(depths.max(initial=-1)) + 1, count), -1, np.int64)
+    table[depths, columns] = pods
+    return table

@@ -1,0 +1,158 @@
+"""PreScore, Score, normalization, weights and totals."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.framework.status import Status
+
+if TYPE_CHECKING:
+    from kschedctl.scheduler.cache.pod_table import PodRecord
+    from kschedctl.scheduler.cache.state import ClusterState
+    from kschedctl.scheduler.framework.runtime import Framework
+
+
+MAX_NODE_SCORE = 100
+
+
+class ScoreColumn(Struct, frozen=True):
+    """One plugin's scores of the F feasible nodes.
+
+    Attributes:
+        plugin: Its name.
+        weight: Its weight in the profile.
+        raw: int64 (F,), as the plugin gave them.
+        normalized: int64 (F,), 0..100.
+        scored: bool (F,), the nodes that have a score; None for all. An extender may leave some out.
+    """
+
+    plugin: str
+    weight: int
+    raw: Ints
+    normalized: Ints
+    scored: npt.NDArray[np.bool_] | None = None
+
+    @property
+    def weighted(self) -> Ints:
+        """The weighted scores that make up the total, int64 (F,)."""
+        return self.normalized * self.weight
+
+
+class ScorePhase(Struct, frozen=True, dict=True):
+    """The score table.
+
+    Attributes:
+        feasible: int64 (F,), node rows in search order.
+        columns: One column per plugin that did not skip, in profile order.
+        totals: int64 (F,).
+        error: The error that fails the cycle, if any.
+        fault: The known kube-scheduler bug that caused the error, if any.
+    """
+
+    feasible: Ints
+    columns: tuple[ScoreColumn, ...]
+    totals: Ints
+    error: str | None = None
+    fault: UpstreamBug | None = None
+
+    @cached_property
+    def best_positions(self) -> Ints:
+        """Positions of the nodes with the highest total, int64 (T,)."""
+        is_best: npt.NDArray[np.bool_] = self.totals == self.totals[self.totals.argmax()]
+        return is_best.nonzero()[0]
+
+    def with_columns(self, columns: Sequence[ScoreColumn]) -> ScorePhase:
+        """Return the table with more columns, which count in the totals."""
+        extra_totals = sum((column.weighted for column in columns), np.zeros(len(self.feasible), np.int64))
+        return replace(self, columns=(*self.columns, *columns), totals=self.totals + extra_totals)
+
+
+def run_score_plugins(
+    framework: Framework,
+    pod: PodRecord,
+    cluster: ClusterState,
+    feasible: Ints,
+    *,
+    cached_scores: Mapping[str, Ints] | None = None,
+    make_rows: Callable[[ClusterState, Ints], Rows] = Rows,
+) -> ScorePhase:
+    """Score the feasible nodes.
+
+    Args:
+        framework: The pod's profile.
+        pod: The pod being scheduled.
+        cluster: The cluster.
+        feasible: int64 (F,), the rows to score.
+        cached_scores: Raw scores to reuse for all but the last node, int64 (F - 1,), by plugin. A missing plugin
+            scores 0.
+        make_rows: Builds the node view that plugins receive.
+    """
+    states: dict[str, Any] = {}
+    skipped: set[str] = set()
+    for plugin in framework.plugins_at(ExtensionPoint.PRE_SCORE):
+        result = plugin.pre_score(pod, cluster, feasible)
+        if result.status is not None:
+            return _failed_phase(
+                feasible, f'running PreScore plugin "{plugin.name}": {result.status.message}'
+            )
+        states[plugin.name] = result.state
+        if result.skip:
+            skipped.add(plugin.name)
+    columns: list[ScoreColumn] = []
+    totals = np.zeros(len(feasible), np.int64)
+    rows = make_rows(cluster, feasible)
+    for plugin in framework.plugins_at(ExtensionPoint.SCORE):
+        if plugin.name in skipped:
+            continue
+        if plugin.name not in states:
+            if plugin.score_state_missing is not None:
+                text = f'plugin "{plugin.name}" failed with: {plugin.score_state_missing}'
+                return _failed_phase(feasible, f"running Score plugins: {text}")
+            states[plugin.name] = plugin.pre_score(pod, cluster, feasible).state
+        state = states[plugin.name]
+        raw = plugin.score(state, rows)
+        if isinstance(raw, Status):
+            text = f'plugin "{plugin.name}" failed with: {raw.message}'
+            return replace(_failed_phase(feasible, f"running Score plugins: {text}"), fault=raw.fault)
+        if cached_scores is not None:
+            raw = np.append(cached_scores.get(plugin.name, np.zeros(len(raw) - 1, np.int64)), raw[-1:])
+        weight = framework.profile.weight(plugin.name)
+        column = ScoreColumn(plugin.name, weight, raw, plugin.normalize(state, raw, rows.index))
+        if (range_error := _out_of_range_error(column)) is not None:
+            return _failed_phase(feasible, range_error)
+        columns.append(column)
+        totals += column.weighted
+    return ScorePhase(feasible, tuple(columns), totals)
+
+
+def score_without_error(plugin: AnyPlugin, state: Any, rows: Rows) -> Ints:
+    """Return the raw scores, int64 (R,), of a plugin that cannot fail for this pod."""
+    raw = plugin.score(state, rows)
+    assert not isinstance(raw, Status), f"{plugin.name} failed: {raw}"
+    return raw
+
+
+def _out_of_range_error(column: ScoreColumn) -> str | None:
+    invalid_positions = np.flatnonzero((column.normalized < 0) | (column.normalized > MAX_NODE_SCORE))
+    if not len(invalid_positions):
+        return None
+    return (
+        f'applying score defaultWeights on Score plugins: plugin "{column.plugin}" returns an invalid score '
+        f"{int(column.normalized[invalid_positions[0]])}, it should in the range of [0, 100] after normalizing"
+    )
+
+
+def _failed_phase(feasible: Ints, text: str) -> ScorePhase:
+    return ScorePhase(feasible, (), np.zeros(len(feasible), np.int64), text)

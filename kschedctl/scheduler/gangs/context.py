@@ -1,0 +1,173 @@
+"""The state shared by the steps of a pod group's scheduling cycle."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import cached_property, partial
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct, field
+
+from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cache.undo_journal import Mark
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.placement import PodGroupInfo
+from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.framework.versions import GroupCycle, VersionBehavior
+from kschedctl.scheduler.gangs.decision import GroupCondition
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.status import GROUP_UNSCHEDULABLE_MESSAGE
+from kschedctl.scheduler.plugins.gang_scheduling import GangScheduling
+
+DecisionInspector = Callable[[Decision], Any]
+
+
+class GroupContext(Struct, frozen=True, eq=False, dict=True):
+    """The context of one pod group cycle.
+
+    Attributes:
+        scheduler: The configuration and its options.
+        framework: The profile of the group's pods.
+        cluster: The cluster. Each step undoes its own changes.
+        conditions: The group conditions written by earlier cycles.
+        inspect: Called with the decision for each unschedulable member, before the cluster changes.
+        node_ranks: Returns the rank of each node for the next member, int64 (N,). Set only during preemption.
+    """
+
+    scheduler: Scheduler
+    framework: Framework
+    cluster: ClusterState
+    conditions: Mapping[GroupKey, GroupCondition] = field(default_factory=dict)
+    inspect: DecisionInspector | None = None
+    node_ranks: Callable[[], npt.NDArray[np.int64]] | None = None
+
+    def condition(self, group: PodGroup) -> GroupCondition | None:
+        """Return a group's current scheduling condition, from an earlier cycle or from its status."""
+        from_cycle = self.conditions.get((group.namespace, group.name))
+        if from_cycle is not None:
+            return from_cycle
+        from_status = next((c for c in group.status.conditions if c.type == self.facts.group_condition), None)
+        return (
+            None
+            if from_status is None
+            else GroupCondition(from_status.status, from_status.reason, from_status.message)
+        )
+
+    @property
+    def facts(self) -> VersionBehavior:
+        """Version-specific behavior."""
+        return self.scheduler.configuration.version.facts
+
+    def is_gate_enabled(self, gate: str) -> bool:
+        """Return whether a feature gate is on."""
+        return self.scheduler.configuration.gates.enabled(gate)
+
+    @property
+    def may_preempt(self) -> bool:
+        """Whether preemption is enabled for pod groups."""
+        return self.scheduler.options.preemption
+
+    @property
+    def enforces_min_count(self) -> bool:
+        """Whether the profile enables GangScheduling, which enforces minCount."""
+        if ExtensionPoint.PLACEMENT_FEASIBLE in self.facts.unknown_points:
+            return self.framework.has_plugin(GangScheduling.spec.name)
+        return self.framework.runs_plugin_at(GangScheduling.spec.name, ExtensionPoint.PLACEMENT_FEASIBLE)
+
+    @property
+    def failure_prefix(self) -> str:
+        """The text that precedes the reasons of a group that does not fit."""
+        return "" if self.facts.groups.failure_messages_name_parent else GROUP_UNSCHEDULABLE_MESSAGE
+
+    @property
+    def checks_feasibility(self) -> bool:
+        """Whether a group fails as soon as minCount is unreachable, and preempts as a unit (1.37)."""
+        return self.facts.group_cycle is GroupCycle.OF_GROUPS
+
+    @property
+    def is_topology_aware(self) -> bool:
+        """Whether groups are tried in one topology domain at a time."""
+        return self.is_gate_enabled("TopologyAwareWorkloadScheduling")
+
+    def scheduled_count(self, group: GroupKey) -> int:
+        """Return how many members are on a node, in this trial or before."""
+        return len(GroupMembers.for_cluster(self.cluster).scheduled_pod_ids(group))
+
+    def pod_group_info(self, group: QueuedGroup) -> PodGroupInfo:
+        """Return the view of a group that plugins receive."""
+        records, members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
+        scheduled = [records[pod] for leaf in group.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
+        claims = group.api_object.spec.resource_claims if isinstance(group.api_object, PodGroup) else ()
+        return PodGroupInfo(group.key, group.topology_key, scheduled, group.is_composite, claims)
+
+    def node_name(self, row: int) -> str:
+        """Return the name of a node."""
+        return self.cluster.nodes.names[row]
+
+    def undo_keeping_search_start(self, mark: Mark) -> None:
+        """Undo all changes since `mark`, except the start index of the next node search."""
+        start = self.cluster.next_start
+        self.cluster.undo_to(mark)
+        self.cluster.advance_start(start - self.cluster.next_start)
+
+    def hide_affinity_terms(self, pod: PodRecord) -> None:
+        """Hide a newly placed member's affinity terms if its node is not in `known_rows`, as 1.36 does."""
+        terms, hidden = pod.pod_class.terms, self.cluster.unlisted
+        row = int(self.cluster.pods.node[pod.id])
+        for has_terms, known_rows, overlooked in (
+            (terms.has_affinity, self.affinity_rows[0], hidden.with_affinity),
+            (bool(terms.required_anti), self.affinity_rows[1], hidden.with_required_anti_affinity),
+        ):
+            if has_terms and row not in known_rows:
+                overlooked.add(pod.id)
+                self.cluster.journal.record(partial(overlooked.discard, pod.id))
+
+    def capture_affinity_rows(self) -> None:
+        """Capture `affinity_rows` before any member is placed."""
+        _ = self.affinity_rows
+
+    @cached_property
+    def affinity_rows(self) -> tuple[frozenset[int], frozenset[int]]:
+        """The rows with affinity pods and the rows with required anti-affinity pods, at the start of the cycle."""
+        table = self.cluster.pods
+        rows: tuple[set[int], set[int]] = (set(), set())
+        has_anti_by_class = {
+            pod_class.index: bool(pod_class.terms.required_anti) for pod_class in table.classes.with_affinity
+        }
+        for pod in np.flatnonzero(
+            (table.node >= 0) & np.isin(table.pod_class, list(has_anti_by_class))
+        ).tolist():
+            row = int(table.node[pod])
+            rows[0].add(row)
+            if has_anti_by_class[int(table.pod_class[pod])]:
+                rows[1].add(row)
+        return frozenset(rows[0]), frozenset(rows[1])
+
+    @contextmanager
+    def in_flight(self, pods: Iterable[PodRecord]) -> Iterator[None]:
+        """Mark pods as in flight for the duration of a cycle."""
+        self.cluster.in_flight = frozenset(pod.id for pod in pods)
+        try:
+            yield
+        finally:
+            self.cluster.in_flight = frozenset()
+
+    @contextmanager
+    def trial(self, *, keep_search_start: bool = True) -> Iterator[None]:
+        """Undo all changes on exit. With `keep_search_start`, keep the advanced start index of the node search."""
+        mark = self.cluster.mark()
+        try:
+            yield
+        finally:
+            if keep_search_start:
+                self.undo_keeping_search_start(mark)
+            else:
+                self.cluster.undo_to(mark)

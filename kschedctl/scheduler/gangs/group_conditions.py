@@ -1,0 +1,74 @@
+"""Conversion of a group's status to its outcome and its PodGroup condition."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.scheduler.framework.status import Code
+from kschedctl.scheduler.gangs.context import GroupContext
+from kschedctl.scheduler.gangs.decision import (
+    GroupCondition,
+    GroupDecision,
+    GroupOutcome,
+    GroupVerdict,
+    MemberDecision,
+)
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.status import GroupStatus, error_status
+
+
+def outcome_from_status(status: GroupStatus, *, waits_for_preemption: bool) -> GroupOutcome:
+    """Map a group's final status to an outcome."""
+    if status.code is Code.ERROR:
+        return GroupOutcome.ERROR
+    if status.succeeded:
+        return GroupOutcome.SCHEDULED
+    return GroupOutcome.WAITING if waits_for_preemption else GroupOutcome.UNSCHEDULABLE
+
+
+def condition_to_write(
+    context: GroupContext, group: QueuedGroup, status: GroupStatus, reason: str = ""
+) -> GroupCondition | None:
+    """Return the condition to write, or None if it is unchanged or would revert a True condition."""
+    if not isinstance(group.api_object, PodGroup):
+        return None
+    condition = (
+        replace(_condition_from_status(status), reason=reason) if reason else _condition_from_status(status)
+    )
+    current = context.condition(group.api_object)
+    if current is not None and (
+        current == condition or (current.status == "True" and condition.status != "True")
+    ):
+        return None
+    return condition
+
+
+def _condition_from_status(status: GroupStatus) -> GroupCondition:
+    if status.succeeded:
+        return GroupCondition("True", "Scheduled", status.message)
+    reason = "SchedulerError" if status.code is Code.ERROR else "Unschedulable"
+    return GroupCondition("False", reason, status.message)
+
+
+def validation_failure(
+    context: GroupContext, root: QueuedGroup, text: str, *, write_conditions: bool
+) -> GroupDecision:
+    """End the cycle with an error before any member is evaluated.
+
+    Write group conditions only if `write_conditions`.
+    """
+    status, reason = error_status(text), "PodGroupError" if context.facts.groups.validates_hierarchy else ""
+    verdicts = tuple(
+        GroupVerdict(
+            group,
+            GroupOutcome.ERROR,
+            text,
+            condition_to_write(context, group, status, reason) if write_conditions else None,
+            members=tuple(
+                MemberDecision(p, None, message=text, error=True, nomination="") for p in group.members
+            ),
+        )
+        for group in root.in_verdict_order()
+    )
+    return GroupDecision(root, context.cluster, None, verdicts)

@@ -1,0 +1,224 @@
+"""The pod group cycle since 1.37, which stops once minCount is unreachable and preempts for the whole group."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.status import Code
+from kschedctl.scheduler.gangs.composite import HierarchyResult, try_place_hierarchy
+from kschedctl.scheduler.gangs.context import GroupContext
+from kschedctl.scheduler.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.group_conditions import (
+    condition_to_write,
+    outcome_from_status,
+    validation_failure,
+)
+from kschedctl.scheduler.gangs.placements import NO_PLACEMENTS
+from kschedctl.scheduler.gangs.preemption import GroupPreemption, preempt_for_assignments, with_node_ranks
+from kschedctl.scheduler.gangs.result import GroupResult, MemberAttempt
+from kschedctl.scheduler.gangs.status import (
+    GROUP_UNSCHEDULABLE_MESSAGE,
+    GroupStatus,
+    error_status,
+    unschedulable_status,
+)
+from kschedctl.scheduler.gangs.validation import validate_pod_group
+from kschedctl.scheduler.plugins.default_preemption import DefaultPreemption
+
+
+def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecision:
+    """Run the cycle. Only the cluster's search start index changes."""
+    if context.facts.groups.children_by_age:
+        root = root.sorted_by_age()
+    if (text := validate_pod_group(context, root)) is not None:
+        return validation_failure(context, root, text, write_conditions=True)
+    with context.in_flight(root.pods()):
+        return _run_cycle(context, root)
+
+
+def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
+    tree = try_place_hierarchy(context, root)
+    root_status = tree.results[root].status
+    code = root_status.code
+    if context.facts.groups.failure_messages_name_parent:
+        tree.propagate_ancestor_failure(root)
+    else:
+        tree.propagate_statuses()
+    original_statuses = {group: result.status.copy() for group, result in tree.results.items()}
+    runs_post_filter = code is Code.UNSCHEDULABLE and context.may_preempt
+    preemption = _run_group_post_filter_plugins(context, root, tree) if runs_post_filter else None
+    if preemption is not None and (preemption.status.message or context.failure_prefix):
+        _append_preemption_message(tree, preemption.status)
+    preempts = preemption is not None and preemption.status.succeeded
+    verdicts = tuple(
+        _group_verdict(
+            context, tree.results[group], original_statuses[group], preemption if preempts else None
+        )
+        for group in root.in_verdict_order()
+    )
+    if context.facts.groups.failures_clear_nominations:
+        verdicts = tuple(
+            _with_nominations(verdict, root_failed=code is not Code.SUCCESS) for verdict in verdicts
+        )
+    return GroupDecision(
+        root,
+        context.cluster,
+        context.framework,
+        verdicts,
+        None if preemption is None else preemption.status.message,
+        () if preemption is None else preemption.victims,
+        None if preemption is None else preemption.apply_side_effects,
+    )
+
+
+def _with_nominations(verdict: GroupVerdict, *, root_failed: bool) -> GroupVerdict:
+    """Clear the nominations that preemption did not renew if the root group failed, and keep all otherwise."""
+    members = (replace(m, nomination=(m.nomination or "") if root_failed else None) for m in verdict.members)
+    return replace(verdict, members=tuple(members))
+
+
+def _append_preemption_message(tree: HierarchyResult, preemption_status: GroupStatus) -> None:
+    """Append the preemption message to every group's status. A shared status gets it once per group."""
+    for result in tree.results.values():
+        if preemption_status.code is Code.ERROR:
+            result.status = preemption_status
+        else:
+            result.status.reasons.append(preemption_status.message)
+
+
+def _run_group_post_filter_plugins(
+    context: GroupContext, root: QueuedGroup, tree: HierarchyResult
+) -> GroupPreemption:
+    """Run the PodGroupPostFilter plugins in order."""
+    reasons: list[str] = []
+    side_effects: list[Callable[[], None]] = []
+    for name in context.framework.profile.plugins(ExtensionPoint.POD_GROUP_POST_FILTER):
+        if name == DefaultPreemption.spec.name:
+            result = preempt_for_assignments(
+                context, root, partial(_retry_placement, with_node_ranks(context, root), root)
+            )
+        else:
+            result = _run_post_filter_plugin(context, root, tree, name)
+        if result.apply_side_effects is not None:
+            side_effects.append(result.apply_side_effects)
+        if result.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
+            return replace(result, apply_side_effects=_chain_callbacks(side_effects))
+        if result.status.code is Code.ERROR:
+            text = f'error in "{name}" PodGroupPostFilter plugins: {result.status.message}'
+            return GroupPreemption(error_status(text))
+        reasons += result.status.reasons
+    return GroupPreemption(unschedulable_status(*reasons), apply_side_effects=_chain_callbacks(side_effects))
+
+
+def _chain_callbacks(callbacks: Sequence[Callable[[], None]]) -> Callable[[], None]:
+    def run_all() -> None:
+        for callback in callbacks:
+            callback()
+
+    return run_all
+
+
+def _run_post_filter_plugin(
+    context: GroupContext, root: QueuedGroup, tree: HierarchyResult, name: str
+) -> GroupPreemption:
+    plugin = context.framework.plugin(name)
+    result = plugin.group_post_filter(context.pod_group_info(root), tree.plugin_states(name), context.cluster)
+    if result is None:
+        return GroupPreemption(unschedulable_status())
+    return GroupPreemption(
+        GroupStatus(result.status.code, list(result.status.reasons)), apply_side_effects=result.apply
+    )
+
+
+def _retry_placement(context: GroupContext, root: QueuedGroup) -> tuple[GroupStatus, Sequence[MemberAttempt]]:
+    tree = try_place_hierarchy(context, root)
+    return tree.results[
+        root
+    ].status, tree.assigned_members() if context.node_ranks is None else tree.placed_members()
+
+
+def _group_verdict(
+    context: GroupContext,
+    result: GroupResult,
+    original_status: GroupStatus,
+    preemption: GroupPreemption | None,
+) -> GroupVerdict:
+    group, status = result.group, result.status
+    members = tuple(
+        _member_decision(
+            context,
+            result,
+            original_status,
+            preemption,
+            pod,
+            result.attempts[index] if index < len(result.attempts) else None,
+        )
+        for index, pod in enumerate(group.members)
+    )
+    preempts = preemption is not None
+    return GroupVerdict(
+        group=group,
+        outcome=outcome_from_status(status, waits_for_preemption=preempts),
+        message=status.message,
+        condition=condition_to_write(context, group, status),
+        placement=result.chosen_placement.name
+        if result.chosen_placement is not None and status.succeeded
+        else "",
+        placements=[
+            placement_result for placement_result in result.placements if placement_result.placement.name
+        ],
+        members=members,
+    )
+
+
+def _member_decision(
+    context: GroupContext,
+    result: GroupResult,
+    original_status: GroupStatus,
+    preemption: GroupPreemption | None,
+    pod: PodRecord,
+    attempt: MemberAttempt | None,
+) -> MemberDecision:
+    status, parent = result.status, f'parent pod group "{result.group.key[1]}"'
+    names_parent = context.facts.groups.failure_messages_name_parent
+    if status.code is Code.ERROR:
+        group_message = f"{parent} encountered an error" if names_parent else status.message
+        is_own_error = attempt is not None and attempt.code is Code.ERROR
+        text = attempt.message if attempt is not None and is_own_error else group_message
+        return MemberDecision(
+            pod, attempt, message=text, is_own_failure=is_own_error, error=True, nomination=""
+        )
+    nomination = _nominated_node(context, preemption, pod)
+    fits_alone = attempt.fits if attempt is not None else original_status.message != NO_PLACEMENTS
+    if names_parent and fits_alone and not status.succeeded:
+        return MemberDecision(pod, attempt, message=f"{parent} is unschedulable", nomination=nomination)
+    if attempt is None:
+        return MemberDecision(pod, None, message=original_status.message, nomination=nomination)
+    if not attempt.fits:
+        keeps_nomination = attempt.reserve_rejection is None and attempt.decision.keeps_nomination
+        new_nomination = nomination if nomination is not None or keeps_nomination else ""
+        return MemberDecision(
+            pod, attempt, message=attempt.message, is_own_failure=True, nomination=new_nomination
+        )
+    if status.succeeded:
+        return MemberDecision(pod, attempt, selected_row=attempt.placed_row)
+    if preemption is not None:
+        return MemberDecision(pod, attempt, message=status.message, nomination=nomination)
+    return MemberDecision(
+        pod, attempt, message=f"{GROUP_UNSCHEDULABLE_MESSAGE}, {status.message}", nomination=""
+    )
+
+
+def _nominated_node(context: GroupContext, preemption: GroupPreemption | None, pod: PodRecord) -> str | None:
+    """Return the node that group preemption nominates for a member, or None to leave it unchanged."""
+    if preemption is None:
+        return None
+    if preemption.keeps_nominations:
+        return context.cluster.node_to_try_first(pod) or None
+    return context.node_name(preemption.nodes[pod.id]) if pod.id in preemption.nodes else None

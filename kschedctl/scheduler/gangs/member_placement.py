@@ -1,0 +1,131 @@
+"""Sequential placement of one group's members on one set of nodes.
+
+Placed members stay assumed so that later members see them. The caller undoes the changes.
+"""
+
+from __future__ import annotations
+
+from msgspec import structs
+
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.apply_decision import place_pod
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.post_filter import SKIP_POST_FILTER, PostFilterMode
+from kschedctl.scheduler.framework.status import Code
+from kschedctl.scheduler.gangs.context import GroupContext
+from kschedctl.scheduler.gangs.feasibility import check_feasibility
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.result import GroupResult, MemberAttempt
+from kschedctl.scheduler.gangs.status import (
+    GROUP_UNSCHEDULABLE_MESSAGE,
+    GroupStatus,
+    error_status,
+    unschedulable_status,
+)
+
+REASON_WAITING_FOR_PREEMPTION = "pod group is waiting for preemption to complete"
+REASON_NO_QUORUM = "waiting for minCount pods from a gang to be scheduled"
+_WAITS_ON_PERMIT = "one or more plugins asked to wait and no plugin rejected pod"
+
+
+def place_members_while_feasible(context: GroupContext, leaf: QueuedGroup, scope: Ints | None) -> GroupResult:
+    """Evaluate members until minCount is unreachable (1.37). `scope` restricts the rows, unless None."""
+    scheduled, remaining = context.scheduled_count(leaf.key), len(leaf.members)
+    status, can_succeed = check_feasibility(context, leaf, scheduled, remaining)
+    if not can_succeed:
+        return GroupResult(leaf, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix))
+    result, rejected = GroupResult(leaf, status), 0
+    for pod in leaf.members:
+        attempt = _attempt_member(context, pod, scope, SKIP_POST_FILTER)
+        result.attempts.append(attempt)
+        if attempt.code is Code.ERROR:
+            result.status = _member_error_status(attempt)
+            break
+        remaining -= 1
+        scheduled += attempt.fits
+        rejected += not attempt.fits
+        result.status, can_succeed = check_feasibility(context, leaf, scheduled, remaining, rejected)
+        if not can_succeed:
+            break
+        result.any_placed = result.any_placed or attempt.fits
+    if not result.status.succeeded:
+        result.any_placed = False
+    return result
+
+
+def place_all_members(
+    context: GroupContext, leaf: QueuedGroup, scope: Ints | None, post_filter: PostFilterMode
+) -> GroupResult:
+    """Evaluate every member, letting each preempt on its own. Permit enforces minCount (1.36).
+
+    Args:
+        context: The cycle.
+        leaf: The group.
+        scope: int64 (n,), the only rows to consider, or None for all.
+        post_filter: How to run PostFilter for unschedulable members.
+    """
+    result = GroupResult(leaf, unschedulable_status(error=GROUP_UNSCHEDULABLE_MESSAGE))
+    preempting = False
+    for pod in leaf.members:
+        attempt = _attempt_member(context, pod, scope, post_filter)
+        if attempt.placed_row is not None:
+            context.hide_affinity_terms(pod)
+        waits_on_permit = attempt.placed_row is not None and not _is_permitted(context, leaf)
+        attempt = structs.replace(
+            attempt, permit_wait_reason=f"{REASON_NO_QUORUM}, {_WAITS_ON_PERMIT}" if waits_on_permit else ""
+        )
+        result.attempts.append(attempt)
+        if attempt.placed_row is None:
+            if attempt.code is Code.ERROR:
+                result.status, result.waits_for_preemption = _member_error_status(attempt), False
+                break
+            continue
+        result.any_placed = True
+        preempting = preempting or attempt.preempts
+        if not waits_on_permit:
+            result.status = (
+                unschedulable_status(REASON_WAITING_FOR_PREEMPTION, error=GROUP_UNSCHEDULABLE_MESSAGE)
+                if preempting
+                else GroupStatus()
+            )
+            result.waits_for_preemption = preempting
+    return result
+
+
+def _is_permitted(context: GroupContext, leaf: QueuedGroup) -> bool:
+    """Return whether Permit allows the member that was just placed."""
+    minimum = leaf.min_count if context.enforces_min_count else None
+    return minimum is None or context.scheduled_count(leaf.key) >= minimum
+
+
+def _member_error_status(attempt: MemberAttempt) -> GroupStatus:
+    return error_status(f"failed to schedule other pod from a pod group: {attempt.message}")
+
+
+def _attempt_member(
+    context: GroupContext, pod: PodRecord, scope: Ints | None, post_filter: PostFilterMode
+) -> MemberAttempt:
+    """Decide for one member, and assume it on its selected or nominated node."""
+    ranks = None if context.node_ranks is None else context.node_ranks()
+    decision = context.scheduler.schedule_group_member(
+        pod, context.cluster, scope=scope, post_filter=post_filter, ranks=ranks
+    )
+    if decision.outcome is Outcome.SCHEDULED:
+        return _assume_member(decision, preempts=False)
+    inspected = None if context.inspect is None else context.inspect(decision)
+    nominated_row = decision.preemption.nominated if decision.preemption is not None else None
+    if nominated_row is None:
+        return MemberAttempt(decision, inspected=inspected)
+    return structs.replace(
+        _assume_member(decision.updated(selected=nominated_row), preempts=True), inspected=inspected
+    )
+
+
+def _assume_member(decision: Decision, *, preempts: bool) -> MemberAttempt:
+    rejection = place_pod(decision)
+    return (
+        MemberAttempt(decision, reserve_rejection=rejection)
+        if rejection
+        else MemberAttempt(decision, decision.selected, preempts)
+    )

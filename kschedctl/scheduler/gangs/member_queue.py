@@ -1,0 +1,115 @@
+"""The 1.36 queue. Members are queued individually, and popping one also pops the rest of its group."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers, pod_group_key
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.queue_state import MemberState
+
+
+class _QueuedMember(Struct, eq=False):
+    """A queued pod.
+
+    Attributes:
+        pod: The pod.
+        timestamp: When it arrived or last failed, on a logical clock.
+        first_active_at: When it first became active, if it has.
+        state: The subqueue that it is in.
+    """
+
+    pod: PodRecord
+    timestamp: int
+    first_active_at: int | None = None
+    state: MemberState = MemberState.GATED
+
+
+class MemberQueue:
+    """A queue of pods, ordered by priority and then by waiting time."""
+
+    def __init__(self, scheduler: Scheduler, cluster: ClusterState) -> None:
+        self._scheduler = scheduler
+        self._cluster = cluster
+        self._members = GroupMembers.for_cluster(cluster)
+        self._queued: dict[int, _QueuedMember] = {}
+        self._clock = 0
+
+    def _tick(self) -> int:
+        self._clock += 1
+        return self._clock
+
+    def add(self, pod: PodRecord) -> None:
+        """Add a pod and rerun PreEnqueue for its gated siblings, since it may complete the gang."""
+        self._queued[pod.id] = queued = _QueuedMember(pod, self._tick())
+        self._run_pre_enqueue(queued)
+        key = pod_group_key(pod)
+        if key is not None:
+            for member in self._members_in_states(key, MemberState.GATED):
+                self._run_pre_enqueue(member)
+
+    def _members_in_states(self, key: tuple[str, str], *states: MemberState) -> list[_QueuedMember]:
+        """Return a group's queued members in `states`, longest waiting first."""
+        members = map(self._queued.get, self._members.known_pod_ids(key))
+        return sorted((m for m in members if m is not None and m.state in states), key=lambda m: m.timestamp)
+
+    def _run_pre_enqueue(self, member: _QueuedMember) -> bool:
+        framework = self._scheduler.framework(member.pod.pod.spec.scheduler_name)
+        assert framework is not None
+        if framework.pre_enqueue(member.pod, self._cluster) is not None:
+            member.state = MemberState.GATED
+            return False
+        if member.first_active_at is None:
+            member.first_active_at = self._tick()
+            if node := member.pod.pod.nominated_node_name:
+                self._cluster.nominate(member.pod.id, node)
+        member.state = MemberState.ACTIVE
+        return True
+
+    def pop(self) -> PodRecord | QueuedGroup | None:
+        """Remove and return the next pod or group, or None if none is active."""
+        ready = [member for member in self._queued.values() if member.state is MemberState.ACTIVE]
+        if not ready:
+            return None
+        first = min(ready, key=lambda member: (-member.pod.priority, member.timestamp))
+        key = pod_group_key(first.pod)
+        if key is None:
+            first.state = MemberState.OUT
+            return first.pod
+        candidates = self._members_in_states(
+            key, MemberState.ACTIVE, MemberState.GATED, MemberState.BACKING_OFF
+        )
+        members = [m for m in candidates if m.state is MemberState.ACTIVE or self._run_pre_enqueue(m)]
+        members.sort(key=lambda member: (-member.pod.priority, member.first_active_at or 0))
+        for member in members:
+            member.state = MemberState.OUT
+        pod_group = self._cluster.objects.find(PodGroup, key[1], key[0])
+        return QueuedGroup(key, pod_group, tuple(member.pod for member in members))
+
+    def requeue_failed(self, pod: PodRecord) -> None:
+        """Requeue a failed pod with backoff."""
+        queued = self._queued[pod.id]
+        queued.timestamp, queued.state = self._tick(), MemberState.BACKING_OFF
+
+    def activate(self, pods: Iterable[PodRecord]) -> None:
+        """Activate gated or backing-off pods that pass PreEnqueue."""
+        for pod in pods:
+            queued = self._queued[pod.id]
+            if queued.state in (MemberState.GATED, MemberState.BACKING_OFF):
+                self._run_pre_enqueue(queued)
+
+    def on_permit_wait(self, group: QueuedGroup) -> None:
+        """Activate the group's requeued members because a placed member is waiting at Permit."""
+        self.activate(
+            member.pod
+            for member in self._members_in_states(group.key, MemberState.BACKING_OFF, MemberState.GATED)
+        )
+
+    def on_cycle_end(self, *, succeeded: bool) -> None:
+        """Do nothing, because failed members were already requeued individually."""

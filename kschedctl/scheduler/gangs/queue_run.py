@@ -1,0 +1,158 @@
+"""A scheduling loop that pops pods and groups from the queue and applies each decision."""
+
+from __future__ import annotations
+
+from msgspec import Struct, field
+
+from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.apply_decision import (
+    apply_post_filter_changes,
+    place_pod,
+    update_nomination_after_failure,
+)
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.framework.versions import GroupCycle
+from kschedctl.scheduler.gangs import group_cycle, member_cycle
+from kschedctl.scheduler.gangs.context import DecisionInspector, GroupContext
+from kschedctl.scheduler.gangs.decision import GroupCondition, GroupDecision, GroupOutcome, GroupVerdict
+from kschedctl.scheduler.gangs.group import QueuedGroup
+from kschedctl.scheduler.gangs.group_queue import GroupQueue
+from kschedctl.scheduler.gangs.member_queue import MemberQueue
+
+PodOrGroup = PodRecord | QueuedGroup
+
+
+class DecisionEffects(Struct):
+    """What a decision did.
+
+    Attributes:
+        bound: Pod id -> row.
+        failed: Pods that are back in the queue, in order.
+        evicted: Ids of the pods that were evicted.
+    """
+
+    bound: dict[int, int] = field(default_factory=dict)
+    failed: list[PodRecord] = field(default_factory=list)
+    evicted: list[int] = field(default_factory=list)
+
+
+class QueueRun:
+    """One pass over the queue. A failed pod or group is retried only once, after its own preemption.
+
+    Args:
+        scheduler: The configuration and its options.
+        cluster: The cluster, which the run modifies.
+        inspect: Called with the decision for each unschedulable member.
+    """
+
+    def __init__(
+        self, scheduler: Scheduler, cluster: ClusterState, inspect: DecisionInspector | None = None
+    ) -> None:
+        self._scheduler = scheduler
+        self._cluster = cluster
+        self._inspect = inspect
+        as_groups = scheduler.configuration.gates.group_cycle is GroupCycle.OF_GROUPS
+        self._queue = (GroupQueue if as_groups else MemberQueue)(scheduler, cluster)
+        self._decide_group = group_cycle.schedule_pod_group if as_groups else member_cycle.schedule_pod_group
+        self._conditions: dict[GroupKey, GroupCondition] = {}
+        self._retried: set[int] = set()
+
+    def add(self, pod: PodRecord) -> None:
+        """Queue a pod. A terminating pod counts as a group member but is not scheduled."""
+        GroupMembers.for_cluster(self._cluster).add_queued_pod(pod)
+        if not pod.pod.is_terminating:
+            self._queue.add(pod)
+
+    def pop(self) -> PodOrGroup | None:
+        """Remove and return the next pod or group, or None if none is active."""
+        return self._queue.pop()
+
+    def decide(self, entity: PodOrGroup) -> Decision | GroupDecision:
+        """Return kube-scheduler's decision. Only the cluster's search start index changes."""
+        if isinstance(entity, PodRecord):
+            return self._scheduler.decide(entity, self._cluster)
+        first = next(iter(entity.pods()))
+        framework = self._scheduler.framework(first.pod.spec.scheduler_name)
+        assert framework is not None
+        context = GroupContext(self._scheduler, framework, self._cluster, self._conditions, self._inspect)
+        return self._decide_group(context, entity)
+
+    def settle(self, decision: Decision | GroupDecision) -> DecisionEffects:
+        """Apply a decision. Cluster changes are journaled, but queue changes are not."""
+        effects = DecisionEffects()
+        if isinstance(decision, Decision):
+            self._apply_pod_decision(decision, effects)
+        else:
+            self._apply_group_decision(decision, effects)
+        for pod in effects.evicted:
+            self._cluster.remove(pod)
+        if effects.evicted:
+            to_retry = [pod for pod in effects.failed if pod.id not in self._retried]
+            self._retried.update(pod.id for pod in to_retry)
+            self._queue.activate(to_retry)
+        return effects
+
+    def _apply_pod_decision(self, decision: Decision, effects: DecisionEffects) -> None:
+        if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
+            assert decision.selected is not None
+            effects.bound[decision.pod.id] = decision.selected
+            return
+        effects.failed.append(decision.pod)
+        self._queue.requeue_failed(decision.pod)
+        preemption = decision.preemption
+        if preemption is None or preemption.nominated is None:
+            update_nomination_after_failure(decision)
+            apply_post_filter_changes(decision)
+            return
+        self._record_preemption(decision, preemption.nominated, effects)
+        self._cluster.nominate(decision.pod.id, self._cluster.nodes.names[preemption.nominated])
+
+    def _record_preemption(self, decision: Decision, row: int, effects: DecisionEffects) -> None:
+        """Record a pod's victims, and clear lower-priority nominations on its node."""
+        assert decision.preemption is not None
+        effects.evicted += decision.preemption.candidates[row].unique_victims
+        for other in list(self._cluster.nominations.get(self._cluster.nodes.names[row], ())):
+            if self._cluster.pods.records[other].priority < decision.pod.priority:
+                self._cluster.drop_nomination(other)
+
+    def _apply_group_decision(self, decision: GroupDecision, effects: DecisionEffects) -> None:
+        if decision.apply_side_effects is not None:
+            decision.apply_side_effects()
+        for verdict in decision.verdicts:
+            if verdict.condition is not None:
+                self._conditions[verdict.group.key] = verdict.condition
+            self._apply_member_decisions(decision, verdict, effects)
+        for verdict in decision.verdicts:
+            for member in verdict.members:
+                if member.attempt is not None and member.attempt.preempts:
+                    row = member.attempt.placed_row
+                    assert row is not None
+                    self._record_preemption(member.attempt.decision, row, effects)
+        for nominee in decision.lower_priority_nominated_pods():
+            self._cluster.drop_nomination(nominee.id)
+        effects.evicted = list(dict.fromkeys([*effects.evicted, *decision.victims]))
+        self._queue.on_cycle_end(succeeded=decision.root_verdict.outcome is GroupOutcome.SCHEDULED)
+
+    def _apply_member_decisions(
+        self, decision: GroupDecision, verdict: GroupVerdict, effects: DecisionEffects
+    ) -> None:
+        group = verdict.group
+        for member in verdict.members:
+            if member.selected_row is not None:
+                assert member.attempt is not None
+                if place_pod(member.attempt.decision) is None:
+                    effects.bound[member.pod.id] = member.selected_row
+                    if decision.waits_on_permit(group):
+                        self._queue.on_permit_wait(group)
+                    continue
+            effects.failed.append(member.pod)
+            self._queue.requeue_failed(member.pod)
+            if member.nomination is not None:
+                self._cluster.drop_nomination(member.pod.id)
+            if member.nomination:
+                self._cluster.nominate(member.pod.id, member.nomination)
+            if member.attempt is not None and verdict.outcome is not GroupOutcome.ERROR:
+                apply_post_filter_changes(member.attempt.decision)

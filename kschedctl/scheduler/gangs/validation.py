@@ -1,0 +1,118 @@
+"""Consistency checks on a group's members, which run before its cycle."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.admission.priority import DEFAULT_PREEMPTION_POLICY
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.pod_group_tree import MAX_DEPTH, AnyGroup, entity_key
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.gangs.context import GroupContext
+from kschedctl.scheduler.gangs.group import QueuedGroup
+
+
+def scheduler_name_mismatch(root: QueuedGroup) -> str | None:
+    """Return an error if the members do not all have the same `schedulerName` (1.36)."""
+    pods = list(root.pods())
+    first = pods[0].pod.spec.scheduler_name
+    return next((text for pod in pods if (text := _scheduler_problem(pod, first))), None)
+
+
+def validate_pod_group(context: GroupContext, root: QueuedGroup) -> str | None:
+    """Return an error if a queued or bound member differs in scheduler, priority or preemption policy."""
+    if context.facts.groups.validates_hierarchy:
+        return next(_hierarchy_problems(context, root, root, None), None)
+    records, members = context.cluster.pods.records, GroupMembers.for_cluster(context.cluster)
+    queued = list(root.pods())
+    running = [records[pod] for leaf in root.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
+    first = queued[0].pod
+    policy: str | None = None
+    if context.is_gate_enabled("PodGroupPreemptionPolicy"):
+        policy = (root.api_object and root.api_object.spec.preemption_policy) or DEFAULT_PREEMPTION_POLICY
+    for pod in (*queued, *running):
+        text = (
+            _scheduler_problem(pod, first.spec.scheduler_name)
+            or _priority_problem(pod, root)
+            or _policy_problem(pod, policy, first.preemption_policy)
+        )
+        if text is not None:
+            return text
+    return None
+
+
+def _hierarchy_problems(
+    context: GroupContext, root: QueuedGroup, group: QueuedGroup, parent: AnyGroup | None, depth: int = 1
+) -> Iterator[str]:
+    """Yield the errors of a group and its descendants (upstream `validatePodGroupSubtree`)."""
+    assert root.api_object is not None
+    assert group.api_object is not None
+    first = next(root.pods()).pod
+    policy = root.api_object.spec.preemption_policy or first.preemption_policy
+    if group.is_composite and depth == MAX_DEPTH:
+        yield f'hierarchy depth exceeds maximum allowed depth {MAX_DEPTH} at "{entity_key(group.api_object)}"'
+    if parent is not None:
+        yield from _child_problems(group.api_object, parent, root.api_object, policy)
+    for child in group.children or ():
+        yield from _hierarchy_problems(context, root, child, group.api_object, depth + 1)
+    running = () if group.is_composite else context.pod_group_info(group).scheduled_pods
+    prefix = "all pods in a pod group hierarchy should have the same"
+    for pod in (record.pod for record in (*group.members, *running)):
+        if pod.spec.scheduler_name != first.spec.scheduler_name:
+            got = " and ".join(f'"{p.spec.scheduler_name}" ("{p.name}")' for p in (pod, first))
+            yield f"{prefix} .spec.schedulerName set, got: {got}"
+        if pod.priority != root.priority:
+            got = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
+            yield f"{prefix} priority as the root pod group's priority, got {got}"
+        if pod.preemption_policy != policy:
+            yield f'{prefix} preemption policy, got {pod.preemption_policy} ("{pod.name}") and {policy}'
+
+
+def _child_problems(child: AnyGroup, parent: AnyGroup, root: AnyGroup, policy: str) -> Iterator[str]:
+    name, parent_name, root_name = (f'"{entity_key(group)}"' for group in (child, parent, root))
+    workloads = [g.spec.workload_ref.workload_name if g.spec.workload_ref else "" for g in (child, root)]
+    if workloads[0] != workloads[1]:
+        got = f'"{workloads[0]}" ({name}) and "{workloads[1]}" ({root_name})'
+        yield f"pod group workload does not match root workload, got: {got}"
+    prefix = "all pod groups in a hierarchy should have the same"
+    if child.spec.priority != root.spec.priority:
+        got = f"{child.spec.priority} ({name}) and {root.spec.priority} ({root_name})"
+        yield f"{prefix} priority as the root pod group's priority, got {got}"
+    if child.spec.preemption_policy not in (None, policy):
+        yield f"{prefix} preemption policy, got {child.spec.preemption_policy} ({name}) and {policy}"
+    if parent.spec.scheduling_policy.gang is not None and child.spec.scheduling_policy.gang is None:
+        yield f"gang parent {parent_name} cannot have basic child {name}"
+    if parent.spec.disrupted_together and not child.spec.disrupted_together:
+        yield f"parent {parent_name} with All disruption mode cannot have child {name} with Single disruption mode"
+
+
+def _priority_problem(pod: PodRecord, root: QueuedGroup) -> str | None:
+    if pod.priority == root.priority:
+        return None
+    return (
+        "all pods in a single pod group should have the same priority as the pod group's priority, "
+        f"got {pod.priority} and {root.priority}"
+    )
+
+
+def _policy_problem(pod: PodRecord, group_policy: str | None, first_policy: str) -> str | None:
+    pod_policy = pod.pod.preemption_policy
+    if pod_policy == (group_policy or first_policy):
+        return None
+    expectation = "the same preemption policy"
+    if group_policy is not None:
+        expectation += " as the pod group's preemption policy"
+    return (
+        f"all pods in a single pod group should have {expectation}, got "
+        f"{pod_policy} and {group_policy or first_policy}"
+    )
+
+
+def _scheduler_problem(pod: PodRecord, first_scheduler_name: str) -> str | None:
+    scheduler_name = pod.pod.spec.scheduler_name
+    if scheduler_name == first_scheduler_name:
+        return None
+    return (
+        "all pods in a single pod group should have the same .spec.schedulerName set, "
+        f'got: "{scheduler_name}" and "{first_scheduler_name}"'
+    )

@@ -1,0 +1,63 @@
+"""The namespaces that an incoming pod's affinity term applies to."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.selectors import Selector
+from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class EffectiveNamespaces(Struct, frozen=True):
+    """The namespaces that a term applies to.
+
+    kube-scheduler expands the namespace selector to names. Up to 1.36, it then also matches the selector
+    against an empty label set, so one with only NotIn and DoesNotExist applies to every namespace. An empty
+    selector always does.
+
+    Attributes:
+        names: The namespaces that the term lists or selects.
+        includes_all: Whether it applies to all others too.
+    """
+
+    names: frozenset[str]
+    includes_all: bool
+
+    def __contains__(self, namespace: object) -> bool:
+        return self.includes_all or namespace in self.names
+
+
+class TermNamespaces:
+    """A per-cluster cache of the namespaces that each term selects."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        self._by_term: dict[tuple[frozenset[str], Selector], frozenset[str]] = {}
+
+    @classmethod
+    def for_cluster(cls, cluster: ClusterState) -> TermNamespaces:
+        """Return the cluster's instance."""
+        return cluster.extension(cls, cls)
+
+    def selected_namespaces(self, term: AffinityTerm) -> frozenset[str]:
+        """Return the namespaces that a term lists or selects, as its author intends."""
+        key = (term.namespaces, term.namespace_selector)
+        names = self._by_term.get(key)
+        if names is None:
+            names = self._by_term[key] = self._expand(*key)
+        return names
+
+    def effective_namespaces(self, term: AffinityTerm, *, keeps_selector: bool) -> EffectiveNamespaces:
+        """Return the namespaces that kube-scheduler applies a term to.
+
+        `keeps_selector` also matches the selector against an empty label set; see `EffectiveNamespaces`.
+        """
+        selector = term.namespace_selector
+        includes_all = selector.matches({}) if keeps_selector else selector.matches_everything
+        return EffectiveNamespaces(self.selected_namespaces(term), includes_all)
+
+    def _expand(self, listed: frozenset[str], selector: Selector) -> frozenset[str]:
+        all_namespaces = self._cluster.objects.all(Namespace).items()
+        return listed | {name for (_, name), obj in all_namespaces if selector.matches(obj.metadata.labels)}

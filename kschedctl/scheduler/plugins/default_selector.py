@@ -1,0 +1,68 @@
+"""The selector of the default topology spread constraints."""
+
+from __future__ import annotations
+
+from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.core import Service
+from kschedctl.objects.meta import LabelSelector, ObjectMeta
+from kschedctl.objects.selectors import Requirement, Selector, SelectorError, parse_label_selector
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class _ServiceSelectors:
+    """The selectors of Services, by namespace and one of their labels."""
+
+    def __init__(self, objects: ObjectStore) -> None:
+        self.by_label: dict[tuple[str, tuple[str, str]], list[dict[str, str]]] = {}
+        for (namespace, _), service in objects.all(Service).items():
+            if selector := service.spec.selector:
+                self.by_label.setdefault((namespace, max(selector.items())), []).append(selector)
+
+
+def default_selector(pod: PodRecord, cluster: ClusterState) -> Selector:
+    """Build the default constraints' selector from the pod's Services and controller (`DefaultSelector`)."""
+    services = cluster.extension(_ServiceSelectors, lambda state: _ServiceSelectors(state.objects))
+    return _build_selector(pod.pod.metadata, cluster.objects, services)
+
+
+def default_selector_from_metadata(pod: ObjectMeta, objects: ObjectStore) -> Selector:
+    """Like `default_selector`, for a pod that is not in the scheduler's cache."""
+    return _build_selector(pod, objects, _ServiceSelectors(objects))
+
+
+def _build_selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSelectors) -> Selector:
+    labels, namespace = pod.labels, pod.namespace or "default"
+    match_labels: dict[str, str] = {}
+    for label in labels.items():
+        for selector in services.by_label.get((namespace, label), ()):
+            if selector.items() <= labels.items():
+                match_labels |= selector
+    owner_requirements: tuple[Requirement, ...] = ()
+    if (owner := pod.controller) is not None:
+        match owner.api_version, owner.kind:
+            case "v1", "ReplicationController":
+                controller = objects.find(ReplicationController, owner.name, namespace)
+                if controller is not None:  # the selector defaults to the pod template's labels
+                    match_labels |= controller.spec.selector or controller.spec.template.metadata.labels
+            case "apps/v1", "ReplicaSet":
+                replica_set = objects.find(ReplicaSet, owner.name, namespace)
+                owner_requirements = _requirements(replica_set.spec.selector if replica_set else None)
+            case "apps/v1", "StatefulSet":
+                stateful_set = objects.find(StatefulSet, owner.name, namespace)
+                owner_requirements = _requirements(stateful_set.spec.selector if stateful_set else None)
+    return Selector(
+        (
+            *(Requirement(key, "In", (value,)) for key, value in sorted(match_labels.items())),
+            *owner_requirements,
+        )
+    )
+
+
+def _requirements(selector: LabelSelector | None) -> tuple[Requirement, ...]:
+    """Return the requirements of a workload's selector; a bad one adds nothing."""
+    try:
+        return parse_label_selector(selector).requirements
+    except SelectorError:
+        return ()

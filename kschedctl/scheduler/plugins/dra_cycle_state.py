@@ -1,0 +1,149 @@
+"""The DynamicResources cycle state. Equivalent nodes are evaluated once."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+
+import numpy as np
+from msgspec import Struct, field
+
+from kschedctl.objects.dra import ResourceClaim
+from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
+from kschedctl.scheduler.dra.devices import DeviceId
+from kschedctl.scheduler.dra.explain import ClaimsByDevice, claims_by_device, describe_holders
+from kschedctl.scheduler.dra.node_allocatable import NodeAllocatable
+from kschedctl.scheduler.dra.node_operations import declares_optional_operations
+from kschedctl.scheduler.dra.pod_claims import (
+    NodeFilterResult,
+    NodeRejection,
+    PodClaims,
+    allocation_cycle,
+    filter_node,
+)
+from kschedctl.scheduler.dra.reserve_and_bind import Deallocation
+from kschedctl.scheduler.framework.rejection_cause import HeldDevice
+from kschedctl.scheduler.plugins.allocatable_groups import AllocatableGroupCache, allocatable_amounts
+from kschedctl.scheduler.plugins.dra_node_selectors import NodeSelectorCache
+
+
+class DeviceClaimState(Struct, dict=True):
+    """The DynamicResources state for one pod, created in PreFilter.
+
+    Attributes:
+        claims: The pod's ResourceClaims.
+        ledger: The cluster's claims and allocated devices.
+        allocatable_cache: Each node's own allocatable amounts of device-backed resources.
+        selector_cache: The nodes that can use each allocated claim.
+        now: The snapshot time in nanoseconds, or None if unknown.
+        binding_timeout: How long devices may take to become ready, in nanoseconds.
+        unavailable_claims: Indices of the claims that some node cannot reach.
+        post_filter_result: The PostFilter result. It stays fixed even if preemption dry runs add to
+            `unavailable_claims`.
+    """
+
+    claims: PodClaims
+    ledger: ClaimTracker
+    allocatable_cache: AllocatableGroupCache
+    selector_cache: NodeSelectorCache
+    now: int | None
+    binding_timeout: int
+    unavailable_claims: set[int] = field(default_factory=set)
+    post_filter_result: Deallocation | None = None
+    _holders: ClaimsByDevice | None = None
+
+    @cached_property
+    def node_resource_accounting(self) -> NodeAllocatable:
+        """The accounting of node resources consumed through devices."""
+        return NodeAllocatable(tuple(self.ledger.allocator.slices.usable_slices), self.ledger.features.rules)
+
+    @property
+    def holders(self) -> ClaimsByDevice:
+        """The holders of each allocated device."""
+        if self._holders is None:
+            self._holders = describe_holders(self.ledger.claims.values())
+        return self._holders
+
+    @cached_property
+    def _claims_by_device(self) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
+        return claims_by_device(self.ledger.claims.values())
+
+    def held_devices(self, devices: Sequence[DeviceId]) -> tuple[HeldDevice, ...]:
+        """Look up the ResourceClaims and pods that hold these devices."""
+        return tuple(
+            HeldDevice(
+                f"{device.pool}/{device.device}",
+                claim.namespace,
+                claim.name,
+                tuple(user.name for user in claim.status.reserved_for if user.resource == "pods"),
+            )
+            for device in devices
+            for claim in self._claims_by_device.get(device, ())
+        )
+
+    def evaluate_node(self, node: Node) -> NodeFilterResult:
+        """Evaluate the claims on one node."""
+        allocatable = allocatable_amounts(node, self._extended_resource_names)
+        return filter_node(
+            self.claims, node, allocatable, self.ledger, now=self.now, binding_timeout=self.binding_timeout
+        )
+
+    def evaluate_rows(self, rows: Rows, positions: Ints) -> Iterator[tuple[Ints, NodeFilterResult]]:
+        """Yield each group of equivalent rows in `positions`, int64 (k,), with its result."""
+        for group in self._equivalent_row_groups(rows, positions):
+            yield group, self.evaluate_node(rows.node(int(group[0])))
+
+    def rejection_reason(self, node: Node) -> str:
+        """Return why a node is rejected, or an empty string."""
+        node_result = self.evaluate_node(node)
+        return node_result.problem.message if isinstance(node_result, NodeRejection) else ""
+
+    def _equivalent_row_groups(self, rows: Rows, positions: Ints) -> list[Ints]:
+        """Group equivalent rows, keeping their order within each group."""
+        index = rows.index[positions]
+        keys = self._device_keys(rows, index)
+        for _, claim in (*self.claims.allocated, *self.claims.in_flight):
+            if claim.node_terms is not None:
+                reachable = self.selector_cache.matching_nodes(rows.cluster.nodes.objects, claim.node_terms)
+                keys = _combine_keys(keys, reachable[index].astype(np.int64))
+            if claim.needs_optional_operations:
+                keys = _combine_keys(
+                    keys, np.array([declares_optional_operations(rows.node(r)) for r in positions])
+                )
+        order = np.argsort(keys, kind="stable")
+        starts = np.flatnonzero(np.diff(keys[order])) + 1
+        return [group for group in np.split(positions[order], starts) if len(group)]
+
+    @property
+    def _extended_resource_names(self) -> Sequence[str]:
+        """The resources for which a node's own allocatable matters."""
+        return tuple(self.claims.extended_claim.requests) if self.claims.extended_claim is not None else ()
+
+    def _device_keys(self, rows: Rows, index: Ints) -> Ints:
+        """Key rows by their devices and their own allocatable, int64 (k,)."""
+        nodes = rows.cluster.nodes.objects
+        if self.claims.extended_claim is None:
+            return self._device_keys_for_allocatable(nodes, {})[index]
+        groups = self.allocatable_cache.groups_for(nodes, self._extended_resource_names)
+        group_ids, keys = groups.group_by_row[index], np.zeros(len(index), np.int64)
+        for i in np.unique(group_ids).tolist():
+            in_group = group_ids == i
+            keys[in_group] = self._device_keys_for_allocatable(nodes, groups.allocatable_by_group[i])[
+                index[in_group]
+            ]
+        return _combine_keys(keys, group_ids)
+
+    def _device_keys_for_allocatable(self, nodes: Sequence[Node], allocatable: Mapping[str, int]) -> Ints:
+        """Return all nodes' device keys, int64 (N,), assuming that they have the allocatable `allocatable`."""
+        cycle = allocation_cycle(self.claims, allocatable, self.ledger)
+        return np.zeros(len(nodes), np.int64) if cycle is None else cycle.row_keys(nodes)
+
+
+def _combine_keys(keys: Ints, others: Ints) -> Ints:
+    """Combine two keys into one, int64 (k,)."""
+    _, first = np.unique(keys, return_inverse=True)
+    _, second = np.unique(others, return_inverse=True)
+    return (first * (len(others) + 1) + second).astype(np.int64)

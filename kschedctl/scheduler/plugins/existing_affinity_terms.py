@@ -1,0 +1,245 @@
+"""Affinity terms of existing pods that match the incoming pod, computed once per label group.
+
+Distinct terms are indexed by a label value that they require, so the incoming pod is checked only against
+terms that name one of its labels. Each term lists the pod classes that have it.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from enum import StrEnum
+from operator import attrgetter
+from weakref import WeakKeyDictionary
+
+from kschedctl.objects.core import Namespace
+from kschedctl.scheduler.cache.affinity_terms import AffinityTerm, AffinityTerms
+from kschedctl.scheduler.cache.pod_class import PodClass
+from kschedctl.scheduler.cache.pod_classes import PodClasses
+from kschedctl.scheduler.cache.pod_counts import PodCount
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class TermType(StrEnum):
+    """The type of an affinity term. The value is the verb used in reports."""
+
+    REQUIRED = "needs"
+    REQUIRED_ANTI = "keeps away"
+    PREFERRED = "prefers"
+    PREFERRED_ANTI = "avoids"
+
+    def select_terms(self, terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
+        """Return a pod's terms of this type."""
+        return dict(zip(TermType, _get_term_lists(terms), strict=True))[self]
+
+
+_get_term_lists: Callable[[AffinityTerms], Sequence[tuple[AffinityTerm, ...]]] = attrgetter(
+    *(relation.name.lower() for relation in TermType)
+)
+
+
+class _TermIndex:
+    """An index of the distinct affinity terms of all pod classes."""
+
+    def __init__(self) -> None:
+        self.terms: list[AffinityTerm] = []
+        """The distinct terms, in order of appearance."""
+        self.classes_by_term: dict[TermType, dict[int, list[int]]] = {relation: {} for relation in TermType}
+        """The classes that own each term, in ascending order, once per occurrence."""
+        self._index: dict[AffinityTerm, int] = {}
+        self._by_label: dict[tuple[str, str], list[int]] = {}
+        self._unindexed_terms: list[int] = []
+        self.indexed_class_count = 0
+        """The number of classes with terms that have been indexed."""
+
+    def candidate_terms(self, labels: Mapping[str, str]) -> Iterator[int]:
+        yield from self._unindexed_terms
+        for pair in labels.items():
+            yield from self._by_label.get(pair, ())
+
+    def catch_up(self, classes: Sequence[PodClass]) -> None:
+        for pod_class in classes[self.indexed_class_count :]:
+            for owners, terms in zip(
+                self.classes_by_term.values(), _get_term_lists(pod_class.terms), strict=True
+            ):
+                for term in terms:
+                    owners.setdefault(self._intern(term), []).append(pod_class.index)
+        self.indexed_class_count = len(classes)
+
+    def _intern(self, term: AffinityTerm) -> int:
+        index = self._index.setdefault(term, len(self.terms))
+        if index == len(self.terms):
+            self.terms.append(term)
+            in_requirement = next((r for r in term.selector.requirements if r.operator == "In"), None)
+            if in_requirement is None:
+                self._unindexed_terms.append(index)
+            else:
+                for value in set(in_requirement.values):
+                    self._by_label.setdefault((in_requirement.key, value), []).append(index)
+        return index
+
+
+_INDEXES: WeakKeyDictionary[PodClasses, _TermIndex] = WeakKeyDictionary()
+"""An index depends only on pod classes, so it outlives the caches that a changed object resets."""
+
+
+class ExistingTerms:
+    """The affinity terms of a cluster's pods. For the attributes, see `_TermIndex`."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        self._index = _INDEXES.setdefault(cluster.pods.classes, _TermIndex())
+        self.terms, self.classes_by_term, self.indexed_class_count = (
+            self._index.terms,
+            self._index.classes_by_term,
+            0,
+        )
+        self._matches_by_group: dict[int, MatchingExistingTerms] = {}
+
+    def matching(self, pod: PodRecord) -> MatchingExistingTerms:
+        """Return the up-to-date terms that match this pod."""
+        if self.indexed_class_count < len(classes := self._cluster.pods.classes.with_affinity):
+            self._index.catch_up(classes)
+            self.indexed_class_count = len(classes)
+        group = pod.pod_class.group
+        matches = self._matches_by_group.get(group)
+        if matches is None:
+            matches = self._matches_by_group[group] = MatchingExistingTerms(self._cluster, self, pod)
+        matches.catch_up()
+        return matches
+
+    def candidate_terms(self, labels: Mapping[str, str]) -> Iterator[int]:
+        """Yield a duplicate-free superset of the terms that match these labels."""
+        return self._index.candidate_terms(labels)
+
+
+class MatchingExistingTerms:
+    """The existing terms that match one label group, summed by topology key and class."""
+
+    def __init__(self, cluster: ClusterState, existing: ExistingTerms, pod: PodRecord) -> None:
+        self._cluster = cluster
+        self._existing = existing
+        self._group = pod.pod_class.group
+        self._namespace = pod.namespace
+        self._labels = pod.pod_class.labels
+        namespace = cluster.objects.find(Namespace, pod.namespace)
+        self._namespace_labels: Mapping[str, str] = namespace.metadata.labels if namespace else {}
+        self._evaluated_count = 0
+        self._terms_by_key: dict[str, list[int]] = {}
+        self._topology_keys_cache: dict[tuple[TermType, ...], tuple[int, list[str]]] = {}
+
+    def catch_up(self) -> None:
+        """Evaluate the terms added since the last call."""
+        terms = self._existing.terms
+        if self._evaluated_count == len(terms):
+            return
+        for index in self._existing.candidate_terms(self._labels):
+            if index >= self._evaluated_count and self.matches_pod(terms[index]):
+                self._terms_by_key.setdefault(terms[index].topology_key, []).append(index)
+        self._evaluated_count = len(terms)
+
+    def matches_pod(self, term: AffinityTerm) -> bool:
+        """Return whether an existing pod's term matches the incoming pod."""
+        return term.matches(self._namespace, self._namespace_labels, self._labels)
+
+    def class_terms(self, pod_class: PodClass, key: str) -> Iterator[tuple[TermType, AffinityTerm]]:
+        """Yield a class's terms with this topology key that match the incoming pod."""
+        for term_type in TermType:
+            for term in term_type.select_terms(pod_class.terms):
+                if term.topology_key == key and self.matches_pod(term):
+                    yield term_type, term
+
+    def anti_affinity_keys(self) -> list[str]:
+        """Return the topology keys of the matching required anti-affinity terms."""
+        return self._topology_keys(TermType.REQUIRED_ANTI)
+
+    def anti(self, key: str) -> PodCount:
+        """Count the matching required anti-affinity terms on each node."""
+        counts = self._sum_terms("anti", key, (TermType.REQUIRED_ANTI, False, 1))
+        return self._without_overlooked(counts, self._cluster.unlisted.with_required_anti_affinity)
+
+    def anti_affinity_terms(self, key: str) -> list[AffinityTerm]:
+        """Return the distinct matching required anti-affinity terms."""
+        owners = self._existing.classes_by_term[TermType.REQUIRED_ANTI]
+        return [
+            self._existing.terms[term] for term in sorted(self._terms_by_key.get(key, ())) if term in owners
+        ]
+
+    def preferred_keys(self, hard_weight: int) -> list[str]:
+        """Return the topology keys of terms that count in the score."""
+        required = (TermType.REQUIRED,) if hard_weight else ()
+        return self._topology_keys(TermType.PREFERRED, TermType.PREFERRED_ANTI, *required)
+
+    def score(self, key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
+        """Sum the matching terms' weights per node. A required affinity term weighs `hard_weight`.
+
+        Set `scans_all_nodes` if the incoming pod has preferred terms, because kube-scheduler then scans all nodes.
+        Otherwise, pods in `ClusterState.unlisted` are excluded.
+        """
+        counts = self._sum_terms(
+            f"score{hard_weight}",
+            key,
+            (TermType.PREFERRED, True, 1),
+            (TermType.PREFERRED_ANTI, True, -1),
+            (TermType.REQUIRED, False, hard_weight),
+        )
+        return (
+            counts
+            if scans_all_nodes
+            else self._without_overlooked(counts, self._cluster.unlisted.with_affinity)
+        )
+
+    def scoring_term_counts(self, key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
+        """Count the scoring terms regardless of weight, since weights that cancel out do not cause a Skip."""
+        counts = self._sum_terms(
+            f"met{bool(hard_weight)}",
+            key,
+            (TermType.PREFERRED, False, 1),
+            (TermType.PREFERRED_ANTI, False, 1),
+            (TermType.REQUIRED, False, int(bool(hard_weight))),
+        )
+        return (
+            counts
+            if scans_all_nodes
+            else self._without_overlooked(counts, self._cluster.unlisted.with_affinity)
+        )
+
+    def _without_overlooked(self, counts: PodCount, overlooked: set[int]) -> PodCount:
+        """Subtract the `overlooked` pods from a count."""
+        if not overlooked:
+            return counts
+        table, by_node = self._cluster.pods, counts.by_node.copy()
+        for pod in overlooked:
+            by_node[table.node[pod]] -= counts.weights.amounts.get(table.pod_class[pod], 0)
+        return PodCount(counts.weights, by_node, counts.cursor)
+
+    def _topology_keys(self, *term_types: TermType) -> list[str]:
+        """Return the topology keys of the matching terms of these types."""
+        if not self._terms_by_key:
+            return []
+        cached_class_count, keys = self._topology_keys_cache.get(term_types, (-1, []))
+        if cached_class_count != self._existing.indexed_class_count:
+            used_terms = [self._existing.classes_by_term[term_type].keys() for term_type in term_types]
+            keys = [
+                key
+                for key, terms in self._terms_by_key.items()
+                if not all(used.isdisjoint(terms) for used in used_terms)
+            ]
+            self._topology_keys_cache[term_types] = (self._existing.indexed_class_count, keys)
+        return keys
+
+    def _sum_terms(self, cache_name: str, key: str, *summands: tuple[TermType, bool, int]) -> PodCount:
+        """Sum matching terms per node. Each entry of `summands` is `(relation, use term weights, factor)`."""
+
+        def class_weights(start: int) -> dict[int, int]:
+            total: dict[int, int] = {}
+            for term_type, weighted, factor in summands:
+                for term in self._terms_by_key.get(key, ()):
+                    owners = self._existing.classes_by_term[term_type].get(term, ())
+                    for owner in owners[bisect_left(owners, start) :]:
+                        weight = self._existing.terms[term].weight if weighted else 1
+                        total[owner] = total.get(owner, 0) + factor * weight
+            return total and {owner: weight for owner, weight in total.items() if weight}
+
+        return self._cluster.counts.count(("existing", cache_name, self._group, key), class_weights)

@@ -1,0 +1,108 @@
+"""ImageLocality: favors nodes that already have the pod's images."""
+
+from __future__ import annotations
+
+import numpy as np
+import numpy.typing as npt
+
+from kschedctl.objects.pod import PodSpec
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import Plugin, PreScoreResult, Scores
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
+from kschedctl.scheduler.framework.versions import ImageVolumes
+from kschedctl.scheduler.plugins.signatures import SignatureFragments
+
+_MIB = 1024 * 1024
+_MIN_THRESHOLD = 23 * _MIB
+_MAX_CONTAINER_THRESHOLD = 1000 * _MIB
+
+
+class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
+    """Scores by the total size of present images, each scaled by the fraction of nodes that have it."""
+
+    spec = PluginSpec(
+        name="ImageLocality",
+        points=frozenset({ExtensionPoint.SCORE}),
+        reads=Reads.NODES,
+        score_title="Image",
+    )
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the images of all containers."""
+        return {"ImageNames": sorted(set(pod_image_names(pod.pod.spec, ImageVolumes.IGNORED)))}
+
+    def pre_score(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
+    ) -> PreScoreResult[npt.NDArray[np.int64]]:
+        """Compute scores of all nodes, int64 (N,)."""
+        spec = pod.pod.spec
+        nodes, present_nodes, volume_mode = cluster.nodes, cluster.present, self.context.facts.image_volumes
+        spreads = [
+            spread for name in pod_image_names(spec, volume_mode) if (spread := nodes.images.get(name))
+        ]
+        size_sums, has_any_image = np.zeros(nodes.count, np.int64), bool(spreads)
+        is_exact = all(spread.snapshot_node_counts is None for spread in spreads)
+        if (
+            is_exact
+            and sum(abs(spread.size) * len(spread.rows) for spread in spreads)
+            < _MIN_THRESHOLD * present_nodes.count
+        ):
+            return PreScoreResult(
+                size_sums, counts_nodes=has_any_image
+            )  # the usual case: too few nodes have the images
+        for spread in spreads:
+            if present_spread := (
+                spread if present_nodes.has_all_rows else spread.restricted_to(present_nodes.mask)
+            ):
+                size_sums[present_spread.rows] += present_spread.scaled_size(present_nodes.count)
+        container_count = len(spec.init_containers) + len(spec.containers)
+        if volume_mode is ImageVolumes.COUNTED:
+            container_count += len(image_volumes(spec))
+        max_threshold = _MAX_CONTAINER_THRESHOLD * container_count
+        if max_threshold <= _MIN_THRESHOLD:
+            return PreScoreResult(np.zeros(nodes.count, np.int64), counts_nodes=has_any_image)
+        clamped = np.minimum(np.maximum(size_sums, _MIN_THRESHOLD), max_threshold)
+        return PreScoreResult(
+            MAX_NODE_SCORE * (clamped - _MIN_THRESHOLD) // (max_threshold - _MIN_THRESHOLD),
+            counts_nodes=has_any_image,
+        )
+
+    def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:
+        """Return the score of each row."""
+        return np.zeros(len(rows), np.int64) if rows.emptied else np.asarray(rows.column(state))
+
+    def score_gap(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
+    ) -> str:
+        """Return the images that only one of the nodes holds."""
+        parts = []
+        for name in dict.fromkeys(pod_image_names(pod.pod.spec, self.context.facts.image_volumes)):
+            spread = cluster.nodes.images.get(name)
+            nodes_with_image = [
+                cluster.nodes.names[r] for r in (row, other) if spread is not None and r in spread.rows
+            ]
+            if len(nodes_with_image) == 1:
+                parts.append(f"{nodes_with_image[0]} already has {name}")
+        return "; ".join(parts)
+
+
+def pod_image_names(spec: PodSpec, volume_mode: ImageVolumes) -> list[str]:
+    """Return the images of a pod by their names on nodes; an image that is used twice counts twice."""
+    names = [c.image for c in (*spec.init_containers, *spec.containers)]
+    if volume_mode is not ImageVolumes.IGNORED:
+        names += image_volumes(spec)
+    return [_normalized_image_name(name) for name in names]
+
+
+def image_volumes(spec: PodSpec) -> list[str]:
+    """Return the images that a pod mounts as volumes, as its spec names them."""
+    return [volume.image.reference for volume in spec.volumes if volume.image is not None]
+
+
+def _normalized_image_name(name: str) -> str:
+    """Append `:latest` if the name has no tag, that is, no colon after the last slash."""
+    return name if name.rfind(":") > name.rfind("/") else f"{name}:latest"

@@ -1,0 +1,201 @@
+"""NodeAffinity: node selector, node affinity, and the affinity a profile adds."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+
+from kschedctl.objects.constraints import PreferredSchedulingTerm
+from kschedctl.objects.meta import NodeSelector, NodeSelectorTerm
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.selectors import (
+    NodeTerm,
+    SelectorError,
+    lenient_node_terms,
+    parse_node_selector,
+    parse_preferred_terms,
+)
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.configuration.plugin_args import NodeAffinityArgs
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.normalize_score import default_normalize_score
+from kschedctl.scheduler.framework.plugin import (
+    Plugin,
+    PluginContext,
+    PreFilterResult,
+    PreScoreResult,
+    Scores,
+)
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail, Status
+from kschedctl.scheduler.framework.verdicts import PASS, Verdicts, first_failures
+from kschedctl.scheduler.plugins.explanations.node_labels import added_affinity_mismatch, label_mismatches
+from kschedctl.scheduler.plugins.explanations.preferred_node_affinity import preferred_affinity_score_gap
+from kschedctl.scheduler.plugins.queueing_hints.nodes import affinity_interests
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, node_affinity_signature
+
+REASON_POD_AFFINITY_MISMATCH = "node(s) didn't match Pod's node affinity/selector"
+REASON_ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
+REASON_CONFLICT = "pod affinity terms conflict"
+
+WeightedTerms = tuple[tuple[int, NodeTerm], ...]
+
+
+class _PreFilterState(Struct, frozen=True):
+    enforced: Mask
+    """bool (N,): nodes that match the affinity added by the profile."""
+    matching: Mask
+    """bool (N,): nodes that match the pod's selector and required affinity."""
+    spec: PodSpec
+
+
+class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
+    """Evaluates terms once per distinct label value and maps the results to nodes."""
+
+    spec = PluginSpec(
+        name="NodeAffinity",
+        points=frozenset(
+            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
+        ),
+        args=NodeAffinityArgs,
+        reads=Reads.NODES,
+        keeps_scores=False,
+        narrows_to="Node affinity only allows",
+    )
+
+    def __init__(self, context: PluginContext) -> None:
+        super().__init__(context)
+        added = context.args.added_affinity if context.args else None
+        self._added_node_selector: tuple[NodeTerm, ...] | None = None
+        self._added_preferred: WeightedTerms = ()
+        self._has_added_preferred = added is not None and bool(added.preferred)
+        self._added_required = added.required if added is not None else None
+        if added is not None:
+            if added.required is not None:
+                self._added_node_selector = parse_node_selector(added.required)
+            self._added_preferred = parse_preferred_terms(added.preferred)
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the node selector and node affinity."""
+        return node_affinity_signature(pod.pod.spec)
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on new and relabeled nodes."""
+        return affinity_interests(self._added_node_selector)
+
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_PreFilterState]:
+        """Compute the matching nodes. Narrow the node set if every term names its nodes."""
+        spec = pod.pod.spec
+        required = _required_node_selector(spec)
+        state = _PreFilterState(self._enforced_mask(cluster), required_node_mask(spec, cluster), spec)
+        if required is None and spec.node_selector is None and self._added_node_selector is None:
+            return PreFilterResult(state, skip=True)
+        names = _named_nodes(required.node_selector_terms) if required else None
+        if names is not None and not names:
+            return PreFilterResult(state, status=Status(Code.UNRESOLVABLE, (REASON_CONFLICT,)))
+        return PreFilterResult(state, nodes=names)
+
+    def _enforced_mask(self, cluster: ClusterState) -> Mask:
+        if self._added_node_selector is None:
+            return np.ones(cluster.nodes.count, bool)
+        return cluster.nodes.match_terms(self._added_node_selector)
+
+    def filter(self, state: _PreFilterState, rows: Rows) -> Verdicts:
+        """Check the profile's added affinity first, then the pod's."""
+        enforced, matching = rows.column(state.enforced), rows.column(state.matching)
+        if enforced.all() and matching.all():
+            return PASS
+        return first_failures(
+            Verdicts.reject(~enforced, Code.UNRESOLVABLE, REASON_ENFORCED),
+            Verdicts.reject(~matching, Code.UNRESOLVABLE, REASON_POD_AFFINITY_MISMATCH),
+        )
+
+    def pre_score(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
+    ) -> PreScoreResult[npt.NDArray[np.int64]]:
+        """Compute raw scores for all nodes, int64 (N,). Skip if there are no preferred terms."""
+        affinity = pod.pod.spec.affinity
+        preferred: Sequence[PreferredSchedulingTerm] = ()
+        if affinity and affinity.node_affinity:
+            preferred = affinity.node_affinity.preferred
+        try:
+            pod_terms = parse_preferred_terms(preferred)
+        except SelectorError as error:
+            return PreScoreResult(status=Status(Code.ERROR, (str(error),)))
+        total = np.zeros(cluster.nodes.count, np.int64)
+        for weight, term in (*self._added_preferred, *pod_terms):
+            total += weight * cluster.nodes.match_terms((term,))
+        return PreScoreResult(total, skip=not preferred and not self._has_added_preferred)
+
+    def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:
+        """Return the sum of the weights of matching terms."""
+        return np.asarray(rows.column(state))
+
+    def normalize(
+        self, state: npt.NDArray[np.int64], scores: Scores, feasible: npt.NDArray[np.int64]
+    ) -> Scores:
+        """Scale scores so that the best is 100."""
+        return default_normalize_score(scores)
+
+    def score_gap(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
+    ) -> str:
+        """Return the preferred terms that only one of the nodes matches."""
+        return preferred_affinity_score_gap(pod, self._added_preferred, row, other, cluster)
+
+    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
+        """Attribute the rejection to the pod's required node affinity."""
+        return Cause(CauseCode.NODE_AFFINITY)
+
+    def details(self, state: _PreFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Name the node labels that fail the selector or each term."""
+        labels, name = rows.node(row).metadata.labels, rows.node(row).name
+        if not state.enforced[rows.index[row]]:
+            assert self._added_required is not None
+            subject, text = added_affinity_mismatch(self._added_required, labels, name)
+            return (
+                Detail(
+                    self.name, REASON_ENFORCED, subject, text, cause=Cause(CauseCode.PROFILE_NODE_AFFINITY)
+                ),
+            )
+        return tuple(
+            Detail(
+                self.name, REASON_POD_AFFINITY_MISMATCH, mismatch.subject, mismatch.text, cause=mismatch.cause
+            )
+            for mismatch in label_mismatches(state.spec, labels, name)
+        )
+
+
+def required_node_mask(spec: PodSpec, cluster: ClusterState) -> Mask:
+    """Return the nodes that match the node selector and required affinity, bool (N,), ignoring invalid terms."""
+    matching = cluster.nodes.match_labels(spec.node_selector or {})
+    required = _required_node_selector(spec)
+    if required is not None:
+        matching &= cluster.nodes.match_terms(lenient_node_terms(required))
+    return matching
+
+
+def _required_node_selector(spec: PodSpec) -> NodeSelector | None:
+    affinity = spec.affinity.node_affinity if spec.affinity else None
+    return affinity.required if affinity else None
+
+
+def _named_nodes(terms: tuple[NodeSelectorTerm, ...]) -> frozenset[str] | None:
+    """Return the node names to which the terms confine the pod, or None if some term does not name any."""
+    node_names: set[str] = set()
+    for term in terms:
+        name_sets = [
+            set(f.values) for f in term.match_fields if f.key == "metadata.name" and f.operator == "In"
+        ]
+        if not name_sets:
+            return None
+        node_names |= set.intersection(*name_sets)
+    return frozenset(node_names) if terms else None

@@ -1,0 +1,356 @@
+"""NodeResourcesFit: filters by free capacity and scores by utilization."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+
+from kschedctl.objects.pod_requests import (
+    is_extended_resource,
+)
+from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY, ResourceIndex
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.configuration.plugin_args import NodeResourcesFitArgs
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.placement import PlacementTrial
+from kschedctl.scheduler.framework.plugin import (
+    Plugin,
+    PluginContext,
+    PreFilterResult,
+    PreScoreResult,
+    Scores,
+)
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail
+from kschedctl.scheduler.framework.verdicts import PASS, Verdicts
+from kschedctl.scheduler.framework.versions import DEFAULT, VersionBehavior
+from kschedctl.scheduler.plugins.dra_extended_resources import DeviceBackedResources
+from kschedctl.scheduler.plugins.explanations.utilization import utilization_score_gap
+from kschedctl.scheduler.plugins.resource_scoring import (
+    MAX_NODE_SCORE,
+    SCORERS,
+    ScoredResource,
+    scored_requests,
+)
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, requests_signature
+
+if TYPE_CHECKING:
+    from kschedctl.scheduler.framework.configuration.plugin_args import ResourceSpec
+
+TOO_MANY_PODS = "Too many pods"
+_UNSCHEDULABLE, _UNRESOLVABLE = np.uint8(Code.UNSCHEDULABLE), np.uint8(Code.UNRESOLVABLE)
+
+
+_STRATEGY_DESCRIPTIONS = {"LeastAllocated": "prefers emptier nodes", "MostAllocated": "prefers fuller nodes"}
+
+
+def placement_score(
+    trial: PlacementTrial,
+    resources: Sequence[ResourceSpec],
+    cluster: ClusterState,
+    facts: VersionBehavior = DEFAULT.facts,
+) -> int:
+    """Score fuller placements higher, regardless of the strategy for single nodes.
+
+    `resources` come from the plugin's scoring strategy. `cluster` is the state before the cycle.
+    """
+    total = weights = 0
+    requests = [scored_requests(pod.pod_class.demand, facts) for pod in trial.placed_pods]
+    for resource in resources:
+        column = cluster.resources.column(resource.name)
+        group_request = sum(amounts.get(resource.name, 0) for amounts in requests)
+        if column is None or (column > EPHEMERAL_STORAGE and not group_request):
+            continue
+        rows = trial.placement.rows
+        allocatable = cluster.nodes.allocatable[rows, column]
+        usage = cluster.usage.non_zero if column in (CPU, MEMORY) else cluster.usage.requested
+        capacity = int(allocatable.sum())
+        if not capacity:
+            continue
+        requested = group_request + int(usage[rows, column][allocatable != 0].sum())
+        total += resource.weight * (min(requested, capacity) * MAX_NODE_SCORE // capacity)
+        weights += resource.weight
+    return total // weights if weights else 0
+
+
+class _ResourceRequest(Struct, frozen=True):
+    name: str
+    column: int
+    amount: int
+    delegated_to_dra: bool
+    """Whether DynamicResources handles the resource on nodes that do not provide it."""
+    current_node_row: int = -1
+    """For an in-place resize, the row of the node on which the pod already runs."""
+    already_counted: int = 0
+    """The amount already counted on that node."""
+    resizing_uid: str = ""
+    """The UID of a pod with a deferred resize, whose new size is already in its node's totals."""
+
+    def used_by_others(self, rows: Rows) -> npt.NDArray[np.int64]:
+        """Return the amount that other pods use, int64 (R,). A resize disregards other deferred resizes."""
+        used = rows.requested[:, self.column]
+        if not self.resizing_uid:
+            return used
+        used, records = used.copy(), rows.cluster.pods.records
+        for row in np.flatnonzero(rows.index == self.current_node_row).tolist():
+            used[row] -= self.amount
+            for other in (records[pod] for pod in rows.pods(row)):
+                if other.pod.is_resize_deferred and other.pod.uid != self.resizing_uid:
+                    used[row] -= other.pod_class.demand.resize_growth.get(self.name, 0)
+        return used
+
+    def additional_amount(self, nodes: npt.NDArray[np.int64]) -> npt.NDArray[np.int64] | int:
+        """Return the amount needed beyond what is already counted: int64 (R,), or one value for all nodes."""
+        if self.current_node_row < 0:
+            return self.amount
+        return np.where(
+            nodes == self.current_node_row, max(0, self.amount - self.already_counted), self.amount
+        )
+
+
+class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource, ...]]):
+    """Reports a separate reason for every insufficient resource."""
+
+    spec = PluginSpec(
+        name="NodeResourcesFit",
+        points=frozenset(
+            {
+                ExtensionPoint.PRE_FILTER,
+                ExtensionPoint.FILTER,
+                ExtensionPoint.PRE_SCORE,
+                ExtensionPoint.SCORE,
+                ExtensionPoint.PLACEMENT_SCORE,
+            }
+        ),
+        args=NodeResourcesFitArgs,
+        reads=Reads.USAGE,
+        judges_deferred_pods=True,
+        filter_state_missing='error reading "PreFilterNodeResourcesFit" from cycleState: not found',
+        score_title="Fit",
+    )
+
+    def __init__(self, context: PluginContext) -> None:
+        super().__init__(context)
+        self._ignored = frozenset(context.args.ignored_resources)
+        self._ignored_groups = frozenset(context.args.ignored_resource_groups)
+        self._strategy = context.args.scoring_strategy
+        self._devices = DeviceBackedResources(context)
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
+        """Return the requests, or None if devices back any of them, since allocations differ per pod."""
+        fragments = requests_signature(pod.pod.spec)
+        requests = pod.pod_class.requests
+        return None if self._devices.delegated_to_dra(requests, cluster) else fragments
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on freed resources and on new or larger nodes."""
+        from kschedctl.scheduler.plugins.queueing_hints.resources import ResourceHints
+
+        gates = self.context.gates
+        hints = ResourceHints(
+            self._devices,
+            resizes=gates.enabled("InPlacePodVerticalScaling"),
+            device_classes=gates.enabled("DRAExtendedResource"),
+            shrinking_nodes=self.context.facts.shrunk_nominated_node_requeues,
+        )
+        return hints.interests()
+
+    def pre_filter(
+        self, pod: PodRecord, cluster: ClusterState
+    ) -> PreFilterResult[tuple[_ResourceRequest, ...]]:
+        """Compute the pod's requests from its spec alone. This never rejects the pod."""
+        amounts = {name: max(0, amount) for name, amount in pod.pod_class.demand.spec_requests.items()}
+        delegated = self._devices.delegated_to_dra(amounts, cluster)
+        node_row, counted, resizing_uid = self._resize_context(pod, cluster)
+        requests = [
+            _ResourceRequest(
+                name, column, amounts[name], name in delegated, node_row, counted.get(name, 0), resizing_uid
+            )
+            for name in _ordered_resource_names(cluster.resources, amounts)
+            if amounts[name] and (column := cluster.resources.column(name)) is not None
+        ]
+        return PreFilterResult(tuple(request for request in requests if not self._is_ignored(request.name)))
+
+    def _resize_context(self, pod: PodRecord, cluster: ClusterState) -> tuple[int, Mapping[str, int], str]:
+        """Return `current_node_row`, `already_counted` and `resizing_uid` for a pod that may be running."""
+        row = cluster.nodes.row_of.get(pod.pod.node_name, -1)
+        gate_enabled = self.context.gates.enabled("InPlacePodVerticalScalingSchedulerPreemption")
+        if row < 0 or not gate_enabled:
+            return -1, {}, ""
+        if self.context.facts.resizes_are_queued:
+            return (row, {}, pod.pod.uid) if pod.pod.is_resize_deferred else (-1, {}, "")
+        node_pods = (cluster.pods.records[other] for other in cluster.usage.pods[row])
+        cached_pod = next((record for record in node_pods if record.pod.uid == pod.pod.uid), None)
+        return row, {} if cached_pod is None else cached_pod.pod_class.requests, ""
+
+    def _is_ignored(self, name: str) -> bool:
+        # Upstream applies both ignore lists only to extended resources.
+        if not is_extended_resource(name):
+            return False
+        return name in self._ignored or name.split("/")[0] in self._ignored_groups
+
+    def filter(self, state: tuple[_ResourceRequest, ...], rows: Rows) -> Verdicts:
+        """Reject rows that are at their pod limit or short of any resource."""
+        at_pod_limit = _is_at_pod_limit(state, rows)
+        reasons: list[tuple[Mask, str]] = (
+            [(at_pod_limit, TOO_MANY_PODS)] if np.count_nonzero(at_pod_limit) else []
+        )
+        failed, unresolvable = at_pod_limit, []
+        allocatable = rows.allocatable
+        for request in state:
+            total = allocatable[:, request.column]
+            insufficient = self._is_insufficient(
+                request, total, request.used_by_others(rows), rows.cluster, rows.index
+            )
+            if np.count_nonzero(insufficient):
+                reasons.append((insufficient, f"Insufficient {request.name}"))
+                failed = failed | insufficient
+                unresolvable.append(insufficient & (request.amount > total))
+        if not reasons:
+            return PASS
+        codes = failed.view(np.uint8) * _UNSCHEDULABLE
+        # As upstream, a request above the node's allocatable is unresolvable: preemption cannot help.
+        for too_small in unresolvable:
+            codes[too_small] = _UNRESOLVABLE
+        return Verdicts(codes, tuple(reasons))
+
+    def _is_insufficient(
+        self,
+        request: _ResourceRequest,
+        total: npt.NDArray[np.int64],
+        requested: npt.NDArray[np.int64],
+        cluster: ClusterState,
+        nodes: npt.NDArray[np.int64],
+    ) -> Mask:
+        """Return the rows that are short of a resource that devices cannot provide instead, bool (R,)."""
+        insufficient = request.additional_amount(nodes) > total - requested
+        if not request.delegated_to_dra:
+            return insufficient
+        return insufficient & self._devices.nodes_providing(request.name, total, cluster, nodes)
+
+    def pre_score(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
+    ) -> PreScoreResult[tuple[ScoredResource, ...]]:
+        """Compute the pod's request for each configured resource. This never skips."""
+        facts = self.context.facts
+        requests = scored_requests(pod.pod_class.demand, facts)
+        resources: list[ScoredResource] = []
+        for resource in self._strategy.resources:
+            column = cluster.resources.column(resource.name)
+            if column is None:
+                continue
+            added = requests.get(resource.name, 0)
+            devices = self._devices.device_counts(resource.name, cluster) if added else None
+            resources.append(ScoredResource(column, resource.weight, added, devices))
+        state = self._devices.with_node_costs(
+            tuple(resources), pod, cluster, feasible, lambda demand: scored_requests(demand, facts)
+        )
+        reads_devices = any(p.devices is not None or p.pod_request_by_node is not None for p in state)
+        return PreScoreResult(state, reads_devices=reads_devices)
+
+    def score(self, state: tuple[ScoredResource, ...], rows: Rows) -> Scores:
+        """Return the strategy's score of each row."""
+        return SCORERS[self._strategy.type](state, rows, self._strategy)
+
+    def score_placement(self, trial: PlacementTrial, cluster: ClusterState) -> int:
+        """Score a placement by its resulting utilization."""
+        return placement_score(trial, self._strategy.resources, cluster, self.context.facts)
+
+    def score_gap(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
+    ) -> str:
+        """Compare the two nodes' utilization of the scored resources."""
+        state = self.pre_score(pod, cluster, feasible).state
+        assert state is not None
+        strategy, gap = self._strategy.type, utilization_score_gap(state, row, other, cluster)
+        return gap and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {gap}"
+
+    def details(self, state: tuple[_ResourceRequest, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Report the requested, free and allocatable amount of each insufficient resource."""
+        return self.details_of(state, rows, np.array([row]))[0]
+
+    def details_of(
+        self, state: tuple[_ResourceRequest, ...], rows: Rows, index: npt.NDArray[np.int64]
+    ) -> list[tuple[Detail, ...]]:
+        """Return details for many rows, sharing them between rows with equal amounts."""
+        allowed, count = rows.allowed_pods[index], rows.pod_count[index]
+        columns = [_is_at_pod_limit(state, rows)[index], allowed - count, allowed]
+        allocatable = rows.allocatable
+        for request in state:
+            total, requested = allocatable[index, request.column], request.used_by_others(rows)[index]
+            insufficient = self._is_insufficient(request, total, requested, rows.cluster, rows.index[index])
+            columns += [insufficient, total - requested, total]
+        is_reported = np.repeat(np.array(columns[::3], bool), 3, axis=0)
+        table = np.where(is_reported, np.array(columns, np.int64), 0)
+        interned: dict[tuple[int, ...], tuple[Detail, ...]] = {}
+        row_details = []
+        for row in map(tuple, table.T.tolist()):
+            if row not in interned:
+                interned[row] = tuple(self._insufficiency_details(state, row))
+            row_details.append(interned[row])
+        return row_details
+
+    def _insufficiency_details(
+        self, state: tuple[_ResourceRequest, ...], values: Sequence[int]
+    ) -> Iterator[Detail]:
+        """Yield details from `(is short, free, allocatable)` triples: pods first, then each resource."""
+        at_pod_limit, free_slots, allowed, *amounts = values
+        if at_pod_limit:
+            text = f"Too many pods: node has {allowed - free_slots}, limit is {allowed}"
+            yield Detail(
+                self.name,
+                TOO_MANY_PODS,
+                "pods",
+                text,
+                1,
+                free_slots,
+                allowed,
+                Cause(CauseCode.TOO_MANY_PODS, "pods"),
+            )
+        for position, request in enumerate(state):
+            insufficient, free, total = amounts[3 * position : 3 * position + 3]
+            if insufficient:
+                request_text, free_text, total_text = format_distinct_amounts(
+                    request.name, (request.amount, abs(free), total)
+                )
+                text = (
+                    f"Insufficient {request.name}: requests {request_text}, {free_text} of {total_text} free"
+                )
+                if free < 0:
+                    text = (
+                        f"Insufficient {request.name}: requests {request_text}, 0 of "
+                        f"{total_text} free (overcommitted by {free_text})"
+                    )
+                cause = Cause(CauseCode.INSUFFICIENT_RESOURCE, request.name)
+                yield Detail(
+                    self.name,
+                    f"Insufficient {request.name}",
+                    request.name,
+                    text,
+                    request.amount,
+                    free,
+                    total,
+                    cause,
+                )
+
+
+def _is_at_pod_limit(state: tuple[_ResourceRequest, ...], rows: Rows) -> Mask:
+    """Return the rows that are at their pod limit, bool (R,). A resize adds no pod to its node."""
+    full = rows.pod_count >= rows.allowed_pods
+    return full & (rows.index != state[0].current_node_row) if state and state[0].resizing_uid else full
+
+
+def _ordered_resource_names(resources: ResourceIndex, amounts: dict[str, int]) -> list[str]:
+    """Order cpu, memory and ephemeral-storage first, then the rest by name (random upstream)."""
+    standard_names = [resources.names[c] for c in (CPU, MEMORY, EPHEMERAL_STORAGE)]
+    return [n for n in standard_names if n in amounts] + sorted(n for n in amounts if n not in standard_names)

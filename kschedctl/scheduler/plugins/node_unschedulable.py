@@ -1,0 +1,69 @@
+"""NodeUnschedulable: cordoned nodes."""
+
+from __future__ import annotations
+
+import numpy as np
+import numpy.typing as npt
+
+from kschedctl.objects.node import Taint
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail
+from kschedctl.scheduler.framework.verdicts import PASS, Verdicts
+from kschedctl.scheduler.plugins.queueing_hints.nodes import cordon_interests
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, tolerations_signature
+
+REASON = "node(s) were unschedulable"
+_UNSCHEDULABLE_TAINT = Taint(key=CORDON_TAINT, effect="NoSchedule")
+
+
+class NodeUnschedulable(Plugin[bool, None]):
+    """Rejects nodes with `spec.unschedulable`, unless the pod tolerates the corresponding taint."""
+
+    spec = PluginSpec(
+        name="NodeUnschedulable",
+        points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}),
+        reads=Reads.NODES,
+        reads_only_taints=True,
+    )
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the tolerations."""
+        return tolerations_signature(pod.pod.spec)
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on uncordoned nodes and new tolerations."""
+        return cordon_interests(
+            _UNSCHEDULABLE_TAINT,
+            comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators"),
+        )
+
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[bool]:
+        """Determine whether the pod may go to cordoned nodes."""
+        comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
+        return PreFilterResult(
+            is_tolerated(pod.pod.spec.tolerations, _UNSCHEDULABLE_TAINT, allow_comparison=comparison)
+        )
+
+    def filter(self, state: bool, rows: Rows) -> Verdicts:
+        """Reject cordoned rows."""
+        if state:
+            return PASS
+        cordoned = rows.column(rows.cluster.nodes.unschedulable)
+        return Verdicts.reject(np.asarray(cordoned), Code.UNRESOLVABLE, REASON)
+
+    def details(self, state: bool, rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Report that the node is cordoned."""
+        return (Detail(self.name, REASON, "cordoned", "Node is cordoned", cause=Cause(CauseCode.CORDONED)),)
+
+    def details_of(self, state: bool, rows: Rows, index: npt.NDArray[np.int64]) -> list[tuple[Detail, ...]]:
+        """Return the same details for every row."""
+        return [self.details(state, rows, 0)] * len(index)

@@ -1,0 +1,256 @@
+"""NodeVolumeLimits: enforces each node's attach limit per CSI driver."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+
+import numpy as np
+from msgspec import Struct, field
+
+from kschedctl.objects.units import ATTACHMENTS_PREFIX
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, RowState
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail
+from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
+from kschedctl.scheduler.plugins.queueing_hints.volumes import VOLUME_LIMITS_INTERESTS
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
+from kschedctl.scheduler.volumes.attachment_overlay import AttachmentOverlay
+from kschedctl.scheduler.volumes.attachments import (
+    AttachmentError,
+    MissingClaimError,
+    attachable_volumes,
+    may_attach,
+)
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT, CountedPlugins
+
+REASON = "node(s) exceed max volume count"
+
+
+class _VolumesToAttach(Struct, frozen=True):
+    """The volumes that the pod would attach on one group of nodes, or the error in determining them."""
+
+    nodes: Mask
+    """bool (N,): the nodes in the group, which all count the same in-tree plugins as CSI volumes."""
+    volumes: Mapping[str, str] = field(default_factory=dict)
+    """The driver of each volume, by unique volume name."""
+    code: Code = Code.SUCCESS
+    error_message: str = ""
+
+
+class AttachLimitShortage(Struct, frozen=True):
+    """A CSI driver whose attach limit on a node is too low for the pod.
+
+    Attributes:
+        driver: The driver name.
+        limit: The attach limit.
+        used: The number of attached volumes.
+        new_volumes: The number that the pod would add.
+    """
+
+    driver: str
+    limit: int
+    used: int
+    new_volumes: int
+
+
+class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
+    """Compares incrementally maintained attachment counts with each node's limits."""
+
+    spec = PluginSpec(
+        name="NodeVolumeLimits",
+        points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}),
+        has_row_state=True,
+    )
+
+    def __init__(self, context: PluginContext) -> None:
+        super().__init__(context)
+        self._checks_driver_installed = context.gates.enabled("VolumeLimitScaling")
+        self._requires_all_drivers = context.facts.every_csi_driver_must_be_present
+        self._portworx_by_annotation = context.facts.portworx_by_annotation
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the volumes."""
+        return volumes_signature(pod)
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on removed attachments and raised limits."""
+        return VOLUME_LIMITS_INTERESTS
+
+    def pre_filter(
+        self, pod: PodRecord, cluster: ClusterState
+    ) -> PreFilterResult[tuple[_VolumesToAttach, ...]]:
+        """Find the volumes that the pod would attach, per node group. Skip if none can count; never reject."""
+        storage = ClusterStorage.of(cluster)
+        node_groups = storage.nodes_by_counted_plugins(portworx_by_annotation=self._portworx_by_annotation)
+        state = tuple(
+            _volumes_to_attach(pod, storage.catalog, counted_plugins, nodes)
+            for counted_plugins, nodes in node_groups.items()
+        )
+        return PreFilterResult(state, skip=not may_attach(pod.pod))
+
+    def filter(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> Verdicts:
+        """Reject rows on which a driver would exceed its attach limit."""
+        checks: list[Verdicts] = []
+        for to_attach in state:
+            nodes = rows.column(to_attach.nodes)
+            if to_attach.error_message:
+                checks.append(Verdicts.reject(nodes, to_attach.code, to_attach.error_message))
+            elif to_attach.volumes and nodes.any():
+                checks += self._check_node_group(to_attach, nodes, rows)
+        return first_failures(*checks)
+
+    def _check_node_group(self, to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> list[Verdicts]:
+        storage = ClusterStorage.of(rows.cluster)
+        checks = (
+            [self._reject_missing_drivers(to_attach, nodes, rows)] if self._checks_driver_installed else []
+        )
+        limited = nodes & rows.column(storage.csi_nodes.has_attach_limit)
+        if limited.any():
+            attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
+            checks += [
+                _reject_attachment_errors(limited, rows, attachments),
+                _reject_over_limit(to_attach, limited, rows, attachments),
+            ]
+        return checks
+
+    def _reject_missing_drivers(self, to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
+        """Reject nodes that lack a required driver, reporting the first one by name."""
+        storage = ClusterStorage.of(rows.cluster)
+        checks = []
+        for driver in sorted(set(to_attach.volumes.values())):
+            csi_driver = storage.catalog.drivers.get(driver)
+            if csi_driver is not None and (
+                self._requires_all_drivers or csi_driver.spec.prevent_pod_scheduling_if_missing
+            ):
+                missing = nodes & ~rows.column(storage.csi_nodes.nodes_with_driver(driver))
+                reason = f"{driver} CSI driver is not installed on the node"
+                checks.append(Verdicts.reject(missing, Code.UNSCHEDULABLE, reason))
+        return first_failures(*checks)
+
+    def _attached_volumes(self, cluster: ClusterState) -> AttachedVolumes:
+        return ClusterStorage.of(cluster).attached_volumes(
+            portworx_by_annotation=self._portworx_by_annotation
+        )
+
+    def row_state(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> AttachmentOverlay:
+        """Start from the current attachments."""
+        return AttachmentOverlay(self._attached_volumes(rows.cluster), rows.index)
+
+    def change(
+        self, state: tuple[_VolumesToAttach, ...], row_state: RowState, rows: Rows, pods: Ints, sign: int
+    ) -> None:
+        """Attach or detach the volumes of the added or removed pods."""
+        assert isinstance(row_state, AttachmentOverlay)
+        row_state.apply_pods(pods, sign)
+
+    def _row_attachments(self, rows: Rows, attached: AttachedVolumes) -> AttachmentOverlay:
+        """Return the rows' attachments, rebuilt from their pods if the profile disables PreFilter."""
+        row_state = rows.row_states.get(self.name) if rows.hypothetical else None
+        if isinstance(row_state, AttachmentOverlay):
+            return row_state
+        attachments = AttachmentOverlay(attached, rows.index)
+        if rows.hypothetical:
+            for row in range(len(rows)):
+                row_pods, real_pods = (
+                    Counter(rows.pods(row)),
+                    Counter(rows.cluster.usage.pods[rows.index[row]]),
+                )
+                for pod in row_pods - real_pods:
+                    attachments.apply_pod(row, pod, 1)
+                for pod in real_pods - row_pods:
+                    attachments.apply_pod(row, pod, -1)
+        return attachments
+
+    def shortages(
+        self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int
+    ) -> Iterator[AttachLimitShortage]:
+        """Yield the drivers whose limit the pod would exceed on a row, sorted by name."""
+        csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
+        attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
+        (volumes,) = (to_attach.volumes for to_attach in state if to_attach.nodes[rows.index[row]])
+        for driver in sorted(set(volumes.values())):
+            limit = int(rows.column(csi_nodes.attach_limits(driver))[row])
+            used = int(attachments.attached_counts(driver)[row])
+            new_count = int(_count_new_volumes(volumes, driver, attachments, len(rows))[row])
+            if limit != NO_LIMIT and new_count and used + new_count > limit:
+                yield AttachLimitShortage(driver, limit, used, new_count)
+
+    def details(self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Report the limit, usage and need of each driver that would exceed its limit."""
+        name = rows.node(row).name
+        return tuple(
+            Detail(
+                self.name,
+                REASON,
+                f"{ATTACHMENTS_PREFIX}{shortage.driver}",
+                f"Volume attach limit for {shortage.driver}: {shortage.used} of {shortage.limit} used on {name}, "
+                f"this pod needs {shortage.new_volumes} more",
+                shortage.new_volumes,
+                shortage.limit - shortage.used,
+                shortage.limit,
+                Cause(CauseCode.VOLUME_ATTACH_LIMIT, shortage.driver),
+            )
+            for shortage in self.shortages(state, rows, row)
+        )
+
+
+def _volumes_to_attach(
+    pod: PodRecord, catalog: StorageCatalog, counted_plugins: CountedPlugins, nodes: Mask
+) -> _VolumesToAttach:
+    try:
+        return _VolumesToAttach(nodes, attachable_volumes(pod.pod, catalog, counted_plugins, strict=True))
+    except MissingClaimError as error:
+        return _VolumesToAttach(nodes, code=Code.UNRESOLVABLE, error_message=str(error))
+    except AttachmentError as error:
+        return _VolumesToAttach(nodes, code=Code.ERROR, error_message=str(error))
+
+
+def _reject_over_limit(
+    to_attach: _VolumesToAttach, limited: Mask, rows: Rows, attachments: AttachmentOverlay
+) -> Verdicts:
+    """Reject rows on which the pod's new volumes would exceed a driver's limit."""
+    csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
+    exceeded = np.zeros(len(rows), bool)
+    for driver in sorted(set(to_attach.volumes.values())):
+        limit = rows.column(csi_nodes.attach_limits(driver))
+        if (limit != NO_LIMIT).any():
+            new_counts = _count_new_volumes(to_attach.volumes, driver, attachments, len(rows))
+            exceeded |= (
+                (limit != NO_LIMIT)
+                & (new_counts > 0)
+                & (attachments.attached_counts(driver) + new_counts > limit)
+            )
+    return Verdicts.reject(exceeded & limited, Code.UNSCHEDULABLE, REASON)
+
+
+def _reject_attachment_errors(limited: Mask, rows: Rows, attachments: AttachmentOverlay) -> Verdicts:
+    """Fail on nodes that have a limit and a pod with unresolvable attachments, reporting the first such pod."""
+    failures = attachments.pod_errors()
+    mask = np.zeros(len(limited), bool)
+    mask[list(failures)] = True
+    first_error_by_row = {
+        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in failures.items()
+    }
+    return Verdicts.reject(mask & limited, Code.ERROR, first_error_by_row.__getitem__)
+
+
+def _count_new_volumes(
+    volumes: Mapping[str, str], driver: str, attachments: AttachmentOverlay, row_count: int
+) -> Ints:
+    """Return how many of the pod's volumes of a driver no pod on the row uses yet, int64 (R,)."""
+    new_counts = np.zeros(row_count, np.int64)
+    for name, volume_driver in volumes.items():
+        if volume_driver == driver:
+            new_counts += ~attachments.nodes_using(name)
+    return new_counts

@@ -1,0 +1,262 @@
+"""PodTopologySpread: spreads matching pods evenly across topology domains."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import numpy as np
+
+from kschedctl.objects.selectors import SelectorError
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cache.topology_domains import domain_values_by_node
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.configuration.plugin_args import PodTopologySpreadArgs
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.int64_arithmetic import min_and_max
+from kschedctl.scheduler.framework.plugin import (
+    Plugin,
+    PluginContext,
+    PreFilterResult,
+    PreScoreResult,
+    RowState,
+    Scores,
+)
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
+from kschedctl.scheduler.framework.status import Background, Code, Detail, Status
+from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
+from kschedctl.scheduler.plugins.signatures import SignatureFragments
+from kschedctl.scheduler.plugins.spread_constraints import (
+    DO_NOT_SCHEDULE,
+    ConstraintBuilder,
+    SpreadConstraint,
+)
+from kschedctl.scheduler.plugins.spread_counts import (
+    PLUGIN_NAME,
+    REASON_MISSING_LABEL,
+    REASON_SKEW,
+    HardConstraintCounts,
+    SoftConstraintCounts,
+    SpreadRowCounts,
+    SpreadScoreState,
+)
+
+
+class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreState]):
+    """Evaluates selectors once per distinct label set and keeps counts per domain."""
+
+    spec = PluginSpec(
+        name=PLUGIN_NAME,
+        points=frozenset(
+            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
+        ),
+        args=PodTopologySpreadArgs,
+        reads=Reads.PODS,
+        keeps_scores=False,
+        has_row_state=True,
+        filter_state_missing='reading "PreFilterPodTopologySpread" from cycleState: not found',
+        score_state_missing='reading "PreScorePodTopologySpread" from cycleState: not found',
+        score_title="Spread",
+    )
+
+    def __init__(self, context: PluginContext) -> None:
+        super().__init__(context)
+        self._constraints = ConstraintBuilder(context)
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
+        """Return an empty signature, or None if the pod's own or default constraints may apply."""
+        return None if self._constraints.may_apply(pod) else {}
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on changes to the pods and nodes that a constraint counts."""
+        from kschedctl.scheduler.plugins.queueing_hints.spread import SpreadHints
+
+        return SpreadHints(
+            partial(self._constraints.applicable_constraints, action=DO_NOT_SCHEDULE),
+            nominations=self.context.facts.nominations_wake_by_topology,
+        ).interests()
+
+    def pre_filter(
+        self, pod: PodRecord, cluster: ClusterState
+    ) -> PreFilterResult[tuple[HardConstraintCounts, ...]]:
+        """Compute the hard constraints with their counts. Skip if there are none."""
+        try:
+            topology = self._constraints.filter_topology(pod, cluster)
+        except SelectorError as error:
+            text = f"get constraints from pod: obtaining pod's hard topology spread constraints: {error}"
+            return PreFilterResult(status=Status(Code.ERROR, (text,)))
+        if topology is None:
+            return PreFilterResult(skip=True, for_good=True)
+        per_constraint = zip(topology.constraints, topology.eligible, topology.domains, strict=True)
+        return PreFilterResult(
+            tuple(
+                _count_hard_constraint(constraint, eligible, domains, topology.has_all_keys, pod, cluster)
+                for constraint, eligible, domains in per_constraint
+            )
+        )
+
+    def filter(self, state: tuple[HardConstraintCounts, ...], rows: Rows) -> Verdicts:
+        """Check each constraint in order: the node must have the label and stay within maxSkew."""
+        row_counts: SpreadRowCounts | None = rows.row_states.get(self.name)
+        checks: list[Verdicts] = []
+        for i, hard in enumerate(state):
+            if not hard.constraint.column.is_on_every_node:
+                missing = rows.column(hard.constraint.column.codes) < 0
+                checks.append(Verdicts.reject(missing, Code.UNRESOLVABLE, REASON_MISSING_LABEL))
+            skewed = hard.is_skewed(rows, None if row_counts is None else row_counts.deltas[:, i])
+            checks.append(Verdicts.reject(skewed, Code.UNSCHEDULABLE, REASON_SKEW))
+        return first_failures(*checks)
+
+    def row_state(self, state: tuple[HardConstraintCounts, ...], rows: Rows) -> SpreadRowCounts:
+        """Start with zero deltas."""
+        return SpreadRowCounts(np.zeros((len(rows), len(state)), np.int64))
+
+    def change(
+        self, state: tuple[HardConstraintCounts, ...], row_state: RowState, rows: Rows, pods: Ints, sign: int
+    ) -> None:
+        """Update each row's domain count for a matching pod in the namespace, even if it is terminating."""
+        assert isinstance(row_state, SpreadRowCounts)
+        changed_rows = np.flatnonzero(pods >= 0)
+        pod_class = rows.cluster.pods.pod_class[pods[changed_rows]]
+        for i, hard in enumerate(state):
+            counted = (hard.weights[pod_class] != 0) & hard.eligible[rows.index[changed_rows]]
+            row_state.deltas[changed_rows, i] += sign * counted
+
+    def pre_score(
+        self, pod: PodRecord, cluster: ClusterState, feasible: Ints
+    ) -> PreScoreResult[SpreadScoreState]:
+        """Compute the soft constraints with their weights and counts. Skip if there are none."""
+        try:
+            topology = self._constraints.score_topology(pod, cluster)
+        except SelectorError as error:
+            text = f"calculating preScoreState: obtaining pod's soft topology spread constraints: {error}"
+            return PreScoreResult(status=Status(Code.ERROR, (text,)))
+        if topology is None:
+            return PreScoreResult(skip=True, for_good=True)
+        weights = topology.topology_normalizing_weights(feasible)
+        per_constraint = zip(topology.constraints, weights, topology.counted_nodes, strict=True)
+        counts = tuple(
+            SoftConstraintCounts(
+                constraint, weight, _count_soft_constraint(constraint, counted, pod, cluster)
+            )
+            for constraint, weight, counted in per_constraint
+        )
+        return PreScoreResult(SpreadScoreState(counts, topology.ignored_nodes, topology.has_ignored_nodes))
+
+    def score(self, state: SpreadScoreState, rows: Rows) -> Scores:
+        """Return raw scores, for which lower is better. Ignored rows get 0."""
+        total: Floats = np.zeros(len(rows))
+        for soft in state.counts:
+            counts = rows.column(soft.counts)
+            if rows.emptied and soft.constraint.topology_key == HOSTNAME:
+                counts = np.zeros_like(counts)  # this would count the node's own pods, which are unknown
+            added = counts * soft.weight + float(soft.constraint.max_skew - 1)
+            column = soft.constraint.column
+            total += (
+                added if column.is_on_every_node else np.where(rows.column(column.codes) >= 0, added, 0.0)
+            )
+        rounded: Scores = (total + np.copysign(0.5, total)).astype(np.int64)
+        return np.where(rows.column(state.ignored_nodes), 0, rounded) if state.has_ignored_nodes else rounded
+
+    def normalize(self, state: SpreadScoreState, scores: Scores, feasible: Ints) -> Scores:
+        """Invert and scale scores so that the best is 100. Ignored nodes get 0."""
+        ignored = state.ignored_nodes[feasible]
+        counted = scores[~ignored] if state.has_ignored_nodes else scores
+        if not len(counted):
+            return np.zeros(len(scores), np.int64)
+        lowest, highest = min_and_max(counted)
+        if highest <= 0:
+            return np.where(ignored, 0, MAX_NODE_SCORE)
+        normalized: Scores = MAX_NODE_SCORE * (highest + lowest - scores) // highest
+        return np.where(ignored, 0, normalized) if state.has_ignored_nodes else normalized
+
+    def details(self, state: tuple[HardConstraintCounts, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Return the count of the node's domain, the minimum, and the skew that would follow."""
+        from kschedctl.scheduler.plugins.explanations.spread import spread_details
+
+        return tuple(spread_details(state, rows, row))
+
+    def details_of(
+        self, state: tuple[HardConstraintCounts, ...], rows: Rows, index: Ints
+    ) -> list[tuple[Detail, ...]]:
+        """Return details for many rows, sharing them between real rows in the same domains."""
+        if rows.row_states or not state:
+            return super().details_of(state, rows, index)
+        columns = [rows.column(hard.constraint.column.codes)[index].tolist() for hard in state]
+        domains = list(zip(*columns, strict=True))
+        first_rows = dict(zip(reversed(domains), index[::-1].tolist(), strict=True))
+        details = {key: self.details(state, rows, row) for key, row in first_rows.items()}
+        return list(map(details.__getitem__, domains))
+
+    def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
+        """Compare the number of matching pods for the two nodes."""
+        from kschedctl.scheduler.plugins.explanations.spread import spread_score_gap
+
+        state = self.pre_score(pod, cluster, feasible).state
+        assert state is not None
+        return spread_score_gap(state, row, other, cluster)
+
+    def background(
+        self,
+        pod: PodRecord,
+        cluster: ClusterState,
+        state: tuple[HardConstraintCounts, ...] | None,
+        feasible: Ints | None,
+    ) -> tuple[Background, ...]:
+        """Return the domains of every constraint with their counts, and which of them count."""
+        from kschedctl.scheduler.plugins.explanations.spread import (
+            hard_constraint_table,
+            soft_constraint_tables,
+        )
+
+        tolerated = self._constraints.tolerated_nodes(pod, cluster)
+        tables = [hard_constraint_table(hard, pod, cluster, tolerated) for hard in state or ()]
+        if feasible is not None:
+            scoring = self.pre_score(pod, cluster, feasible)
+            if scoring.state is not None:
+                tables += soft_constraint_tables(scoring.state, pod, cluster)
+        return tuple(tables)
+
+
+def _count_hard_constraint(
+    constraint: SpreadConstraint,
+    eligible: Mask,
+    domains: Mask,
+    has_all_keys: Mask,
+    pod: PodRecord,
+    cluster: ClusterState,
+) -> HardConstraintCounts:
+    pods = constraint.pods(pod, cluster)
+    counts_nothing = constraint.counts_nothing
+    return HardConstraintCounts(
+        constraint=constraint,
+        counts=np.zeros(len(domains), np.int64)
+        if counts_nothing
+        else pods.by_domain(constraint.column, eligible),
+        eligible_domains=domains,
+        has_all_keys=has_all_keys,
+        eligible=eligible,
+        weights=pods.weights,
+        self_match=int(constraint.selector.matches(pod.pod.labels)),
+    )
+
+
+def _count_soft_constraint(
+    constraint: SpreadConstraint, counted: Mask, pod: PodRecord, cluster: ClusterState
+) -> Ints:
+    """Count matching pods in each node's domain, or on the node itself for the hostname key, int64 (N,)."""
+    column, count = constraint.column, cluster.nodes.count
+    if constraint.counts_nothing:
+        return np.zeros(count, np.int64)
+    pods = constraint.pods(pod, cluster)
+    if constraint.topology_key == HOSTNAME:
+        return pods.by_node
+    sums = pods.by_domain(column, counted)
+    # Upstream reads a missing label as the empty value, so such nodes count toward that domain.
+    if (empty_value_domain := column.code_of.get("")) is not None:
+        sums[empty_value_domain] += pods.by_node[counted & (column.codes < 0)].sum()
+    return domain_values_by_node(column, sums)

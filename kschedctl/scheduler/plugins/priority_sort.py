@@ -1,0 +1,31 @@
+"""PrioritySort: the order of the queue."""
+
+from __future__ import annotations
+
+from kschedctl.scheduler.cache.pod_group_tree import effective_priority
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import Plugin
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.versions import GroupCycle
+
+
+class PrioritySort(Plugin[None, None]):
+    """Sorts by priority, then by arrival. A group that is queued as one uses its top-level priority."""
+
+    spec = PluginSpec(
+        name="PrioritySort",
+        points=frozenset({ExtensionPoint.QUEUE_SORT}),
+        reads=Reads.NODES,
+    )
+
+    def queue_order(self, pod: PodRecord, cluster: ClusterState) -> tuple[int]:
+        """Return the negated priority."""
+        if pod.pod.spec.scheduling_group is not None and self._queues_groups_as_one:
+            return (-effective_priority(cluster, pod),)
+        return (-pod.priority,)
+
+    @property
+    def _queues_groups_as_one(self) -> bool:
+        return self.context.gates.group_cycle is GroupCycle.OF_GROUPS

@@ -1,0 +1,117 @@
+"""Queueing hints for InterPodAffinity."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from kschedctl.objects.core import Namespace
+from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
+from kschedctl.scheduler.framework.versions import VersionBehavior
+
+
+class AffinityHints:
+    """Requeues when a pod starts to satisfy affinity or stops violating anti-affinity, or a domain changes."""
+
+    def __init__(self, facts: VersionBehavior) -> None:
+        self._facts = facts
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Register for pod additions, deletions and label changes, and for node label changes."""
+        pod_actions = Action.ADD | Action.DELETE | Action.UPDATE_POD_LABEL
+        interests = (
+            Interest(Resource.ASSIGNED_POD, pod_actions, self._is_schedulable_after_pod_change),
+            Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL, _is_schedulable_after_node_change),
+        )
+        own_label_change = Interest(Resource.TARGET_POD, Action.UPDATE_POD_LABEL)
+        return (*interests, own_label_change) if self._facts.repelled_pods_wake else interests
+
+    def _is_schedulable_after_pod_change(
+        self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
+    ) -> bool:
+        terms, old, new = pod.pod_class.terms, event.old, event.new
+        if not (self._facts.nominations_wake_by_topology or (new or old).pod.node_name):
+            return False
+        if terms.errors:
+            return True
+        affinity = () if new is None else terms.required
+        anti_affinity = () if old is None else terms.required_anti
+        labels = self._namespace_labels(
+            (*affinity, *anti_affinity), [p for p in (old, new) if p is not None], cluster
+        )
+        if labels is None:
+            return True
+        if _pod_matches_all_terms(affinity, new, labels) and not _pod_matches_all_terms(
+            affinity, old, labels
+        ):
+            return True
+        if self._matches_anti_affinity(anti_affinity, old, labels) and not self._matches_anti_affinity(
+            anti_affinity, new, labels
+        ):
+            return True
+        if new is not None or not self._facts.repelled_pods_wake:
+            return False
+        deleted_pod_terms = old.pod_class.terms
+        labels = self._namespace_labels(deleted_pod_terms.required_anti, [pod], cluster)
+        return (
+            bool(deleted_pod_terms.errors)
+            or labels is None
+            or self._matches_anti_affinity(deleted_pod_terms.required_anti, pod, labels)
+        )
+
+    def _namespace_labels(
+        self, terms: Sequence[AffinityTerm], pod_versions: Sequence[PodRecord], cluster: ClusterState
+    ) -> Mapping[str, str] | None:
+        """Return the namespace labels that the hint sees for a pod, or None if it needs them but they are unknown."""
+        if not self._facts.hints_read_namespace_labels:
+            return {}
+        name = pod_versions[0].namespace
+        if (namespace := cluster.objects.find(Namespace, name)) is not None:
+            return namespace.metadata.labels
+        terms_with_selector = (
+            t for t in terms if t.namespace_selector.requirements and name not in t.namespaces
+        )
+        return (
+            None
+            if any(t.selector.matches(pod.pod.labels) for t in terms_with_selector for pod in pod_versions)
+            else {}
+        )
+
+    def _matches_anti_affinity(
+        self, terms: Sequence[AffinityTerm], pod: PodRecord | None, labels: Mapping[str, str]
+    ) -> bool:
+        if self._facts.any_anti_term_wakes:
+            return any(_pod_matches_term(term, pod, labels) for term in terms)
+        return _pod_matches_all_terms(terms, pod, labels)
+
+
+def _pod_matches_all_terms(
+    terms: Sequence[AffinityTerm], pod: PodRecord | None, labels: Mapping[str, str]
+) -> bool:
+    """Return whether there is at least one term and all terms match the pod, given its namespace's labels."""
+    return bool(terms) and all(_pod_matches_term(term, pod, labels) for term in terms)
+
+
+def _pod_matches_term(term: AffinityTerm, pod: PodRecord | None, labels: Mapping[str, str]) -> bool:
+    return pod is not None and term.matches(pod.namespace, labels, pod.pod.labels)
+
+
+def _is_schedulable_after_node_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    """Return whether a node joined an affinity domain or left an anti-affinity domain."""
+    terms = pod.pod_class.terms
+    if terms.errors:
+        return True
+    new_labels = event.new.metadata.labels
+    if event.old is None:
+        return bool(terms.required_anti) or any(term.topology_key in new_labels for term in terms.required)
+    old_labels = event.old.metadata.labels
+    enters_domain = any(
+        term.topology_key in new_labels and new_labels[term.topology_key] != old_labels.get(term.topology_key)
+        for term in terms.required
+    )
+    return enters_domain or any(
+        term.topology_key in old_labels and old_labels[term.topology_key] != new_labels.get(term.topology_key)
+        for term in terms.required_anti
+    )

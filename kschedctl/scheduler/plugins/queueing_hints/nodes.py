@@ -1,0 +1,97 @@
+"""Queueing hints for the plugins that filter by node taints, labels and features."""
+
+from __future__ import annotations
+
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.selectors import NodeTerm, lenient_node_terms
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import (
+    Action,
+    ClusterEvent,
+    Interest,
+    QueueingHintFn,
+    Resource,
+)
+
+
+def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:
+    """Return TaintToleration's hints: a node becomes tolerable, or the pod's tolerations change.
+
+    `comparison_operators` is the TaintTolerationComparisonOperators feature gate.
+    """
+
+    def tolerated(pod: PodRecord, node: Node) -> bool:
+        tolerations = pod.pod.spec.tolerations
+        hard_taints = (taint for taint in node.spec.taints if taint.is_hard)
+        return all(
+            is_tolerated(tolerations, taint, allow_comparison=comparison_operators) for taint in hard_taints
+        )
+
+    def becomes_tolerated(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+        return (event.old is None or not tolerated(pod, event.old)) and tolerated(pod, event.new)
+
+    return (
+        Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT, becomes_tolerated),
+        Interest(Resource.TARGET_POD, Action.UPDATE_POD_TOLERATION),
+    )
+
+
+def cordon_interests(taint: Taint, *, comparison_operators: bool) -> tuple[Interest, ...]:
+    """Return NodeUnschedulable's hints: a node becomes schedulable, or the pod tolerates the cordon `taint`.
+
+    `comparison_operators` is the TaintTolerationComparisonOperators feature gate.
+    """
+
+    def becomes_schedulable(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+        was_cordoned = event.old is None or event.old.spec.unschedulable
+        return was_cordoned and not event.new.spec.unschedulable
+
+    def tolerates(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+        return is_tolerated(event.new.pod.spec.tolerations, taint, allow_comparison=comparison_operators)
+
+    return (
+        Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT, becomes_schedulable),
+        Interest(Resource.TARGET_POD, Action.UPDATE_POD_TOLERATION, tolerates),
+    )
+
+
+def affinity_interests(enforced: tuple[NodeTerm, ...] | None) -> tuple[Interest, ...]:
+    """Return NodeAffinity's hint: a node starts to match. `enforced` is the profile's `addedAffinity`."""
+
+    def starts_to_match(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+        new: Node = event.new
+        if enforced is not None and not _matches_any_term(enforced, new):
+            return False
+        spec = pod.pod.spec
+        return matches_required_node_affinity(spec, new) and (
+            event.old is None or not matches_required_node_affinity(spec, event.old)
+        )
+
+    return (Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL, starts_to_match),)
+
+
+def matches_required_node_affinity(spec: PodSpec, node: Node) -> bool:
+    """Return whether a node matches a pod's node selector and required node affinity; bad terms match nothing."""
+    labels = node.metadata.labels
+    if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
+        return False
+    affinity = spec.affinity.node_affinity if spec.affinity else None
+    if affinity is None or affinity.required is None:
+        return True
+    return _matches_any_term(lenient_node_terms(affinity.required), node)
+
+
+def _matches_any_term(terms: tuple[NodeTerm, ...], node: Node) -> bool:
+    return any(term.matches(node.metadata.labels, node.name) for term in terms)
+
+
+def feature_interests(on_pod_update: QueueingHintFn) -> tuple[Interest, ...]:
+    """Return NodeDeclaredFeatures' hints: a node's features or the pod's requirements change."""
+    node_actions = Action.ADD | Action.UPDATE_NODE_DECLARED_FEATURE
+    return (
+        Interest(Resource.NODE, node_actions),
+        Interest(Resource.TARGET_POD, Action.UPDATE, on_pod_update),
+    )

@@ -1,0 +1,74 @@
+"""Queueing hints for DynamicResources."""
+
+from __future__ import annotations
+
+from kschedctl.objects.dra import ResourceClaim
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.dra.version_rules import DeviceRules
+from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
+
+
+def claim_interests(rules: DeviceRules, *, deletions: bool) -> tuple[Interest, ...]:
+    """Register for claim, DeviceClass, ResourceSlice and node events. `deletions` adds claim deletions."""
+
+    def after_claim_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+        return _is_schedulable_after_claim_change(event, _resolve_pod_claims(pod, cluster, rules))
+
+    def after_pod_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+        return _resolve_pod_claims(event.new, cluster, rules) is not None
+
+    claim_actions = Action.ADD | Action.UPDATE | (Action.DELETE if deletions else Action(0))
+    add_or_update = Action.ADD | Action.UPDATE
+    node_actions = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_ALLOCATABLE
+    return (
+        Interest(Resource.NODE, node_actions),
+        Interest(Resource.RESOURCE_CLAIM, claim_actions, after_claim_change),
+        Interest(Resource.TARGET_POD, Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM, after_pod_change),
+        Interest(Resource.DEVICE_CLASS, add_or_update),
+        Interest(Resource.RESOURCE_SLICE, add_or_update),
+    )
+
+
+def _node_declares_optional_operations(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    from kschedctl.scheduler.dra.node_operations import declares_optional_operations
+
+    return declares_optional_operations(event.new) and not declares_optional_operations(event.old)
+
+
+OPTIONAL_OPERATIONS_INTEREST = Interest(
+    Resource.NODE, Action.UPDATE_NODE_DECLARED_FEATURE, _node_declares_optional_operations
+)
+"""A node starts to declare DRAOptionalNodeOperations."""
+
+
+def _is_schedulable_after_claim_change(
+    event: ClusterEvent, pod_claims: tuple[ResourceClaim, ...] | None
+) -> bool:
+    """Return whether devices were freed, or one of the pod's claims was added or changed status.
+
+    `pod_claims` holds the pod's claims. It is None if any is missing, in which case only deletions count.
+    """
+    old: ResourceClaim | None = event.old
+    new: ResourceClaim | None = event.new
+    if new is None:
+        return old is not None and old.status.allocation is not None
+    if pod_claims is None:
+        return False
+    if old is not None and old.status.allocation is not None and new.status.allocation is None:
+        return True
+    if (new.namespace, new.name) not in {(claim.namespace, claim.name) for claim in pod_claims}:
+        return False
+    return old is None or old.status != new.status
+
+
+def _resolve_pod_claims(
+    pod: PodRecord, cluster: ClusterState, rules: DeviceRules
+) -> tuple[ResourceClaim, ...] | None:
+    """Return the claims of a pod, or None if one is missing or not its own."""
+    from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims
+    from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
+
+    claims = {(c.namespace, c.name): c for c in ClusterDevices.for_cluster(cluster).claims()}
+    resolved = resolve_pod_claims(pod.pod, lambda namespace, name: claims.get((namespace, name)), rules)
+    return None if isinstance(resolved, DeviceClaimProblem) else resolved

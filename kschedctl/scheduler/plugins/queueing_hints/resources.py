@@ -1,0 +1,128 @@
+"""Queueing hints for NodeResourcesFit."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from kschedctl.objects.dra import DeviceClass
+from kschedctl.objects.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, pod_requests
+from kschedctl.scheduler.cache.node_table import node_allocatable
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
+from kschedctl.scheduler.plugins.dra_extended_resources import DeviceBackedResources
+
+
+class ResourceHints:
+    """Requeues when an empty node could fit the pod, or another pod frees resources.
+
+    Args:
+        devices: Which resources devices can provide.
+        resizes: The gate InPlacePodVerticalScaling.
+        device_classes: The gate DRAExtendedResource.
+        shrinking_nodes: Also requeue a pod whose nominated node has become too small for it.
+    """
+
+    def __init__(
+        self,
+        devices: DeviceBackedResources,
+        *,
+        resizes: bool,
+        device_classes: bool,
+        shrinking_nodes: bool = False,
+    ) -> None:
+        self._requeue_on_node_shrink = shrinking_nodes
+        self._devices = devices
+        self._in_place_resize_enabled = resizes
+        self._dra_extended_resources_enabled = device_classes
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Register for deleted and scaled-down pods, new and larger nodes, and DeviceClasses."""
+        interests = [
+            Interest(Resource.ASSIGNED_POD, Action.DELETE),
+            Interest(
+                Resource.NODE,
+                Action.ADD | Action.UPDATE_NODE_ALLOCATABLE,
+                self._is_schedulable_after_node_change,
+            ),
+        ]
+        if self._in_place_resize_enabled:
+            interests.append(
+                Interest(
+                    Resource.ASSIGNED_POD, Action.UPDATE_POD_SCALE_DOWN, _is_schedulable_after_pod_scale_down
+                )
+            )
+            interests.append(Interest(Resource.TARGET_POD, Action.UPDATE_POD_SCALE_DOWN))
+        if self._dra_extended_resources_enabled:
+            interests.append(
+                Interest(
+                    Resource.DEVICE_CLASS,
+                    Action.ADD | Action.UPDATE,
+                    _is_schedulable_after_device_class_event,
+                )
+            )
+        return tuple(interests)
+
+    def _is_schedulable_after_node_change(
+        self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
+    ) -> bool:
+        """Return whether the pod would fit the node if it were empty. An updated node must also have grown."""
+        requests = _positive_requests(pod, cluster)
+        allocatable = node_allocatable(event.new, cluster.resources)
+        if not self._fits_empty_node(requests, allocatable, cluster):
+            return (
+                self._requeue_on_node_shrink
+                and event.old is not None
+                and pod.pod.nominated_node_name == event.new.name
+                and not pod.pod.spec.pod_group
+                and any(
+                    requests.get(name, 0) > allocatable.get(name, 0)
+                    for name in (CPU, MEMORY, EPHEMERAL_STORAGE)
+                )
+                and self._fits_empty_node(requests, node_allocatable(event.old, cluster.resources), cluster)
+            )
+        if event.old is None or self._resources_from_devices(requests, allocatable, cluster):
+            return True
+        old_allocatable = node_allocatable(event.old, cluster.resources)
+        return any(allocatable.get(name, 0) > old_allocatable.get(name, 0) for name in ("pods", *requests))
+
+    def _fits_empty_node(
+        self, requests: Mapping[str, int], allocatable: Mapping[str, int], cluster: ClusterState
+    ) -> bool:
+        node_resources = requests.keys() - self._resources_from_devices(requests, allocatable, cluster)
+        return allocatable.get("pods", 0) >= 1 and all(
+            requests[name] <= allocatable.get(name, 0) for name in node_resources
+        )
+
+    def _resources_from_devices(
+        self, requests: Mapping[str, int], allocatable: Mapping[str, int], cluster: ClusterState
+    ) -> set[str]:
+        backed = self._devices.delegated_to_dra(requests, cluster)
+        return {name for name in backed if not self._devices.is_provided_by_node(name, allocatable)}
+
+
+def _positive_requests(pod: PodRecord, cluster: ClusterState) -> dict[str, int]:
+    """Return the pod's positive requests in scheduler units."""
+    requests = pod_requests(pod.pod.spec)
+    amounts = {name: cluster.resources.units(name, amount) for name, amount in requests.items()}
+    return {name: amount for name, amount in amounts.items() if amount > 0}
+
+
+def _is_schedulable_after_pod_scale_down(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    """Return whether another pod lowered its request for a resource that this pod needs."""
+    before, after = event.old.pod_class.requests, event.new.pod_class.requests
+    return any(before.get(name, 0) > after.get(name, 0) for name in _positive_requests(pod, cluster))
+
+
+def _is_schedulable_after_device_class_event(
+    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
+) -> bool:
+    """Return whether a DeviceClass started to back a resource that the pod requests."""
+    from kschedctl.scheduler.dra.device_classes import IMPLICIT_PREFIX  # imported lazily
+
+    new: DeviceClass = event.new
+    resource_name = new.spec.extended_resource_name
+    if event.old is not None and (event.old.spec.extended_resource_name or "") == (resource_name or ""):
+        return False
+    names = {resource_name} if event.old is not None else {resource_name, IMPLICIT_PREFIX + new.name}
+    return not names.isdisjoint(pod_requests(pod.pod.spec))

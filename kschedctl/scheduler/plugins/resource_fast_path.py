@@ -1,0 +1,229 @@
+"""NodeResourcesFit and NodeResourcesBalancedAllocation in one pass, for profiles that score only cpu and memory.
+
+The plugins define the results. This computes the same ones with fewer array operations, because the
+terms that do not depend on the incoming pod are kept in a table. Each formula takes either whole columns or the
+numbers of one node, for which plain arithmetic is faster than arrays.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from operator import itemgetter, sub
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.scheduler.plugins.node_resources_balanced_allocation import NodeResourcesBalancedAllocation
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.scheduler.plugins.resource_scoring import ScoredResource
+
+_MAX_EXACT: Final = 2**46
+"""Below this amount (64Ti), a percentage in float64 rounds down to the same integer as in int64."""
+_MAX_SINGLE_UPDATES: Final = 12
+_FREE_PODS, _FREE_RESOURCES_START = 7, 8
+"""Positions in the result of `_node_terms`."""
+_scored_terms: Final = itemgetter(*range(_FREE_PODS))
+
+
+class Arithmetic(Struct, frozen=True):
+    """The functions and constants that differ between numbers and arrays.
+
+    NumPy converts a Python float on every call, which is slow for short arrays, so they get 0-d arrays instead.
+    """
+
+    minimum: Callable[[Any, Any], Any]
+    floor: Callable[[Any], Any]
+    half: Any
+    unity: Any
+    hundred: Any
+
+
+# The built-in `min` is slower than a comparison.
+SCALAR_OPS: Final = Arithmetic(lambda a, b: a if a < b else b, math.floor, 0.5, 1.0, 100.0)
+ARRAY_OPS: Final = Arithmetic(np.minimum, np.floor, np.array(0.5), np.array(1.0), np.array(100.0))
+
+
+def _balance_score(cpu: Any, memory: Any, ops: Arithmetic) -> Any:
+    """Score two utilization fractions. The order of the operations is upstream's, and decides the last bit."""
+    minimum, unity = ops.minimum, ops.unity
+    return ops.floor((unity - abs(minimum(cpu, unity) - minimum(memory, unity)) * ops.half) * ops.hundred)
+
+
+def _node_terms(
+    allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, ops: Arithmetic
+) -> list[Any]:
+    cpu, memory, used_cpu, used_memory = (
+        allocatable[CPU],
+        allocatable[MEMORY],
+        requested[CPU],
+        requested[MEMORY],
+    )
+    balance = _balance_score(used_cpu / cpu, used_memory / memory, ops)
+    free = map(sub, allocatable, requested)
+    return [cpu, memory, used_cpu, used_memory, *non_zero, balance - 150, free_pods, *free]
+
+
+class ResourceTable:
+    """The terms of every node.
+
+    Attributes:
+        terms: float64 (T, N).
+        columns: Its T rows.
+        is_exact: Whether all amounts are in the range that the formulas cover.
+    """
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._rebuild(cluster)
+
+    def __getstate__(self) -> dict[str, object]:
+        """Make a copy rebuild itself, because pickling would detach `columns` from `terms`."""
+        return {"_generation": None}
+
+    @classmethod
+    def for_cluster(cls, cluster: ClusterState) -> ResourceTable | None:
+        """Return the cluster's up-to-date table, or None if its amounts need the plugins."""
+        table = cluster.extension(cls, cls)
+        if (
+            table._generation is not cluster.nodes.generation
+            or table._cursor.log is not cluster.changes
+            or table._resource_count != len(cluster.resources.names)
+        ):
+            table._rebuild(cluster)
+        elif table.is_exact and table._cursor.position != cluster.changes.end:
+            table._update(cluster)
+        return table if table.is_exact else None
+
+    def _rebuild(self, cluster: ClusterState) -> None:
+        nodes, usage = cluster.nodes, cluster.usage
+        requested, allocatable, non_zero = usage.requested, nodes.allocatable, usage.non_zero
+        self._generation, self._resource_count = nodes.generation, len(cluster.resources.names)
+        self._cursor = cluster.changes.cursor()
+        self.is_exact = bool(nodes.count and allocatable[:, : MEMORY + 1].all()) and all(
+            amounts.view(np.uint64).max() < _MAX_EXACT for amounts in (allocatable, requested, non_zero)
+        )
+        if self.is_exact:
+            terms = _node_terms(
+                allocatable.T, requested.T, non_zero.T, nodes.allowed_pods - usage.pod_count, ARRAY_OPS
+            )
+            self.terms: npt.NDArray[np.float64] = np.array(terms, np.float64)
+            self.columns = list(self.terms)
+
+    def _update(self, cluster: ClusterState) -> None:
+        moves, nodes, usage = self._cursor.read_new(), cluster.nodes, cluster.usage
+        rows, requests = {move.row for move in moves or ()}, usage.requested
+        if not 0 < len(rows) <= _MAX_SINGLE_UPDATES or requests.shape[1] != self._resource_count:
+            self._rebuild(cluster)
+            return
+        for row in rows:
+            requested, non_zero = requests[row].tolist(), usage.non_zero[row].tolist()
+            if min(amounts := requested + non_zero) < 0 or max(amounts) >= _MAX_EXACT:
+                self.is_exact = False
+                return
+            free_pods = nodes.allowed_pods.item(row) - len(usage.pods[row])
+            self.terms[:, row] = _node_terms(
+                nodes.allocatable[row].tolist(), requested, non_zero, free_pods, SCALAR_OPS
+            )
+
+
+class ResourceFormula(Struct, frozen=True, dict=True):
+    """What the two plugins compute for one pod.
+
+    Attributes:
+        requests: The position of each requested resource's free amount among the terms, and the request.
+        fit: The weight of NodeResourcesFit, and the cpu and memory that it scores.
+        balanced: The same for NodeResourcesBalancedAllocation, or None if it skips the pod.
+        is_most_allocated: Whether the strategy is MostAllocated rather than LeastAllocated.
+        is_relative: Whether this version scores the change in balance.
+    """
+
+    requests: list[tuple[int, float]]
+    fit: tuple[int, float, float]
+    balanced: tuple[int, float, float] | None
+    is_most_allocated: bool
+    is_relative: bool
+
+    @classmethod
+    def for_plugins(
+        cls, filters: Sequence[tuple[AnyPlugin, Any]], scorers: Sequence[tuple[AnyPlugin, int, Any]]
+    ) -> ResourceFormula | None:
+        """Return the formula for these plugins and states, or None if it does not cover them."""
+        scored = {
+            type(plugin): _scored_cpu_and_memory(weight, state)
+            for plugin, weight, state in scorers
+            if _is_supported_plugin(plugin)
+        }
+        fit = scored.get(NodeResourcesFit)
+        if len(filters) != 1 or fit is None or len(scored) < len(scorers) or None in scored.values():
+            return None
+        ((plugin, requests),) = filters
+        if type(plugin) is not NodeResourcesFit or any(
+            n.delegated_to_dra or n.current_node_row >= 0 for n in requests
+        ):
+            return None
+        strategy, balanced = (
+            plugin.context.args.scoring_strategy.type,
+            scored.get(NodeResourcesBalancedAllocation),
+        )
+        if strategy not in ("LeastAllocated", "MostAllocated"):
+            return None
+        return cls(
+            [(_FREE_RESOURCES_START + request.column, float(request.amount)) for request in requests],
+            fit,
+            balanced if balanced and any(balanced[1:]) else None,
+            is_most_allocated=strategy == "MostAllocated",
+            is_relative=plugin.context.facts.balance_is_relative,
+        )
+
+    @cached_property
+    def _as_arrays(self) -> tuple[Any, Any, Any]:
+        """`requests`, `fit` and `balanced` with their amounts as 0-d arrays; see `Arithmetic`."""
+        parts = (*self.requests, self.fit, self.balanced)
+        *requests, fit, balanced = (part and (part[0], *map(np.array, part[1:])) for part in parts)
+        return requests, fit, balanced
+
+    def evaluate(self, terms: Any, ops: Arithmetic) -> tuple[Any, Any]:
+        """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
+        requests, fit, balanced = (
+            self._as_arrays if ops is ARRAY_OPS else (self.requests, self.fit, self.balanced)
+        )
+        fits = terms[_FREE_PODS] >= ops.unity
+        for position, amount in requests:
+            fits &= terms[position] >= amount
+        cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = _scored_terms(terms)
+        (weight, added_cpu, added_memory), floor = fit, ops.floor
+        cpu_part = ops.minimum(scored_cpu + added_cpu, cpu)
+        memory_part = ops.minimum(scored_memory + added_memory, memory)
+        if not self.is_most_allocated:
+            cpu_part, memory_part = cpu - cpu_part, memory - memory_part
+        total = floor(
+            (floor(cpu_part * ops.hundred / cpu) + floor(memory_part * ops.hundred / memory)) * ops.half
+        )
+        if weight != 1:
+            total *= weight
+        if balanced is not None:
+            weight, added_cpu, added_memory = balanced
+            score = _balance_score((used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, ops)
+            if self.is_relative:  # 50 + (50 + after - before) / 2
+                score = floor((score - balance_offset) * ops.half)
+            total += score if weight == 1 else weight * score
+        return fits, total
+
+
+def _is_supported_plugin(plugin: AnyPlugin) -> bool:
+    return type(plugin) in (NodeResourcesFit, NodeResourcesBalancedAllocation)  # a subclass may differ
+
+
+def _scored_cpu_and_memory(weight: int, state: Sequence[ScoredResource]) -> tuple[int, float, float] | None:
+    """Return the weight with the pod's cpu and memory, if only those two are scored, and equally."""
+    match [resource for resource in state if resource.is_scored]:
+        case [ScoredResource(first, 1, cpu, None, None), ScoredResource(second, 1, memory, None, None)]:
+            if (first, second) == (CPU, MEMORY) and 0 <= cpu < _MAX_EXACT and 0 <= memory < _MAX_EXACT:
+                return weight, float(cpu), float(memory)
+    return None

@@ -1,0 +1,56 @@
+"""Pod signature fragments for OpportunisticBatching.
+
+A fragment is a name and a value. Plugins that read the same pod fields return the same fragment.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from kschedctl.objects.go_semantics import wrap_int64
+from kschedctl.objects.meta import NodeSelectorRequirement, NodeSelectorTerm
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.scheduler.cache.pod_table import PodRecord
+
+SignatureFragments = Mapping[str, object]
+
+
+def tolerations_signature(spec: PodSpec) -> SignatureFragments:
+    """Return the tolerations in order of key and value."""
+    return {"Tolerations": sorted(spec.tolerations, key=lambda t: (t.key, t.value))}
+
+
+def volumes_signature(pod: PodRecord) -> SignatureFragments:
+    """Return the volumes without their names; those that hold configuration or secrets are left out."""
+    volumes = pod.pod.source.spec.volumes if pod.pod.source is not None else pod.pod.spec.volumes
+    sources = [replace(volume, name="") for volume in volumes if not volume.is_configuration]
+    return {"Volumes": sorted(sources, key=repr)}
+
+
+def requests_signature(spec: PodSpec) -> SignatureFragments:
+    """Return the nonzero requests in scheduler units."""
+    requests = pod_requests(spec)
+    amounts = {name: wrap_int64(to_resource_units(name, amount)) for name, amount in requests.items()}
+    return {"Resources": {name: amount for name, amount in sorted(amounts.items()) if amount}}
+
+
+def node_affinity_signature(spec: PodSpec) -> SignatureFragments:
+    """Return the node selector and affinity terms in an order-independent form."""
+    affinity = spec.affinity.node_affinity if spec.affinity else None
+    fragments: dict[str, object] = {"NodeSelector": dict(sorted((spec.node_selector or {}).items()))}
+    if affinity is not None:
+        required = affinity.required.node_selector_terms if affinity.required is not None else ()
+        preferred = [(term.weight, _term_signature(term.preference)) for term in affinity.preferred]
+        fragments["NodeAffinity"] = (sorted(map(_term_signature, required)), sorted(preferred))
+    return fragments
+
+
+def _term_signature(term: NodeSelectorTerm) -> tuple[list[str], list[str]]:
+    return _requirements_signature(term.match_expressions), _requirements_signature(term.match_fields)
+
+
+def _requirements_signature(requirements: tuple[NodeSelectorRequirement, ...]) -> list[str]:
+    return sorted(repr((r.key, r.operator, sorted(r.values))) for r in requirements)

@@ -1,0 +1,354 @@
+"""A pod's own or default topology spread constraints, prepared for counting."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Final
+
+import numpy as np
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.objects.constraints import TopologySpreadConstraint
+from kschedctl.objects.selectors import Requirement, Selector, parse_label_selector
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
+from kschedctl.scheduler.cache.node_labels import LabelColumn
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.pod_counts import PodCount
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.present_nodes import PresentNodes
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cache.topology_domains import domain_sums
+from kschedctl.scheduler.framework.configuration.plugin_args import SYSTEM_DEFAULTING, PodTopologySpreadArgs
+from kschedctl.scheduler.framework.plugin import PluginContext
+from kschedctl.scheduler.plugins.default_selector import default_selector
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
+
+DO_NOT_SCHEDULE: Final = "DoNotSchedule"
+SCHEDULE_ANYWAY: Final = "ScheduleAnyway"
+
+_MAX_CACHE_BYTES: Final = 16 * MIB
+_SYSTEM_DEFAULTS: Final = (
+    TopologySpreadConstraint(max_skew=3, topology_key=HOSTNAME, when_unsatisfiable=SCHEDULE_ANYWAY),
+    TopologySpreadConstraint(max_skew=5, topology_key=ZONE, when_unsatisfiable=SCHEDULE_ANYWAY),
+)
+
+
+class SpreadConstraint(Struct, frozen=True):
+    """One constraint, resolved against a cluster's nodes.
+
+    Attributes:
+        topology_key: The topology key.
+        max_skew: The largest allowed skew.
+        min_domains: With fewer eligible domains than this, the global minimum is 0.
+        selector: Selects the pods to count.
+        column: The topology label's column.
+        included_nodes: bool (N,), nodes that the node inclusion policies accept for this pod.
+        honored_policies: The names of the honored policies, for reports.
+        empty_selector_counts: Whether the selector `{}` counts existing pods in this version.
+    """
+
+    topology_key: str
+    max_skew: int
+    min_domains: int
+    selector: Selector
+    column: LabelColumn
+    included_nodes: Mask
+    honored_policies: tuple[str, ...]
+    empty_selector_counts: bool = False
+
+    @property
+    def counts_nothing(self) -> bool:
+        """Whether the selector is `{}` and existing pods are not counted for it, although it matches every pod."""
+        return self.selector.matches_everything and not self.empty_selector_counts
+
+    def pods(self, pod: PodRecord, cluster: ClusterState) -> PodCount:
+        """Return the pods of the candidate's namespace that the selector matches and that are not terminating."""
+        namespace, selector = pod.namespace, self.selector
+
+        def class_weights(start: int) -> dict[int, int]:
+            return dict.fromkeys(cluster.pods.classes.matching_indexes(selector, (namespace,), start), 1)
+
+        return cluster.counts.count(("spread", namespace, selector), class_weights, live_only=True)
+
+
+class FilterTopology(Struct, frozen=True, eq=False):
+    """The node-dependent part of a pod's DoNotSchedule constraints, which placing pods does not change.
+
+    Attributes:
+        constraints: The constraints.
+        nodes: The present nodes.
+        has_all_keys: bool (N,), nodes that have every constraint's topology key.
+        eligible: For each constraint, the nodes whose pods count, bool (N,).
+        domains: For each constraint, the domains with an eligible node, bool (D,).
+    """
+
+    constraints: tuple[SpreadConstraint, ...]
+    nodes: PresentNodes
+    has_all_keys: Mask
+    eligible: tuple[Mask, ...]
+    domains: tuple[Mask, ...]
+
+    @classmethod
+    def build(cls, constraints: tuple[SpreadConstraint, ...], nodes: PresentNodes) -> FilterTopology:
+        """Compute the eligible nodes and domains."""
+        has_all_keys = nodes_with_all_keys(constraints, len(nodes.mask))
+        eligible = tuple(has_all_keys & c.included_nodes & nodes.mask for c in constraints)
+        domains = tuple(
+            domain_sums(c.column, mask.astype(np.int64)) > 0
+            for c, mask in zip(constraints, eligible, strict=True)
+        )
+        return cls(constraints, nodes, has_all_keys, eligible, domains)
+
+
+class ScoreTopology(Struct, eq=False):
+    """The node-dependent part of a pod's ScheduleAnyway constraints, which placing pods does not change.
+
+    Attributes:
+        constraints: The constraints.
+        ignored_nodes: bool (N,), nodes that are not scored, since they lack a key.
+        has_ignored_nodes: Whether there are any.
+        counted_nodes: Per constraint bool (N,), nodes whose pods count in their domain.
+    """
+
+    constraints: tuple[SpreadConstraint, ...]
+    ignored_nodes: Mask
+    has_ignored_nodes: bool
+    counted_nodes: tuple[Mask, ...]
+    _weights: dict[bytes, tuple[float, ...]] = field(default_factory=dict)
+
+    @classmethod
+    def build(
+        cls, constraints: tuple[SpreadConstraint, ...], node_count: int, *, require_all_topologies: bool
+    ) -> ScoreTopology:
+        """Compute the counted nodes. With `require_all_topologies`, a node needs all topology keys to be scored."""
+        has_all_keys = (
+            nodes_with_all_keys(constraints, node_count)
+            if require_all_topologies
+            else np.ones(node_count, bool)
+        )
+        counted = tuple(has_all_keys & c.included_nodes for c in constraints)
+        return cls(constraints, ~has_all_keys, not has_all_keys.all(), counted)
+
+    def topology_normalizing_weights(self, feasible: Ints) -> tuple[float, ...]:
+        """Weight each constraint by its domain count among `feasible`, int64 (F,). The last result is cached."""
+        if (key := feasible.tobytes()) not in self._weights:
+            scored = feasible[~self.ignored_nodes[feasible]] if self.has_ignored_nodes else feasible
+            self._weights.clear()
+            self._weights[key] = tuple(math.log(_count_domains(c, scored) + 2) for c in self.constraints)
+        return self._weights[key]
+
+
+def _count_domains(constraint: SpreadConstraint, rows: Ints) -> int:
+    """Count the domains of `rows`, int64 (n,), or the nodes themselves for the hostname key."""
+    if constraint.topology_key == HOSTNAME:
+        is_scored = np.zeros(len(constraint.included_nodes), bool)
+        is_scored[rows] = True
+        return int(np.count_nonzero(is_scored))
+    column = constraint.column
+    seen = np.zeros(len(column.values) + 1, bool)
+    seen[column.codes[rows]] = True
+    if seen[-1]:  # a missing label is treated as the empty value, which may be its own domain
+        seen[column.code_of.get("", -1)] = True
+        seen[-1] = "" not in column.code_of
+    return int(np.count_nonzero(seen))
+
+
+def nodes_with_all_keys(constraints: Sequence[SpreadConstraint], node_count: int) -> Mask:
+    """Return the nodes that carry the key of every constraint, bool (N,)."""
+    has_all_keys = np.ones(node_count, bool)
+    for constraint in constraints:
+        has_all_keys &= constraint.column.codes >= 0
+    return has_all_keys
+
+
+class _ResolvedConstraints(Struct, frozen=True):
+    """A pod's constraints.
+
+    Attributes:
+        constraints: The constraints.
+        topology: A key shared by constraints with the same topology keys and included nodes.
+        taints: The taint column that they were built from, or None if they ignore taints.
+    """
+
+    constraints: tuple[SpreadConstraint, ...]
+    topology: Hashable
+    taints: object
+
+
+class _ConstraintCache:
+    """Cached constraints, valid until node labels change.
+
+    Attributes:
+        by_class: Constraints by `(builder, pod class, action)`.
+        interned_masks: Interned masks of included nodes, with their bytes.
+        topologies: The latest `FilterTopology` or `ScoreTopology` of each topology. Most workloads share a few.
+    """
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._labels = cluster.nodes.label_columns
+        self.by_class: dict[tuple[ConstraintBuilder, int, str], _ResolvedConstraints] = {}
+        self.interned_masks: BoundedCache[bytes, tuple[bytes, Mask]] = BoundedCache(_MAX_CACHE_BYTES)
+        self.topologies: BoundedCache[Hashable, FilterTopology | ScoreTopology] = BoundedCache(
+            _MAX_CACHE_BYTES
+        )
+
+    def refresh(self, nodes: NodeTable) -> _ConstraintCache:
+        """Return this cache, cleared if node labels have changed."""
+        if nodes.label_columns is not self._labels:
+            self._labels, self.by_class = nodes.label_columns, {}
+            self.topologies.clear()
+        return self
+
+    def intern(self, mask: Mask) -> tuple[bytes, Mask]:
+        key = mask.tobytes()
+        if (entry := self.interned_masks.get(key)) is None:
+            self.interned_masks.put(key, entry := (key, mask), 2 * len(key))
+        return entry
+
+
+class ConstraintBuilder:
+    """Builds the constraints that apply to a pod, based on the plugin's arguments and feature gates."""
+
+    def __init__(self, context: PluginContext) -> None:
+        args: PodTopologySpreadArgs = context.args
+        self.system_defaults = args.defaulting_type == SYSTEM_DEFAULTING
+        self._defaults = _SYSTEM_DEFAULTS if self.system_defaults else args.default_constraints
+        self._match_label_keys = context.gates.enabled("MatchLabelKeysInPodTopologySpread")
+        self._empty_selector_counts = context.facts.empty_spread_selector_counts
+        self._comparison_operators = context.gates.enabled("TaintTolerationComparisonOperators")
+
+    def may_apply(self, pod: PodRecord) -> bool:
+        """Return whether the pod has constraints or the profile has default ones."""
+        return bool(pod.pod.spec.topology_spread_constraints or self._defaults)
+
+    def build(self, pod: PodRecord, cluster: ClusterState, action: str) -> tuple[SpreadConstraint, ...]:
+        """Return the pod's HARD or SOFT constraints in order, or the defaults if it has none of either.
+
+        The result is cached per pod class, since it does not depend on other pods.
+
+        Raises:
+            SelectorError: A selector cannot be parsed.
+        """
+        return self._resolved(pod, cluster, action).constraints
+
+    def _resolved(self, pod: PodRecord, cluster: ClusterState, action: str) -> _ResolvedConstraints:
+        cache = cluster.extension(_ConstraintCache, _ConstraintCache).refresh(cluster.nodes)
+        key = (self, pod.pod_class.index, action)
+        resolved = cache.by_class.get(key)
+        if resolved is None or not (resolved.taints is None or resolved.taints is cluster.nodes.taint_counts):
+            resolved = cache.by_class[key] = self._resolve_against_nodes(
+                pod, cluster, *self.applicable_constraints(pod, cluster, action)
+            )
+        return resolved
+
+    def filter_topology(self, pod: PodRecord, cluster: ClusterState) -> FilterTopology | None:
+        """Return the eligible nodes and domains for the pod's hard constraints, if it has any.
+
+        Raises:
+            SelectorError: A selector cannot be parsed.
+        """
+        resolved = self._resolved(pod, cluster, DO_NOT_SCHEDULE)
+        if not resolved.constraints:
+            return None
+        topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
+        topology = topologies.get(resolved.topology)
+        if not isinstance(topology, FilterTopology) or topology.nodes is not cluster.present:
+            topology = FilterTopology.build(resolved.constraints, cluster.present)
+            topologies.put(resolved.topology, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved.constraints)
+
+    def score_topology(self, pod: PodRecord, cluster: ClusterState) -> ScoreTopology | None:
+        """Return the counted nodes for the pod's soft constraints, if it has any.
+
+        Raises:
+            SelectorError: A selector cannot be parsed.
+        """
+        resolved = self._resolved(pod, cluster, SCHEDULE_ANYWAY)
+        if not resolved.constraints:
+            return None
+        topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
+        # Upstream scores nodes that lack a topology label only under the system default constraints.
+        require_all = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
+        topology = topologies.get(key := (resolved.topology, require_all))
+        if not isinstance(topology, ScoreTopology):
+            topology = ScoreTopology.build(
+                resolved.constraints, cluster.nodes.count, require_all_topologies=require_all
+            )
+            topologies.put(key, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved.constraints)
+
+    def applicable_constraints(
+        self, pod: PodRecord, cluster: ClusterState, action: str
+    ) -> tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]:
+        """Return the constraints of the pod, or the defaults, with what each selects."""
+        pod_constraints = pod.pod.spec.topology_spread_constraints
+        if pod_constraints:
+            constraints = [c for c in pod_constraints if c.when_unsatisfiable == action]
+            return constraints, tuple(self._selector(c, pod.pod.labels) for c in constraints)
+        constraints = [c for c in self._defaults if c.when_unsatisfiable == action]
+        default = default_selector(pod, cluster) if constraints else Selector()
+        # Upstream applies no default constraints if no Service or controller selects the pod.
+        return ([], ()) if default.matches_everything else (constraints, (default,) * len(constraints))
+
+    def _selector(self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> Selector:
+        selector = parse_label_selector(constraint.label_selector)
+        if not self._match_label_keys or selector.matches_nothing:
+            return selector
+        added = tuple(
+            Requirement(key, "In", (labels[key],)) for key in constraint.match_label_keys if key in labels
+        )
+        return Selector((*selector.requirements, *added))
+
+    def _resolve_against_nodes(
+        self,
+        pod: PodRecord,
+        cluster: ClusterState,
+        constraints: Sequence[TopologySpreadConstraint],
+        selectors: Sequence[Selector],
+    ) -> _ResolvedConstraints:
+        if not constraints:
+            return _ResolvedConstraints((), (), None)
+        all_nodes = np.ones(cluster.nodes.count, bool)
+        any_honors_affinity = any(c.node_affinity_policy != "Ignore" for c in constraints)
+        matching = required_node_mask(pod.pod.spec, cluster) if any_honors_affinity else all_nodes
+        any_honors_taints = any(c.node_taints_policy == "Honor" for c in constraints)
+        tolerated = self.tolerated_nodes(pod, cluster) if any_honors_taints else all_nodes
+        built, topology, intern = [], [], cluster.extension(_ConstraintCache, _ConstraintCache).intern
+        for constraint, selector in zip(constraints, selectors, strict=True):
+            honors_affinity = constraint.node_affinity_policy != "Ignore"
+            honors_taints = constraint.node_taints_policy == "Honor"
+            key, included = intern(
+                (matching if honors_affinity else all_nodes) & (tolerated if honors_taints else all_nodes)
+            )
+            topology.append((constraint.topology_key, key))
+            built.append(
+                SpreadConstraint(
+                    topology_key=constraint.topology_key,
+                    max_skew=constraint.max_skew,
+                    min_domains=constraint.min_domains if constraint.min_domains is not None else 1,
+                    selector=selector,
+                    column=cluster.nodes.column(constraint.topology_key),
+                    included_nodes=included,
+                    honored_policies=("nodeAffinity",) * honors_affinity + ("nodeTaints",) * honors_taints,
+                    empty_selector_counts=self._empty_selector_counts,
+                )
+            )
+        return _ResolvedConstraints(
+            tuple(built), tuple(topology), cluster.nodes.taint_counts if any_honors_taints else None
+        )
+
+    def tolerated_nodes(self, pod: PodRecord, cluster: ClusterState) -> Mask:
+        """Return the nodes whose NoSchedule and NoExecute taints the pod tolerates, bool (N,)."""
+        tolerations = pod.pod.spec.tolerations
+        is_untolerated = [
+            taint.is_hard
+            and not is_tolerated(tolerations, taint, allow_comparison=self._comparison_operators)
+            for taint in cluster.nodes.taints
+        ]
+        untolerated_counts = cluster.nodes.taint_counts[:, np.array(is_untolerated, bool)]
+        return np.asarray(~untolerated_counts.any(axis=1))

@@ -1,0 +1,125 @@
+"""Per-domain pod counts for topology spread constraints, and the plugin's rejection messages."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.class_weights import ClassWeights
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.plugins.spread_constraints import SpreadConstraint
+
+PLUGIN_NAME: Final = "PodTopologySpread"
+REASON_SKEW: Final = "node(s) didn't match pod topology spread constraints"
+REASON_MISSING_LABEL: Final = f"{REASON_SKEW} (missing required label)"
+
+_NO_MINIMUM = np.iinfo(np.int64).max // 2
+"""The sentinel for the minimum count when there are no domains."""
+
+
+class HardConstraintCounts(Struct, frozen=True):
+    """One hard constraint with its counts.
+
+    Attributes:
+        constraint: The constraint.
+        counts: int64 (D,), matching pods of each domain on eligible nodes.
+        eligible_domains: bool (D,), domains that have an eligible node.
+        has_all_keys: bool (N,), nodes that carry the keys of all hard constraints.
+        eligible: bool (N,), nodes whose pods count.
+        weights: Not 0 for classes of pods that a hypothetical change counts.
+        self_match: 1 where the candidate itself matches, else 0.
+    """
+
+    constraint: SpreadConstraint
+    counts: Ints
+    eligible_domains: Mask
+    has_all_keys: Mask
+    eligible: Mask
+    weights: ClassWeights
+    self_match: int
+
+    @property
+    def minimum(self) -> int:
+        """The smallest count, or 0 if there are too few domains."""
+        eligible_counts = self.counts[self.eligible_domains]
+        return (
+            0
+            if len(eligible_counts) < max(self.constraint.min_domains, 1)
+            else int(eligible_counts[eligible_counts.argmin()])
+        )
+
+    def minimum_of_other_domains(self) -> Ints:
+        """Return, for each domain, the smallest count among the other domains, int64 (D,)."""
+        counts = np.where(self.eligible_domains, self.counts, _NO_MINIMUM)
+        if len(counts) < 2:
+            return np.full(len(counts), _NO_MINIMUM)
+        lowest = int(counts.argmin())
+        others = np.full(len(counts), counts[lowest])
+        others[lowest] = np.delete(counts, lowest).min()
+        return others
+
+    def is_skewed(self, rows: Rows, delta: Ints | None) -> Mask:
+        """Return the rows on which the pod would exceed maxSkew, bool (R,). See `skew` for `delta`."""
+        if delta is not None:
+            return self.skew(rows, delta) > self.constraint.max_skew
+        # Evaluate once per domain, since there are few of them.
+        counts = self.counts if self.constraint.column.is_on_every_node else np.append(self.counts, 0)
+        skewed: Mask = counts > self.constraint.max_skew + self.minimum - self.self_match
+        return skewed[rows.column(self.constraint.column.codes)]
+
+    def skew(self, rows: Rows, delta: Ints | None) -> Ints:
+        """Return the skew if the pod were placed on each row, int64 (R,). Meaningless without the label.
+
+        `delta`, int64 (R,), is the hypothetical change in each row's own domain, or None for real rows.
+        """
+        codes = rows.column(self.constraint.column.codes)
+        count: Ints = np.append(self.counts, 0)[codes]
+        if delta is None:
+            return count + self.self_match - self.minimum
+        count = count + delta
+        if int(self.eligible_domains.sum()) < max(self.constraint.min_domains, 1):
+            return count + self.self_match
+        others = np.append(self.minimum_of_other_domains(), self.minimum)[codes]
+        counted = np.append(self.eligible_domains, False)[codes]
+        return count + self.self_match - np.where(counted, np.minimum(count, others), self.minimum)
+
+
+class SpreadRowCounts(Struct, frozen=True):
+    """The change in each hypothetical row's own domain, int64 (R, constraints)."""
+
+    deltas: Ints
+
+    def take(self, positions: Ints) -> SpreadRowCounts:
+        """Return an independent copy for some rows."""
+        return SpreadRowCounts(self.deltas[positions])
+
+
+class SoftConstraintCounts(Struct, frozen=True):
+    """One soft constraint, ready to score.
+
+    Attributes:
+        constraint: The constraint.
+        weight: Logarithm of the number of domains.
+        counts: int64 (N,), what counts for each node: pods of its domain, or of the node itself for the hostname.
+    """
+
+    constraint: SpreadConstraint
+    weight: float
+    counts: Ints
+
+
+class SpreadScoreState(Struct, frozen=True):
+    """The soft constraints, and which nodes are not scored.
+
+    Attributes:
+        counts: The constraints.
+        ignored_nodes: bool (N,), nodes that get nothing.
+        has_ignored_nodes: Whether there are any.
+    """
+
+    counts: tuple[SoftConstraintCounts, ...]
+    ignored_nodes: Mask
+    has_ignored_nodes: bool

@@ -1,0 +1,148 @@
+"""TaintToleration: filters by NoSchedule and NoExecute taints, and scores by PreferNoSchedule taints."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct
+
+from kschedctl.objects.constraints import Toleration
+from kschedctl.objects.node import Taint
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.normalize_score import default_normalize_score_reversed
+from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult, PreScoreResult, Scores
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail
+from kschedctl.scheduler.framework.verdicts import PASS, Reason, Verdicts
+from kschedctl.scheduler.plugins.explanations.taints import soft_taint_score_gap, untolerated_text
+from kschedctl.scheduler.plugins.queueing_hints.nodes import taint_interests
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, tolerations_signature
+
+REASON = "node(s) had untolerated taint(s)"
+_PREFER_NO_SCHEDULE = "PreferNoSchedule"
+
+
+class _UntoleratedTaints(Struct, frozen=True):
+    untolerated: frozenset[Taint]
+    columns: tuple[int, ...]
+    """The indices of the untolerated taints in `NodeTable.taints`."""
+    tolerations: tuple[Toleration, ...]
+
+
+class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
+    """Matches tolerations once per distinct taint instead of once per node."""
+
+    spec = PluginSpec(
+        name="TaintToleration",
+        points=frozenset(
+            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
+        ),
+        reads=Reads.NODES,
+        reads_only_taints=True,
+        keeps_scores=False,
+        score_state_missing='failed to read "PreScoreTaintToleration" from cycleState: not found',
+        score_title="Taint",
+    )
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the tolerations."""
+        return tolerations_signature(pod.pod.spec)
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on nodes that become tolerable and on new tolerations."""
+        return taint_interests(
+            comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators")
+        )
+
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_UntoleratedTaints]:
+        """Compute the hard taints that the pod does not tolerate."""
+        return PreFilterResult(self._untolerated(cluster, pod, lambda taint: taint.is_hard))
+
+    def _untolerated(
+        self, cluster: ClusterState, pod: PodRecord, is_relevant: Callable[[Taint], bool]
+    ) -> _UntoleratedTaints:
+        comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
+        tolerations = pod.pod.spec.tolerations
+        taints = cluster.nodes.taints
+        columns = [
+            i
+            for i, taint in enumerate(taints)
+            if is_relevant(taint) and not is_tolerated(tolerations, taint, allow_comparison=comparison)
+        ]
+        return _UntoleratedTaints(frozenset(taints[i] for i in columns), tuple(columns), tolerations)
+
+    def filter(self, state: _UntoleratedTaints, rows: Rows) -> Verdicts:
+        """Reject rows that carry any of the untolerated taints."""
+        if not state.columns:
+            return PASS
+        taint_counts = rows.column(rows.cluster.nodes.taint_counts).T.take(state.columns, axis=0)
+        return Verdicts.reject(
+            np.logical_or.reduce(taint_counts), Code.UNRESOLVABLE, self._reason(state, rows)
+        )
+
+    def _reason(self, state: _UntoleratedTaints, rows: Rows) -> Reason:
+        return _first_taint_reason(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON
+
+    def pre_score(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
+    ) -> PreScoreResult[_UntoleratedTaints]:
+        """Compute the soft taints that the pod does not tolerate. Never skip."""
+        return PreScoreResult(
+            self._untolerated(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
+        )
+
+    def score(self, state: _UntoleratedTaints, rows: Rows) -> Scores:
+        """Return how many untolerated soft taints each row has, duplicates counted."""
+        taint_counts = rows.column(rows.cluster.nodes.taint_counts)[:, list(state.columns)]
+        return np.asarray(taint_counts.sum(axis=1, dtype=np.int64))
+
+    def normalize(self, state: _UntoleratedTaints, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
+        """Give higher scores to nodes with fewer untolerated taints."""
+        return default_normalize_score_reversed(scores)
+
+    def details(self, state: _UntoleratedTaints, rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Return every untolerated taint of the node."""
+        taints = [taint for taint in rows.node(row).spec.taints if taint in state.untolerated]
+        reason = self._reason(state, rows)
+        reason_text = reason if isinstance(reason, str) else reason(row)
+        texts = [untolerated_text(taint, state.tolerations) for taint in taints]
+        return tuple(
+            Detail(self.name, reason_text, text, text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key))
+            for taint, text in zip(taints, texts, strict=True)
+        )
+
+    def details_of(
+        self, state: _UntoleratedTaints, rows: Rows, index: npt.NDArray[np.int64]
+    ) -> list[tuple[Detail, ...]]:
+        """Return details for many rows, sharing them between nodes with the same taints."""
+        nodes = rows.cluster.nodes.objects
+        taints = [nodes[row].spec.taints for row in rows.index[index].tolist()]
+        row_by_taints = dict(zip(taints, index.tolist(), strict=True))
+        details = super().details_of(state, rows, np.array(list(row_by_taints.values()), np.int64))
+        return list(map(dict(zip(row_by_taints, details, strict=True)).__getitem__, taints))
+
+    def score_gap(
+        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
+    ) -> str:
+        """Return the soft taints that count against either node."""
+        return soft_taint_score_gap(
+            pod.pod.spec.tolerations, [cluster.nodes.objects[r] for r in (other, row)]
+        )
+
+
+def _first_taint_reason(state: _UntoleratedTaints, rows: Rows) -> Callable[[int], str]:
+    """Build the 1.34 reason, which names each node's first untolerated taint."""
+
+    def text(row: int) -> str:
+        taint = next(t for t in rows.node(row).spec.taints if t in state.untolerated)
+        return f"node(s) had untolerated taint {{{taint.key}: {taint.value}}}"
+
+    return text

@@ -1,0 +1,72 @@
+"""TopologyPlacementGenerator: a placement for each value of a topology label."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+import numpy.typing as npt
+
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.placement import Placement, PodGroupInfo
+from kschedctl.scheduler.framework.plugin import Plugin
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.scheduler.framework.status import Code, Status
+
+_UNKNOWN_DOMAIN_PREFIX = "cannot determine domain for already scheduled pods: "
+
+
+class TopologyPlacementGenerator(Plugin[None, None]):
+    """Generates placements sorted by name. kube-scheduler uses hash map order."""
+
+    spec = PluginSpec(
+        name="TopologyPlacementGenerator",
+        points=frozenset({ExtensionPoint.PLACEMENT_GENERATE}),
+    )
+
+    def generate_placements(
+        self, group: PodGroupInfo, cluster: ClusterState, rows: npt.NDArray[np.int64]
+    ) -> tuple[Placement, ...] | Status:
+        """Return one placement per domain, or only the domain of any already scheduled members."""
+        key = group.topology_key
+        if key is None:
+            return (Placement("", rows),)
+        ignores_empty = self.context.facts.groups.ignores_empty_domains
+        scheduled_domain = _scheduled_pods_domain(
+            group.scheduled_pods, key, cluster, ignores_empty=ignores_empty
+        )
+        if isinstance(scheduled_domain, Status):
+            return scheduled_domain
+        domains: dict[str, list[int]] = {}
+        for row in rows.tolist():
+            domain = cluster.nodes.labels(row).get(key)
+            if domain is not None and scheduled_domain in (None, domain) and (domain or not ignores_empty):
+                domains.setdefault(domain, []).append(row)
+        return tuple(Placement(name, np.array(domains[name], np.int64)) for name in sorted(domains))
+
+
+def _scheduled_pods_domain(
+    pods: Sequence[PodRecord], key: str, cluster: ClusterState, *, ignores_empty: bool
+) -> str | Status | None:
+    common_domain: str | None = None
+    for pod in pods:
+        row = int(cluster.pods.node[pod.id])
+        if row < 0:
+            name = pod.pod.node_name
+            return _error(f'getting node for pod {pod.full_name}: nodeinfo not found for node name "{name}"')
+        domain = cluster.nodes.labels(row).get(key)
+        if domain is None:
+            return _error(f"no topology domain found for pod {pod.full_name}")
+        if ignores_empty and not domain:
+            return _error(f"empty topology domain found for pod {pod.full_name}")
+        if common_domain and common_domain != domain:
+            domains_text = f'"{common_domain}", "{domain}"' if ignores_empty else f"{common_domain}, {domain}"
+            return _error(f"more than 1 domain found for pod group: {domains_text}")
+        common_domain = domain
+    return common_domain
+
+
+def _error(text: str) -> Status:
+    return Status(Code.ERROR, (_UNKNOWN_DOMAIN_PREFIX + text,))

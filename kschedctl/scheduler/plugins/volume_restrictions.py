@@ -1,0 +1,174 @@
+"""VolumeRestrictions: conflicts between legacy inline disks, and ReadWriteOncePod PVCs."""
+
+from __future__ import annotations
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.objects.go_semantics import quote
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult, RowState
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail, Status
+from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
+from kschedctl.scheduler.plugins.explanations.volumes import storage_cause
+from kschedctl.scheduler.plugins.queueing_hints.volumes import VOLUME_RESTRICTIONS_INTERESTS
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.scheduler.volumes.claims import READ_WRITE_ONCE_POD, ClaimKey, claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.hints import storage_hint
+from kschedctl.scheduler.volumes.legacy_disks import LegacyDisk, legacy_disks
+
+REASON_DISK_CONFLICT = "node(s) had no available disk"
+REASON_READ_WRITE_ONCE_POD_CONFLICT = (
+    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use "
+    "by another pod"
+)
+
+
+class _PreFilterState(Struct, frozen=True):
+    disks: tuple[LegacyDisk, ...]
+    read_write_once_pod_pvcs: tuple[ClaimKey, ...]
+    """PVCs with the ReadWriteOncePod access mode."""
+    in_use: int
+    """The number of those PVCs that a pod in the cluster already uses."""
+
+
+class _RowConflicts(Struct):
+    """Per-row counts, each int64 (R,): pods with a conflicting disk, and ReadWriteOncePod PVCs in use."""
+
+    conflicts: Ints
+    in_use: Ints
+
+    def take(self, positions: Ints) -> _RowConflicts:
+        return _RowConflicts(self.conflicts[positions], self.in_use[positions])
+
+
+class VolumeRestrictions(Plugin[_PreFilterState, None]):
+    """Checks conflicts once per pod class."""
+
+    spec = PluginSpec(
+        name="VolumeRestrictions",
+        points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}),
+        reads=Reads.PODS,
+        has_row_state=True,
+        filter_state_missing='cannot read "PreFilterVolumeRestrictions" from cycleState',
+    )
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the volumes."""
+        return volumes_signature(pod)
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on released volumes, new PVCs and new nodes."""
+        return VOLUME_RESTRICTIONS_INTERESTS
+
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_PreFilterState]:
+        """Compute the pod's disks and exclusive claims. Skip if nothing can conflict."""
+        storage = ClusterStorage.of(cluster)
+        exclusive: dict[ClaimKey, None] = {}
+        for use in claim_uses(pod.pod):
+            if use.ephemeral:
+                continue
+            claim = storage.catalog.claims.get(use.key)
+            if claim is None:
+                reason = f"persistentvolumeclaim {quote(use.key.name)} not found"
+                return PreFilterResult(status=Status(Code.UNRESOLVABLE, (reason,)))
+            if READ_WRITE_ONCE_POD in claim.spec.access_modes:
+                exclusive[use.key] = None
+        disks = legacy_disks(pod.pod.spec)
+        in_use = sum(1 for key in exclusive if storage.volume_users.pods_using(key))
+        return PreFilterResult(
+            _PreFilterState(disks, tuple(exclusive), in_use),
+            skip=not disks and not in_use,
+            for_good=not disks and not exclusive,
+        )
+
+    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
+        """Name the PVC that blocks the pod."""
+        return storage_cause(pod, cluster)
+
+    def advice(self, pod: PodRecord, cluster: ClusterState) -> str | None:
+        """Suggest a fix for a missing or unready PVC, StorageClass or PV."""
+        return storage_hint(pod.pod, ClusterStorage.of(cluster).catalog)
+
+    def filter(self, state: _PreFilterState, rows: Rows) -> Verdicts:
+        """Reject rows with a conflicting disk. Also reject all other rows if a ReadWriteOncePod PVC is in use."""
+        row_conflicts = rows.row_states[self.name] if rows.hypothetical else self.row_state(state, rows)
+        assert isinstance(row_conflicts, _RowConflicts)
+        return first_failures(
+            Verdicts.reject(row_conflicts.conflicts > 0, Code.UNSCHEDULABLE, REASON_DISK_CONFLICT),
+            Verdicts.reject(
+                row_conflicts.in_use > 0, Code.UNSCHEDULABLE, REASON_READ_WRITE_ONCE_POD_CONFLICT
+            ),
+        )
+
+    def row_state(self, state: _PreFilterState, rows: Rows) -> _RowConflicts:
+        """Start from the current disk conflicts and PVC usage."""
+        in_use = np.full(len(rows), state.in_use)
+        if not state.disks:
+            return _RowConflicts(np.zeros(len(rows), np.int64), in_use)
+        cluster = rows.cluster
+        weights = ClusterStorage.of(cluster).volume_users.conflicting_classes(state.disks)
+        return _RowConflicts(cluster.pods.sum_by_node(weights, cluster.nodes.count)[rows.index], in_use)
+
+    def change(self, state: _PreFilterState, row_state: RowState, rows: Rows, pods: Ints, sign: int) -> None:
+        """Update the counts per volume. As upstream, PVCs are matched by name regardless of namespace."""
+        assert isinstance(row_state, _RowConflicts)
+        cluster = rows.cluster
+        users = ClusterStorage.of(cluster).volume_users
+        changed = np.flatnonzero(pods >= 0)
+        pod_class = cluster.pods.pod_class[pods[changed]]
+        if state.disks:
+            row_state.conflicts[changed] += sign * users.conflicting_classes(state.disks)[pod_class]
+        for key in state.read_write_once_pod_pvcs:
+            for class_index, volume_count in users.volume_counts_for_claim(key.name).items():
+                row_state.in_use[changed[pod_class == class_index]] += sign * volume_count
+
+    def details(self, state: _PreFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Name the pod that holds the disk or PVC."""
+        cluster = rows.cluster
+        users = ClusterStorage.of(cluster).volume_users
+        verdicts = self.filter(state, rows)
+        reasons = verdicts.reasons_of(row) if verdicts.codes is not None else ()
+        if REASON_DISK_CONFLICT in reasons:
+            conflicting = users.conflicting_classes(state.disks)
+            node_pods = (cluster.pods.records[pod] for pod in rows.pods(row))
+            names = [pod.full_name for pod in node_pods if conflicting[pod.pod_class.index]]
+            text = f"Disk is in use on this node by {', '.join(names)}"
+            return (
+                Detail(
+                    self.name,
+                    REASON_DISK_CONFLICT,
+                    "Disk is in use",
+                    text,
+                    cause=Cause(CauseCode.VOLUME_IN_USE),
+                ),
+            )
+        if REASON_READ_WRITE_ONCE_POD_CONFLICT in reasons:
+            return tuple(
+                _claim_detail(key, cluster, users.pods_using(key)) for key in state.read_write_once_pod_pvcs
+            )
+        return ()
+
+
+def _claim_detail(key: ClaimKey, cluster: ClusterState, pods: list[int]) -> Detail:
+    names = [
+        f"{cluster.pods.records[pod].full_name} on {cluster.nodes.names[cluster.pods.node[pod]]}"
+        for pod in pods
+    ]
+    text = f"PVC {key.name} is ReadWriteOncePod and in use by {', '.join(names)}"
+    cause = Cause.of_pvc(CauseCode.VOLUME_IN_USE, key.namespace, key.name)
+    return Detail(
+        VolumeRestrictions.spec.name,
+        REASON_READ_WRITE_ONCE_POD_CONFLICT,
+        f"PVC {key.name} is in use",
+        text,
+        cause=cause,
+    )

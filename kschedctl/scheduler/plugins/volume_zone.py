@@ -1,0 +1,97 @@
+"""VolumeZone: zone labels of bound volumes must agree with the node's."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from kschedctl.objects.go_semantics import quote
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.cluster_event import Interest
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult
+from kschedctl.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.status import Code, Detail, Status
+from kschedctl.scheduler.framework.verdicts import Verdicts
+from kschedctl.scheduler.plugins.explanations.volumes import storage_cause
+from kschedctl.scheduler.plugins.queueing_hints.volumes import VOLUME_ZONE_INTERESTS
+from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.hints import storage_hint
+from kschedctl.scheduler.volumes.zones import (
+    UnknownZones,
+    ZoneConstraint,
+    ZoneProblem,
+    violating_nodes,
+    zone_constraints,
+)
+
+REASON = "node(s) had no available volume zone"
+
+_MESSAGE_BY_PROBLEM = {
+    ZoneProblem.CLAIM_UNNAMED: "PersistentVolumeClaim had no name",
+    ZoneProblem.CLAIM_MISSING: "persistentvolumeclaim {} not found",
+    ZoneProblem.NEITHER_VOLUME_NOR_CLASS: "PersistentVolumeClaim had no pv name and storageClass name",
+    ZoneProblem.CLASS_MISSING: "storageclass.storage.k8s.io {} not found",
+    ZoneProblem.VOLUME_UNNAMED: "PersistentVolume had no name",
+    ZoneProblem.VOLUME_MISSING: "persistentvolume {} not found",
+}
+
+
+class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
+    """Evaluates each PV topology label against all nodes at once."""
+
+    spec = PluginSpec(
+        name="VolumeZone",
+        points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}),
+        ignores_pods=True,
+    )
+
+    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
+        """Return the volumes."""
+        return volumes_signature(pod)
+
+    def interests(self) -> tuple[Interest, ...]:
+        """Requeue on changes to PVs, PVCs, StorageClasses and nodes."""
+        return VOLUME_ZONE_INTERESTS
+
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[Sequence[ZoneConstraint]]:
+        """Compute the constraints. Skip if no volume has a usable zone or region label."""
+        constraints = zone_constraints(pod.pod, ClusterStorage.of(cluster).catalog)
+        if isinstance(constraints, UnknownZones):
+            reason = _MESSAGE_BY_PROBLEM[constraints.problem].format(quote(constraints.missing_name))
+            return PreFilterResult((), status=Status(Code.UNRESOLVABLE, (reason,)))
+        return PreFilterResult(constraints, skip=not constraints)
+
+    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
+        """Name the PVC that blocks the pod."""
+        return storage_cause(pod, cluster)
+
+    def advice(self, pod: PodRecord, cluster: ClusterState) -> str | None:
+        """Suggest a fix for a missing or unready PVC, StorageClass or PV."""
+        return storage_hint(pod.pod, ClusterStorage.of(cluster).catalog)
+
+    def filter(self, state: Sequence[ZoneConstraint], rows: Rows) -> Verdicts:
+        """Reject rows that violate any zone constraint."""
+        outside = np.zeros(rows.cluster.nodes.count, bool)
+        for constraint in state:
+            outside |= violating_nodes(constraint, rows.cluster.nodes)
+        return Verdicts.reject(rows.column(outside), Code.UNRESOLVABLE, REASON)
+
+    def details(self, state: Sequence[ZoneConstraint], rows: Rows, row: int) -> tuple[Detail, ...]:
+        """Return which volume belongs to which zone."""
+        node = int(rows.index[row])
+        return tuple(_zone_detail(c) for c in state if violating_nodes(c, rows.cluster.nodes)[node])
+
+
+def _zone_detail(constraint: ZoneConstraint) -> Detail:
+    from kschedctl.scheduler.volumes.messages import describe_label_values
+
+    location = describe_label_values(constraint.key, constraint.values)
+    text = f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {location}"
+    cause = Cause.of_pvc(CauseCode.VOLUME_TOPOLOGY, constraint.claim.namespace, constraint.claim.name)
+    return Detail(VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {location}", text, cause=cause)

@@ -1,0 +1,86 @@
+"""An index of the PodDisruptionBudgets that select each pod, computed once per distinct label set."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class PdbIndex:
+    """A cluster's PDBs by pod label group, extended as new groups appear.
+
+    Attributes:
+        pdbs: All B PDBs, in list order.
+        disruptions_allowed: int64 (B,), each PDB's `status.disruptionsAllowed`.
+        has_disrupted_pods: bool (B,), whether each PDB has `status.disruptedPods`.
+    """
+
+    def __init__(self, cluster: ClusterState, *, empty_matches: bool = False) -> None:
+        self._empty_matches = empty_matches
+        self._objects: ObjectStore = cluster.objects
+        self._groups = cluster.pods.classes.groups
+        self.pdbs = list(cluster.objects.all(PodDisruptionBudget).values())
+        statuses = [pdb.status for pdb in self.pdbs]
+        self.disruptions_allowed = np.array(
+            [pdb_status.disruptions_allowed for pdb_status in statuses], np.int64
+        )
+        self.has_disrupted_pods = np.array([bool(pdb_status.disrupted_pods) for pdb_status in statuses], bool)
+        self._selectors: dict[str, list[tuple[int, Selector]]] = {}
+        for pdb_index, pdb in enumerate(self.pdbs):
+            selector = _parse_pdb_selector(pdb)
+            if selector is not None and (empty_matches or selector.requirements):
+                self._selectors.setdefault(pdb.namespace, []).append((pdb_index, selector))
+        self._pdbs_by_group: list[list[int]] = []
+
+    @classmethod
+    def for_cluster(cls, cluster: ClusterState, *, empty_matches: bool = False) -> PdbIndex:
+        """Return the up-to-date index. Empty selectors and pods without labels match only with `empty_matches`."""
+        holder = cluster.extension(_PdbIndexHolder, _PdbIndexHolder)
+        if (
+            holder.index is None
+            or holder.index._objects is not cluster.objects
+            or holder.index._empty_matches != empty_matches
+        ):
+            holder.index = cls(cluster, empty_matches=empty_matches)
+        holder.index._index_new_groups()
+        return holder.index
+
+    def matching_pdbs(self, group: int) -> list[int]:
+        """Return the ascending indices of the PDBs that select a label group. Do not modify the result."""
+        return self._pdbs_by_group[group]
+
+    def _index_new_groups(self) -> None:
+        """Index the label groups added since the last call."""
+        first, end = len(self._pdbs_by_group), len(self._groups)
+        if first == end:
+            return
+        self._pdbs_by_group += [[] for _ in range(first, end)]
+        in_namespace: dict[str, list[int]] = {}
+        for group in range(first, end):
+            if self._empty_matches or self._groups.labels(group):
+                in_namespace.setdefault(self._groups.namespace(group), []).append(group)
+        for namespace, groups in in_namespace.items():
+            new_groups = np.array(groups)
+            for pdb_index, selector in self._selectors.get(namespace, ()):
+                for group in new_groups[self._groups.matching(selector)[new_groups]].tolist():
+                    self._pdbs_by_group[group].append(pdb_index)
+
+
+class _PdbIndexHolder:
+    """The cluster extension that caches the index."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self.index: PdbIndex | None = None
+
+
+def _parse_pdb_selector(pdb: PodDisruptionBudget) -> Selector | None:
+    """Parse a PDB's selector. Return None if it is invalid or absent, as preemption ignores those."""
+    try:
+        selector = parse_label_selector(pdb.spec.selector)
+    except SelectorError:
+        return None
+    return None if selector.matches_nothing else selector

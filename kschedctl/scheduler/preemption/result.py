@@ -1,0 +1,180 @@
+"""Preemption results: candidates and their victims, the chosen node, and why other nodes failed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cached_property
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import Struct, field
+
+from kschedctl.scheduler.cache.bounded_cache import array_bytes
+from kschedctl.scheduler.framework.status import Code, Status
+
+
+class Candidate(Struct, frozen=True):
+    """A node on which preemption would let the pod fit.
+
+    Attributes:
+        row: The node.
+        victims: Ids of the pods to evict, most important first. An extender may list a pod more than once.
+        num_pdb_violations: The number of victims that violate a PodDisruptionBudget.
+        violating_victims: The ids of those victims.
+    """
+
+    row: int
+    victims: tuple[int, ...]
+    num_pdb_violations: int
+    violating_victims: frozenset[int] = frozenset()
+
+    @property
+    def unique_victims(self) -> tuple[int, ...]:
+        """The victims without duplicates."""
+        return tuple(dict.fromkeys(self.victims))
+
+
+class Candidates(Mapping[int, Candidate]):
+    """Candidates by node row, stored as columns. `Candidate` objects are built on access.
+
+    Attributes:
+        rows: int64 (C,), the nodes, in the order they were tried.
+        victim_offsets: int64 (C + 1,), each node's offset into `victims`. Every node has at least one victim.
+        victims: int64 (V,), ids of the pods to evict, most important first within each node.
+        violates_pdb: bool (V,), whether each victim violates a PodDisruptionBudget.
+        extender_violations: int64 (C,), violation counts reported by an extender, or None to count `violates_pdb`.
+    """
+
+    def __init__(
+        self,
+        rows: npt.NDArray[np.int64],
+        victim_offsets: npt.NDArray[np.int64],
+        victims: npt.NDArray[np.int64],
+        violates_pdb: npt.NDArray[np.bool_],
+        extender_violations: npt.NDArray[np.int64] | None = None,
+    ) -> None:
+        self.rows = rows
+        self.victim_offsets = victim_offsets
+        self.victims = victims
+        self.violates_pdb = violates_pdb
+        self.extender_violations = extender_violations
+
+    @classmethod
+    def empty(cls) -> Candidates:
+        """Return an empty set of candidates."""
+        no_ids = np.zeros(0, np.int64)
+        return cls(no_ids, np.zeros(1, np.int64), no_ids, np.zeros(0, bool))
+
+    @property
+    def num_pdb_violations(self) -> npt.NDArray[np.int64]:
+        """int64 (C,): the number of PDB violations on each node."""
+        return (
+            self.extender_violations
+            if self.extender_violations is not None
+            else self.sum_by_node(self.violates_pdb.astype(np.int64))
+        )
+
+    def sum_by_node(self, values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
+        """Return the sums over the victims of each candidate: int64 (V,) -> (C,)."""
+        return np.add.reduceat(values, self.victim_offsets[:-1]) if len(self.rows) else np.zeros(0, np.int64)
+
+    def first(self, count: int) -> Candidates:
+        """Return the first `count` candidates."""
+        end = int(self.victim_offsets[min(count, len(self))])
+        rows, offsets = self.rows[:count], self.victim_offsets[: count + 1]
+        violations = None if self.extender_violations is None else self.extender_violations[:count]
+        return Candidates(rows, offsets, self.victims[:end], self.violates_pdb[:end], violations)
+
+    def on_rows(self, rows: npt.NDArray[np.int64]) -> Candidates:
+        """Return the candidates on `rows`, int64 (R,), in that order."""
+        position_by_row = np.full(
+            max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64
+        )
+        position_by_row[self.rows] = np.arange(len(self.rows))
+        positions = position_by_row[rows]
+        positions = positions[positions >= 0]
+        sizes = np.diff(self.victim_offsets)[positions]
+        offsets = np.append(0, np.cumsum(sizes))
+        victims = np.arange(offsets[-1]) + np.repeat(self.victim_offsets[positions] - offsets[:-1], sizes)
+        violations = None if self.extender_violations is None else self.extender_violations[positions]
+        return Candidates(
+            self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], violations
+        )
+
+    def with_rows(self, rows: npt.NDArray[np.int64], others: Candidates) -> Candidates:
+        """Replace the candidates on `rows`, int64 (R,), with `others`.
+
+        Neither side may have `extender_violations` counts.
+        """
+        unchanged = self.on_rows(self.rows[~np.isin(self.rows, rows)])
+        return Candidates(
+            np.append(unchanged.rows, others.rows),
+            np.append(unchanged.victim_offsets, unchanged.victim_offsets[-1] + others.victim_offsets[1:]),
+            np.append(unchanged.victims, others.victims),
+            np.append(unchanged.violates_pdb, others.violates_pdb),
+        )
+
+    @property
+    def nbytes(self) -> int:
+        """The size of its arrays."""
+        return array_bytes(
+            self.rows, self.victim_offsets, self.victims, self.violates_pdb, self.extender_violations
+        )
+
+    @cached_property
+    def _position_by_row(self) -> dict[int, int]:
+        return dict(zip(self.rows.tolist(), range(len(self.rows)), strict=True))
+
+    def __getitem__(self, row: int) -> Candidate:
+        position = self._position_by_row[row]
+        span = slice(int(self.victim_offsets[position]), int(self.victim_offsets[position + 1]))
+        violating = frozenset(self.victims[span][self.violates_pdb[span]].tolist())
+        violations = (
+            len(violating) if self.extender_violations is None else int(self.extender_violations[position])
+        )
+        return Candidate(row, tuple(self.victims[span].tolist()), violations, violating)
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._position_by_row)
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+
+class DryRunResult(Struct, frozen=True):
+    """The result of a dry run: the candidates, and the rejection or error status of each other row."""
+
+    candidates: Candidates
+    failed: dict[int, Status]
+
+    @property
+    def errors(self) -> dict[int, str]:
+        """The error message for each row that could not be evaluated."""
+        error = Code.ERROR
+        return {row: status.message for row, status in self.failed.items() if status.code is error}
+
+
+class PreemptionResult(Struct, frozen=True):
+    """The result of DefaultPreemption for one pod.
+
+    Attributes:
+        eligible: Whether the pod was eligible to preempt.
+        candidates: Candidates by node row, in the order they were tried.
+        failed: The status of each potential node that is not a candidate.
+        eliminated_by: The criterion that eliminated each losing candidate, by row.
+        best_rows: The rows tied for best. kube-scheduler picks one at random.
+        nominated: The first chosen row by name, or None if there is no candidate.
+        message: The PostFilter message without its prefix. Empty if a node was chosen.
+        error: Whether `message` is an error.
+        keeps_nomination: Whether the pod keeps its previous nomination even though nodes were tried.
+    """
+
+    eligible: bool
+    candidates: Mapping[int, Candidate] = field(default_factory=dict)
+    failed: Mapping[int, Status] = field(default_factory=dict)
+    eliminated_by: Mapping[int, str] = field(default_factory=dict)
+    best_rows: tuple[int, ...] = ()
+    nominated: int | None = None
+    message: str = ""
+    error: bool = False
+    keeps_nomination: bool = False

@@ -1,0 +1,179 @@
+"""Preemption units: a single pod, or all pods of a group that must be disrupted together."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
+
+from msgspec import Struct
+
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.go_sort import go_sort
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
+from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers, pod_group_key
+from kschedctl.scheduler.cache.pod_group_tree import AnyGroup, child_groups, group_and_ancestors
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.start_times import NO_START_TIME, start_times
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.versions import OLDEST, VersionBehavior
+from kschedctl.scheduler.preemption.pdb_index import PdbIndex
+
+
+class VictimUnit(Struct, frozen=True, eq=False):
+    """Pods that are evicted together.
+
+    Attributes:
+        pods: Pod ids, sorted by node and then by list position.
+        priority: The priority that a preemptor must exceed.
+        rank: 1 for a lone pod, 2 for a PodGroup, 3 for a CompositePodGroup. Higher is more important.
+        start: The earliest start time of its pods, in nanoseconds since 1970, or NO_START.
+        discovery_order: The discovery order, which stands in for the timestamp given to a unit without a start time.
+        uid: The UID of its first pod in versions that break ties by it, and otherwise "".
+    """
+
+    pods: tuple[int, ...]
+    priority: int
+    rank: int
+    start: int
+    discovery_order: int
+    uid: str = ""
+
+
+def victim_units(
+    cluster: ClusterState, rows: Iterable[int], *, by_root: bool, facts: VersionBehavior = OLDEST.facts
+) -> list[VictimUnit]:
+    """Return the complete units that have a pod on any of `rows`, in node order.
+
+    With `by_root` (1.37), a pod's ancestor groups determine its unit and priority. Otherwise (1.36), only its
+    own group does, and only if that group is disrupted together.
+    """
+    seen_pods: set[int] = set()
+    units: list[VictimUnit] = []
+    for row in rows:
+        for pod in cluster.usage.pods[row]:
+            if pod not in seen_pods:
+                unit = _build_unit(cluster, cluster.pods.records[pod], len(units), facts, by_root=by_root)
+                seen_pods.update(unit.pods)
+                units.append(unit)
+    return units
+
+
+def _build_unit(
+    cluster: ClusterState, pod: PodRecord, discovery_order: int, facts: VersionBehavior, *, by_root: bool
+) -> VictimUnit:
+    key = pod_group_key(pod)
+    lineage = [] if key is None else group_and_ancestors(cluster, key)[: None if by_root else 1]
+    disrupted_together = [group for group in lineage if group.spec.disrupted_together]
+    keeps_pod_priority = facts.groups.victims_keep_pod_priority
+    pods, rank = [pod.id], 1 if key is None or keeps_pod_priority else 2
+    if disrupted_together:
+        pods = _scheduled_group_pods(cluster, disrupted_together[-1])
+        rank = 3 if isinstance(disrupted_together[-1], CompositePodGroup) else 2
+    priority_group = (
+        lineage[-1] if lineage and (by_root or disrupted_together) and not keeps_pod_priority else None
+    )
+    return VictimUnit(
+        pods=tuple(pods),
+        priority=pod.priority if priority_group is None else priority_group.spec.priority or 0,
+        rank=rank,
+        start=int(start_times(cluster, pods).min()),
+        discovery_order=discovery_order,
+        uid=cluster.pods.records[pods[0]].pod.uid if facts.victims_tie_by_uid else "",
+    )
+
+
+def _scheduled_group_pods(cluster: ClusterState, group: AnyGroup) -> list[int]:
+    """Return the pods of a group, and of all groups below it, that are on a node, in node order."""
+    node, position = cluster.pods.node, cluster.pods.place
+    members = GroupMembers.for_cluster(cluster)
+    pods = [
+        pod
+        for leaf in _leaf_group_keys(cluster, group)
+        for pod in members.scheduled_pod_ids(leaf)
+        if node[pod] >= 0
+    ]
+    return sorted(pods, key=lambda pod: (int(node[pod]), int(position[pod])))
+
+
+def _leaf_group_keys(cluster: ClusterState, group: AnyGroup) -> Iterator[GroupKey]:
+    if isinstance(group, PodGroup):
+        yield group.namespace, group.name
+        return
+    for child in child_groups(cluster, group):
+        yield from _leaf_group_keys(cluster, child)
+
+
+def sort_units_by_importance(units: Sequence[VictimUnit]) -> list[VictimUnit]:
+    """Sort units, most important first: by priority, rank, group size, then earlier start time."""
+
+    def key(unit: VictimUnit) -> tuple[int, int, int, int, str, int]:
+        size = len(unit.pods) if unit.rank > 1 else 0
+        return (
+            -unit.priority,
+            -unit.rank,
+            -size,
+            unit.start,
+            unit.uid,
+            unit.discovery_order if unit.start == NO_START_TIME else 0,
+        )
+
+    ordered = list(units)
+    go_sort(ordered, lambda left, right: key(left) < key(right))
+    return ordered
+
+
+def filter_units_with_pdb_violation(
+    cluster: ClusterState,
+    units: Sequence[VictimUnit],
+    *,
+    stops_at_first: bool,
+    facts: VersionBehavior = OLDEST.facts,
+) -> tuple[list[VictimUnit], list[VictimUnit], frozenset[int]]:
+    """Split units into PDB-violating and other units, keeping their order. Also return the violating pods.
+
+    A pod counts against its PDBs only up to the first one that it violates.
+
+    Args:
+        cluster: The cluster.
+        units: The units in order of importance.
+        stops_at_first: Stop counting a unit's pods after its first violation.
+        facts: Version-specific behavior.
+    """
+    table, index = (
+        cluster.pods,
+        PdbIndex.for_cluster(cluster, empty_matches=facts.empty_budget_selector_matches),
+    )
+    keys = list(cluster.objects.all(PodDisruptionBudget))
+    disruptions_left = [pdb.status.disruptions_allowed for pdb in index.pdbs]
+
+    def violates_pdb(pod: int) -> bool:
+        record = table.records[pod]
+        for pdb_index in sorted(index.matching_pdbs(record.pod_class.group), key=keys.__getitem__):
+            if record.name not in index.pdbs[pdb_index].status.disrupted_pods:
+                disruptions_left[pdb_index] -= 1
+                if disruptions_left[pdb_index] < 0:
+                    return True
+        return False
+
+    violating_pods: set[int] = set()
+    violating: list[VictimUnit] = []
+    others: list[VictimUnit] = []
+    for unit in units:
+        violators = filter(violates_pdb, unit.pods)
+        unit_violators = list(islice(violators, 1) if stops_at_first else violators)
+        violating_pods.update(unit_violators)
+        (violating if unit_violators else others).append(unit)
+    return violating, others, frozenset(violating_pods)
+
+
+def reprieve_units(
+    violating: Sequence[VictimUnit], others: Sequence[VictimUnit], try_reprieve: Callable[[VictimUnit], bool]
+) -> list[VictimUnit]:
+    """Try to reprieve each unit, and return those that must be evicted, in the order tried.
+
+    Args:
+        violating: Units whose eviction would violate a PDB. They are tried first.
+        others: The remaining units.
+        try_reprieve: Puts a unit back and returns whether it can stay. If not, it removes the unit again.
+    """
+    return [unit for unit in (*violating, *others) if not try_reprieve(unit)]

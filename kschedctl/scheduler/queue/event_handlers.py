@@ -1,0 +1,297 @@
+"""The scheduler's event handlers: each watch event updates the cache first, and then the queue."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.dra import ResourceClaim
+from kschedctl.objects.meta import Condition, TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
+from kschedctl.objects.quantity import Quantity, parse_quantity
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.cluster_event import Action, Resource
+from kschedctl.scheduler.queue.api_server import ApiServer, WatchEvent
+from kschedctl.scheduler.queue.event_factory import ClusterEventFactory
+from kschedctl.scheduler.queue.pod_groups import PodGroupTracker
+from kschedctl.scheduler.queue.scheduler_cache import SchedulerCache
+from kschedctl.scheduler.queue.scheduling_queue import SchedulingQueue
+
+RESIZE_ADDED = "AssignedPodResize"
+
+
+def node_scheduling_properties_change(old: Node, new: Node) -> list[Action]:
+    """Return the actions of a node update, in the order in which the queue receives them."""
+    was_uncordoned = old.spec.unschedulable and not new.spec.unschedulable
+    checks = [
+        # Upstream reports an uncordon as a taint change.
+        (Action.UPDATE_NODE_TAINT, was_uncordoned),
+        (Action.UPDATE_NODE_ALLOCATABLE, _allocatable(old) != _allocatable(new)),
+        (Action.UPDATE_NODE_LABEL, old.metadata.labels != new.metadata.labels),
+        (Action.UPDATE_NODE_TAINT, old.spec.taints != new.spec.taints),
+        (
+            Action.UPDATE_NODE_CONDITION,
+            _condition_statuses(old.status.conditions) != _condition_statuses(new.status.conditions),
+        ),
+        (Action.UPDATE_NODE_ANNOTATION, old.metadata.annotations != new.metadata.annotations),
+        (
+            Action.UPDATE_NODE_DECLARED_FEATURE,
+            old.status.declared_features != new.status.declared_features,
+        ),
+        (
+            Action.UPDATE_NODE_PREEMPTION_POLICY,
+            old.spec.pod_preemption_policy != new.spec.pod_preemption_policy,
+        ),
+    ]
+    return [action for action, changed in checks if changed]
+
+
+def _allocatable(node: Node) -> dict[str, Quantity]:
+    return {name: parse_quantity(raw) for name, raw in node.status.allocatable.items()}
+
+
+def _condition_statuses(conditions: tuple[Condition, ...]) -> dict[str, str]:
+    return {condition.type: condition.status for condition in conditions}
+
+
+def pod_scheduling_properties_change(old: PodRecord, new: PodRecord) -> list[Action]:
+    """Return the actions of a pod update in delivery order, or a generic update if none applies."""
+    before, after = old.pod, new.pod
+    checks = [
+        (Action.UPDATE_POD_LABEL, before.labels != after.labels),
+        (Action.UPDATE_POD_SCALE_DOWN, _is_scale_down(old, new)),
+        (
+            Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED,
+            bool(before.spec.scheduling_gates) and not after.spec.scheduling_gates,
+        ),
+        # Upstream compares only the number of tolerations.
+        (Action.UPDATE_POD_TOLERATION, len(before.spec.tolerations) != len(after.spec.tolerations)),
+        (Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM, _claim_statuses(old) != _claim_statuses(new)),
+    ]
+    return [action for action, changed in checks if changed] or [Action.UPDATE]
+
+
+def _is_scale_down(old: PodRecord, new: PodRecord) -> bool:
+    if old.pod_class.demand is new.pod_class.demand:
+        return False
+    after = new.pod_class.quantities
+    return any(
+        name not in after or before.milli_value() > after[name].milli_value()
+        for name, before in old.pod_class.quantities.items()
+    )
+
+
+def _claim_statuses(record: PodRecord) -> tuple[object, object]:
+    status = record.pod.status
+    return status.resource_claim_statuses, status.extended_resource_claim_status
+
+
+class EventHandlers:
+    """Delivers watch events to the scheduler.
+
+    Args:
+        api: The source of the events.
+        cache: The scheduler's cache.
+        queue: The scheduling queue.
+        event_factory: Creates cluster events.
+        scheduler_names: The scheduler names whose pods are queued.
+        groups: The pod groups, if group scheduling is enabled.
+        binding_frees_nomination: Whether binding a nominated pod requeues the pods that it may have blocked.
+        gated_are_nominated: Whether a new pod's nomination counts while the pod is gated.
+        on_assumed_pod_deleted: Called when an assumed pod is deleted.
+        resize_schedulers: The scheduler names whose bound pods are queued for a deferred resize.
+    """
+
+    def __init__(
+        self,
+        api: ApiServer,
+        cache: SchedulerCache,
+        queue: SchedulingQueue,
+        event_factory: ClusterEventFactory,
+        scheduler_names: Collection[str],
+        *,
+        groups: PodGroupTracker | None,
+        binding_frees_nomination: bool,
+        gated_are_nominated: bool,
+        on_assumed_pod_deleted: Callable[[str], None],
+        resize_schedulers: Collection[str] = (),
+    ) -> None:
+        self._resize_schedulers = resize_schedulers
+        self._api = api
+        self._cache = cache
+        self._queue = queue
+        self._event_factory = event_factory
+        self._scheduler_names = scheduler_names
+        self._groups = groups
+        self._binding_frees_nomination = binding_frees_nomination
+        self._gated_are_nominated = gated_are_nominated
+        self._on_assumed_pod_deleted = on_assumed_pod_deleted
+
+    def handle(self, watch_event: WatchEvent) -> None:
+        """Handle one watch event."""
+        match watch_event.new if watch_event.new is not None else watch_event.old:
+            case AdmittedPod():
+                self._handle_pod_event(watch_event.old, watch_event.new)  # type: ignore[arg-type]
+            case Node():
+                self._handle_node_event(watch_event.old, watch_event.new)  # type: ignore[arg-type]
+            case _:
+                self._handle_object_event(watch_event.old, watch_event.new)  # type: ignore[arg-type]
+
+    def add_pod_to_scheduling_queue(self, pod: PodRecord) -> None:
+        """Queue an unbound pod if one of the profiles is responsible for it."""
+        if self._responsible_for_pod(pod.pod):
+            if self._gated_are_nominated:
+                self._cache.nominate(pod, pod.pod.nominated_node_name)
+            self._queue.add(pod, self._pod_add_event_name)
+            if self._groups is not None:
+                self._groups.retry_gated_members(self._queue, pod)
+
+    def queue_resize(self, pod: PodRecord, before: PodRecord | None = None) -> None:
+        """Keep a bound pod in the queue for as long as its deferred resize awaits evaluation."""
+        if pod.pod.spec.scheduler_name not in self._resize_schedulers:
+            return
+        if not pod.pod.awaits_resize_evaluation:
+            self._queue.delete(pod.full_name)
+        elif before is None or not before.pod.awaits_resize_evaluation:
+            self._queue.add(pod, RESIZE_ADDED)
+        else:
+            events = [
+                self._event_factory.event(Resource.TARGET_POD, action, before, pod)
+                for action in pod_scheduling_properties_change(before, pod)
+            ]
+            self._queue.update(pod, events, self._event_factory.name(Resource.UNSCHEDULED_POD, Action.UPDATE))
+
+    def start(self, pod: PodRecord) -> None:
+        """Add a pod to the node in its `spec.nodeName`."""
+        cluster = self._cache.cluster
+        self._cache.records[pod.full_name] = pod
+        cluster.assume(pod.id, cluster.nodes.row_of[pod.pod.node_name])
+        self._queue.move_all_to_active_or_backoff_queue(
+            self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new=pod)
+        )
+
+    @property
+    def _pod_add_event_name(self) -> str:
+        return self._event_factory.name(Resource.UNSCHEDULED_POD, Action.ADD)
+
+    def _responsible_for_pod(self, pod: AdmittedPod) -> bool:
+        return pod.spec.scheduler_name in self._scheduler_names
+
+    def _handle_pod_event(self, old: AdmittedPod | None, new: AdmittedPod | None) -> None:
+        if new is None:
+            assert old is not None
+            self._delete_pod(old)
+        elif new.node_name and old is not None and old.node_name:
+            before = self._cache.records[new.full_name]
+            record = self._cache.update_assigned(new)
+            for action in pod_scheduling_properties_change(before, record):
+                self._queue.move_all_to_active_or_backoff_queue(
+                    self._event_factory.event(Resource.ASSIGNED_POD, action, before, record)
+                )
+            self.queue_resize(record, before)
+        elif new.node_name:
+            self._handle_bound_pod(old, new)
+        elif old is None:
+            self.add_pod_to_scheduling_queue(self._cache.put_unassigned(new))
+        elif not self._cache.is_assumed(new.full_name):
+            self._update_pod_in_scheduling_queue(old, new)
+
+    def _delete_pod(self, old: AdmittedPod) -> None:
+        record = self._cache.records[old.full_name]
+        if old.node_name:
+            self._cache.remove_assigned(old.full_name)
+            self._queue.move_all_to_active_or_backoff_queue(
+                self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, record)
+            )
+            self._queue.delete(old.full_name)
+            return
+        if self._cache.is_assumed(old.full_name):
+            self._on_assumed_pod_deleted(old.full_name)
+        self._queue.delete(old.full_name)
+        self._cache.remove_unassigned(old.full_name)
+        if old.nominated_node_name and self._responsible_for_pod(old):
+            self._requeue_after_nomination_cleared(record)
+
+    def _handle_bound_pod(self, old: AdmittedPod | None, new: AdmittedPod) -> None:
+        before = self._cache.records.get(new.full_name)
+        record = self._cache.add_assigned(new)
+        if self._queue.needs_events:
+            self._queue.move_all_to_active_or_backoff_queue(
+                self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new=record)
+            )
+        self._queue.delete(new.full_name)
+        if old is None:
+            self.queue_resize(record)
+        if before is not None:
+            self._cache.cluster.drop_nomination(before.id)
+            if old is not None and old.nominated_node_name and self._binding_frees_nomination:
+                self._requeue_after_nomination_cleared(before)
+
+    def _update_pod_in_scheduling_queue(self, old: AdmittedPod, new: AdmittedPod) -> None:
+        before = self._cache.records[new.full_name]
+        record = self._cache.put_unassigned(new)
+        if not self._responsible_for_pod(new):
+            return
+        events = [
+            self._event_factory.event(Resource.TARGET_POD, action, before, record)
+            for action in pod_scheduling_properties_change(before, record)
+        ]
+        add_event_name = self._event_factory.event(Resource.UNSCHEDULED_POD, Action.UPDATE).name
+        self._queue.update(record, events, add_event_name)
+        if self._groups is not None:
+            self._groups.retry_gated_members(self._queue, record)
+        if old.nominated_node_name and old.nominated_node_name != new.nominated_node_name:
+            self._requeue_after_nomination_cleared(before)
+
+    def _requeue_after_nomination_cleared(self, pod: PodRecord) -> None:
+        """Requeue the pods of equal or lower priority that a cleared nomination may have blocked."""
+        self._queue.move_all_to_active_or_backoff_queue(
+            self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod),
+            priority_at_most(pod.priority),
+        )
+
+    def _handle_node_event(self, old: Node | None, new: Node | None) -> None:
+        if new is None:
+            assert old is not None
+            self.requeue(old, None)
+            self._cache.remove_node(old.name)
+            return
+        self.requeue(old, self._cache.put_node(new))
+
+    def _handle_object_event(self, old: TopLevel | None, new: TopLevel | None) -> None:
+        self._cache.set_objects(self._api.objects, is_own_write=_is_own_claim_write(self._cache, old, new))
+        self.requeue(old, new)
+
+    def requeue(self, old: TopLevel | None, new: TopLevel | None) -> None:
+        """Requeue the pods that a change to a node or another object may make schedulable."""
+        if isinstance(old, Node) and isinstance(new, Node):
+            for action in node_scheduling_properties_change(old, new):
+                self._queue.move_all_to_active_or_backoff_queue(
+                    self._event_factory.event(Resource.NODE, action, old, new)
+                )
+        elif isinstance(old or new, Node):
+            self._queue.move_all_to_active_or_backoff_queue(
+                self._event_factory.event(
+                    Resource.NODE, Action.DELETE if new is None else Action.ADD, old, new
+                )
+            )
+        elif (event := self._event_factory.event_for_object(old, new)) is not None:
+            self._queue.move_all_to_active_or_backoff_queue(event)
+        if self._groups is not None and isinstance(new, PodGroup | CompositePodGroup):
+            self._groups.retry_all_gated_members(self._queue)
+
+
+def priority_at_most(priority: int) -> Callable[[PodRecord], bool]:
+    """Return a test for pods of this priority or lower."""
+    return lambda pod: pod.priority <= priority
+
+
+def _is_own_claim_write(cache: SchedulerCache, old: TopLevel | None, new: TopLevel | None) -> bool:
+    """Return whether the scheduler wrote a ResourceClaim itself, so that its cache is already current."""
+    if not isinstance(new or old, ResourceClaim):
+        return False
+    from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # needed only with DRA
+
+    claims = ClusterDevices.for_cluster(cache.cluster).claims()
+    return any(claim is new for claim in claims) if new is not None else all(c is not old for c in claims)

@@ -1,0 +1,102 @@
+"""Reproduce the stale image sizes and node counts in kube-scheduler's snapshot, which ImageLocality reads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+import numpy as np
+
+from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.images import ImageSpread
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.state import ClusterState
+
+
+class ImageStates:
+    """Tracks the image state left behind by added, updated and removed nodes.
+
+    An image keeps the size that its first node reported, as long as any node has it. The number of nodes that
+    have it is stored with each node of the snapshot, and is refreshed only when that node or its pods change.
+    """
+
+    def __init__(self) -> None:
+        self._sizes: dict[str, int | None] = {}
+        self._stale_node_counts: dict[str, dict[str, int]] = {}
+        self._dirty_nodes: set[str] = set()
+        self._has_snapshot = False
+        self._has_changes = False
+
+    def touch(self, node: str) -> None:
+        """Mark a node for refresh in the next snapshot."""
+        self._dirty_nodes.add(node)
+
+    def record_node_change(self, table: NodeTable, name: str, new: Node | None) -> None:
+        """Record a node change. `table` holds the nodes before it, and `new` is None for a deletion."""
+        row = table.row_of.get(name)
+        old_images = () if row is None else _image_names(table.objects[row])
+        new_images = () if new is None else _image_names(new)
+        for image in dict.fromkeys((*old_images, *new_images)):
+            spread = table.reported_images.get(image)
+            nodes_with_image = [] if spread is None else [table.names[r] for r in spread.rows.tolist()]
+            other_nodes = [node_name for node_name in nodes_with_image if node_name != name]
+            if spread is None or not other_nodes:
+                self._sizes[image] = None
+                continue
+            if row is not None:
+                self._sizes[image] = self._first_reported_size(image, spread)
+            if self._has_snapshot and (image in old_images) != (image in new_images):
+                counts = self._stale_node_counts.setdefault(image, {})
+                for node_name in other_nodes:
+                    counts.setdefault(node_name, len(nodes_with_image))
+        self._dirty_nodes.add(name)
+        self._has_changes = True
+
+    def take_snapshot(self, cluster: ClusterState) -> None:
+        """Give the cluster the image states that the scheduler sees at the start of a cycle."""
+        self._has_snapshot = True
+        if self._dirty_nodes and self._stale_node_counts:
+            for image in list(self._stale_node_counts):
+                self._drop_refreshed_counts(image)
+        self._dirty_nodes.clear()
+        if self._has_changes:
+            self._has_changes = False
+            cluster.see_images(self._stale_images(cluster.nodes))
+
+    def _drop_refreshed_counts(self, image: str) -> None:
+        """Drop the stale counts of refreshed nodes."""
+        counts = self._stale_node_counts[image]
+        for node in self._dirty_nodes & counts.keys():
+            del counts[node]
+            self._has_changes = True
+        if not counts:
+            del self._stale_node_counts[image]
+
+    def _stale_images(self, table: NodeTable) -> Mapping[str, ImageSpread]:
+        """Return the images whose snapshot state differs from what the nodes report."""
+        stale = {}
+        for image in self._sizes.keys() | self._stale_node_counts.keys():
+            spread = table.reported_images.get(image)
+            if spread is None:
+                continue
+            size, stale_counts, counts = (
+                self._first_reported_size(image, spread),
+                self._stale_node_counts.get(image),
+                None,
+            )
+            if stale_counts:
+                node_counts = (
+                    stale_counts.get(table.names[row], len(spread.rows)) for row in spread.rows.tolist()
+                )
+                counts = np.fromiter(node_counts, np.int64)
+            if stale_counts or size != spread.size:
+                stale[image] = ImageSpread(spread.rows, spread.sizes, size, counts)
+        return stale
+
+    def _first_reported_size(self, image: str, spread: ImageSpread) -> int:
+        """Return the first size reported since the image was last absent from all nodes."""
+        size = self._sizes.get(image, spread.size)
+        return int(spread.sizes[0]) if size is None else size
+
+
+def _image_names(node: Node) -> Iterable[str]:
+    return tuple(dict.fromkeys(name for image in node.status.images for name in image.names))

@@ -1,0 +1,125 @@
+"""The ClusterState extension for storage, created on first use."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cached_property
+
+import numpy as np
+
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.node_labels import NodeLabels
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan
+from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
+from kschedctl.scheduler.volumes.binding import VolumeBinder
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.csi_nodes import CountedPlugins, CsiNodeColumns
+from kschedctl.scheduler.volumes.volume_users import VolumeUsers
+
+
+class ClusterStorage:
+    """The state shared by the volume plugins.
+
+    Attributes:
+        catalog: The storage objects.
+        assumed: The bindings assumed for earlier pods.
+    """
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self.catalog = StorageCatalog.from_store(cluster.objects)
+        self.assumed = AssumedBindings()
+        self._cluster = cluster
+        self._users = VolumeUsers(cluster.pods)
+        self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed)
+
+    @classmethod
+    def of(cls, cluster: ClusterState) -> ClusterStorage:
+        """Return the storage part of a cluster."""
+        return cluster.extension(cls, cls)
+
+    @property
+    def binder(self) -> VolumeBinder:
+        """The binder for the current nodes."""
+        return self._current_columns.binder
+
+    @property
+    def csi_nodes(self) -> CsiNodeColumns:
+        """CSINode columns."""
+        return self._current_columns.csi_nodes
+
+    def attached_volumes(self, *, portworx_by_annotation: bool = False) -> AttachedVolumes:
+        """Return each node's current attachments, counting in-tree volumes per `CsiNodeColumns.counted_plugins`."""
+        return self._current_columns.attached(portworx_by_annotation).sync()
+
+    def nodes_by_counted_plugins(
+        self, *, portworx_by_annotation: bool = False
+    ) -> Mapping[CountedPlugins, Mask]:
+        """Group nodes, as bool (N,) masks, by the in-tree plugins that count toward their limits."""
+        return self._current_columns.nodes_by_counted_plugins(portworx_by_annotation)
+
+    @property
+    def volume_users(self) -> VolumeUsers:
+        """The index of the pods that reference each PVC and disk."""
+        return self._users.sync()
+
+    def reserve(self, plan: BindingPlan) -> None:
+        """Assume a plan's bindings. The change is journaled."""
+        self._cluster.journal.record(self.assumed.commit(plan))
+
+    def release(self, plan: BindingPlan) -> None:
+        """Revert a plan's bindings. The change is journaled."""
+        self._cluster.journal.record(self.assumed.release(plan))
+
+    @property
+    def _current_columns(self) -> _NodeStorageColumns:
+        """The columns for the current rows."""
+        if self._columns.change_log is not self._cluster.changes:
+            self._columns = _NodeStorageColumns(self._cluster, self.catalog, self.assumed)
+        return self._columns
+
+
+class _NodeStorageColumns:
+    """Per-row data, valid until rows are renumbered. The binder is also rebuilt when labels change."""
+
+    def __init__(self, cluster: ClusterState, catalog: StorageCatalog, assumed: AssumedBindings) -> None:
+        self.change_log = cluster.changes
+        self._binder: tuple[NodeLabels, VolumeBinder] | None = None
+        self._cluster = cluster
+        self._catalog = catalog
+        self._assumed = assumed
+        self._attached: dict[bool, AttachedVolumes] = {}
+        self._nodes_by_plugins: dict[bool, dict[CountedPlugins, Mask]] = {}
+
+    @cached_property
+    def csi_nodes(self) -> CsiNodeColumns:
+        return CsiNodeColumns(self._cluster.nodes.names, self._catalog.csi_nodes)
+
+    @property
+    def binder(self) -> VolumeBinder:
+        nodes = self._cluster.nodes
+        if self._binder is None or self._binder[0] is not nodes.label_columns:
+            binder = VolumeBinder(self._catalog, nodes, self.csi_nodes, self._assumed)
+            self._binder = nodes.label_columns, binder
+        return self._binder[1]
+
+    def attached(self, portworx_by_annotation: bool) -> AttachedVolumes:
+        attached = self._attached.get(portworx_by_annotation)
+        if attached is None:
+            counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
+            attached = AttachedVolumes(self._cluster, self._catalog, counted_plugins)
+            self._attached[portworx_by_annotation] = attached
+        return attached
+
+    def nodes_by_counted_plugins(self, portworx_by_annotation: bool) -> dict[CountedPlugins, Mask]:
+        masks = self._nodes_by_plugins.get(portworx_by_annotation)
+        if masks is None:
+            counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
+            masks = {
+                plugins: np.fromiter(
+                    (node_plugins == plugins for node_plugins in counted_plugins), bool, len(counted_plugins)
+                )
+                for plugins in dict.fromkeys(counted_plugins)
+            }
+            self._nodes_by_plugins[portworx_by_annotation] = masks
+        return masks

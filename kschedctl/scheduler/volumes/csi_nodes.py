@@ -1,0 +1,99 @@
+"""CSINode data as columns over node rows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, TypeAlias
+
+import numpy as np
+
+from kschedctl.objects.storage import CsiNode
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.volumes.csi_migration import (
+    COUNTED_PLUGINS,
+    MIGRATED_PLUGINS_ANNOTATION,
+    PORTWORX,
+    InTreePlugin,
+)
+
+NO_LIMIT: Final = np.iinfo(np.int64).min
+"""A sentinel below every int32, because a negative count is still a limit."""
+
+CountedPlugins: TypeAlias = frozenset[str]
+"""The names of the in-tree plugins whose volumes count toward their CSI driver's limit."""
+
+
+class CsiNodeColumns:
+    """The CSINode objects of N nodes, as columns that are built on first use.
+
+    Attributes:
+        has_csi_node: bool (N,), nodes that have a CSINode.
+        has_attach_limit: bool (N,), nodes with an attach limit for some driver.
+    """
+
+    def __init__(self, names: Sequence[str], csi_nodes: Mapping[str, CsiNode]) -> None:
+        self._nodes = [csi_nodes.get(name) for name in names]
+        self._limits = [_attach_limits(node) for node in self._nodes]
+        self.has_csi_node = self._to_mask([node is not None for node in self._nodes])
+        self.has_attach_limit = self._to_mask([bool(limits) for limits in self._limits])
+        self._limit_columns: dict[str, Ints] = {}
+        self._migrated_columns: dict[str, Mask] = {}
+
+    def _to_mask(self, values: list[bool]) -> Mask:
+        return np.fromiter(values, bool, len(values))
+
+    def attach_limits(self, driver: str) -> Ints:
+        """Return each node's attach limit for a driver, int64 (N,), or `NO_LIMIT`."""
+        column = self._limit_columns.get(driver)
+        if column is None:
+            values = (limits.get(driver, NO_LIMIT) for limits in self._limits)
+            column = self._limit_columns[driver] = np.fromiter(values, np.int64, len(self._limits))
+        return column
+
+    def nodes_with_driver(self, driver: str) -> Mask:
+        """Return the nodes on which a driver runs, bool (N,)."""
+        return self._to_mask([driver in _driver_names(node) for node in self._nodes])
+
+    def counted_plugins(self, *, portworx_by_annotation: bool) -> list[CountedPlugins]:
+        """Return the in-tree plugins that count towards limits, by row: none without a CSINode.
+
+        Args:
+            portworx_by_annotation: Whether Portworx counts only where the CSINode lists it, as in 1.34.
+        """
+        portworx_migrated = (
+            self.migrated_nodes(PORTWORX) if portworx_by_annotation else np.ones(len(self._nodes), bool)
+        )
+        return [
+            (COUNTED_PLUGINS if with_portworx else COUNTED_PLUGINS - {PORTWORX.name})
+            if node is not None
+            else frozenset()
+            for node, with_portworx in zip(self._nodes, portworx_migrated, strict=True)
+        ]
+
+    def migrated_nodes(self, plugin: InTreePlugin) -> Mask:
+        """Return the nodes that list an in-tree plugin as migrated, bool (N,); read-only."""
+        column = self._migrated_columns.get(plugin.name)
+        if column is None:
+            column = self._to_mask([plugin.name in _migrated_plugins(node) for node in self._nodes])
+            self._migrated_columns[plugin.name] = column
+        return column
+
+
+def _driver_names(node: CsiNode | None) -> set[str]:
+    """Return the names of the drivers that run on a node."""
+    return {driver.name for driver in node.spec.drivers} if node is not None else set()
+
+
+def _attach_limits(node: CsiNode | None) -> dict[str, int]:
+    """Return the attach limit of each driver that has one. If a driver is listed twice, the last limit wins."""
+    drivers = node.spec.drivers if node is not None else ()
+    return {
+        d.name: d.allocatable.count
+        for d in drivers
+        if d.allocatable is not None and d.allocatable.count is not None
+    }
+
+
+def _migrated_plugins(node: CsiNode | None) -> list[str]:
+    annotations = node.metadata.annotations if node is not None else {}
+    return annotations.get(MIGRATED_PLUGINS_ANNOTATION, "").split(",")

@@ -1,0 +1,61 @@
+"""Hints for a PVC that blocks a pod on every node."""
+
+from __future__ import annotations
+
+from kschedctl.objects.phrases import missing_object_hint
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import PodWithVolumes, claim_class_name, claim_uses
+from kschedctl.scheduler.volumes.pod_volumes import UnusableClaim, VolumeClaimProblem, classify_claims
+
+
+def storage_hint(pod: PodWithVolumes, catalog: StorageCatalog) -> str | None:
+    """Return a hint if a storage problem rejects the pod in PreFilter."""
+    classified = classify_claims(pod, catalog)
+    if isinstance(classified, UnusableClaim):
+        return _unusable_claim_hint(classified, catalog)
+    claim = first_claim_with_missing_pv(pod, catalog)
+    return None if claim is None else missing_object_hint("PersistentVolume", claim.spec.volume_name)
+
+
+def first_claim_with_missing_pv(pod: PodWithVolumes, catalog: StorageCatalog) -> PersistentVolumeClaim | None:
+    """Return the pod's first PVC whose PV is missing. All of its PVCs must exist."""
+    claims = (catalog.claims[use.key] for use in claim_uses(pod))
+    return next((c for c in claims if c.spec.volume_name and c.spec.volume_name not in catalog.volumes), None)
+
+
+def _unusable_claim_hint(unusable: UnusableClaim, catalog: StorageCatalog) -> str:
+    name = unusable.use.key.name
+    match unusable.problem:
+        case VolumeClaimProblem.MISSING:
+            return missing_object_hint("PersistentVolumeClaim", str(unusable.use.key))
+        case VolumeClaimProblem.EPHEMERAL_MISSING:
+            return f"PVC {name} is created after the pod. Add it to the input to evaluate the pod."
+        case VolumeClaimProblem.LOST:
+            return f"PVC {name} has lost its PV. Restore the PV or recreate the PVC."
+        case VolumeClaimProblem.DELETED:
+            return f"PVC {name} is being deleted. Recreate it once it is gone, or use another PVC."
+        case VolumeClaimProblem.NOT_OWNER:
+            return (
+                f"PVC {name} clashes with the name of the pod's ephemeral volume. Rename the pod or the PVC."
+            )
+        case VolumeClaimProblem.UNBOUND:
+            assert unusable.claim is not None
+            return _unbound_claim_hint(unusable.claim, catalog)
+
+
+def _unbound_claim_hint(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> str:
+    if claim.spec.volume_name:
+        return (
+            f"PVC {claim.name} names PV {claim.spec.volume_name} but is not bound yet. The PV controller "
+            "must bind it first (annotation pv.kubernetes.io/bind-completed)."
+        )
+    class_name = claim_class_name(claim)
+    if not class_name:
+        return f"PVC {claim.name} has no StorageClass. Set storageClassName or create a matching PV."
+    if class_name not in catalog.classes:
+        return missing_object_hint("StorageClass", class_name)
+    return (
+        f"PVC {claim.name} must be bound first because StorageClass {class_name} uses Immediate binding. "
+        "Check its provisioner, or use volumeBindingMode WaitForFirstConsumer."
+    )

@@ -1,0 +1,164 @@
+"""Explain why a PVC cannot be used on a node."""
+
+from __future__ import annotations
+
+from kschedctl.objects.selectors import Requirement
+from kschedctl.objects.units import CLASS_STORAGE_PREFIX, format_resource_amount
+from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, HOSTNAME, REGION, ZONE
+from kschedctl.scheduler.volumes.binding import ClaimConflict, ConflictReason, VolumeBinder
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import claim_class_name, requested_storage
+from kschedctl.scheduler.volumes.csi_migration import IN_TREE_PLUGINS
+from kschedctl.scheduler.volumes.provisioning import NO_CAPACITY
+from kschedctl.scheduler.volumes.static_matching import VolumePool
+from kschedctl.scheduler.volumes.topology import (
+    EVERYWHERE,
+    TopologyTerms,
+    affinity_terms,
+    allowed_topology_terms,
+)
+
+_PHRASE_BY_LABEL = {
+    ZONE: "in zone",
+    BETA_ZONE: "in zone",
+    REGION: "in region",
+    BETA_REGION: "in region",
+    HOSTNAME: "on host",
+    **{plugin.topology_key: "in zone" for plugin in IN_TREE_PLUGINS if plugin.topology_key},
+}
+_PHRASE_BY_OPERATOR = {
+    "In": "where {key} is {values}",
+    "NotIn": "where {key} is not {values}",
+    "Exists": "where {key} is set",
+    "DoesNotExist": "where {key} is not set",
+    "Gt": "where {key} is above {values}",
+    "Lt": "where {key} is below {values}",
+}
+
+
+_MAX_VOLUMES_SHOWN = 3
+"""How many PVs to name before only counting them."""
+
+
+def describe_topology(terms: TopologyTerms) -> str:
+    """Describe where topology terms match: `in zone a or b`, `on host n1`, `nowhere`."""
+    if not terms:
+        return "nowhere"
+    if () in terms:
+        return "anywhere"
+    return ", or ".join(" and ".join(_describe_requirement(r) for r in term) for term in terms)
+
+
+def describe_label_values(key: str, values: tuple[str, ...]) -> str:
+    """Describe the nodes whose label has one of these values."""
+    return _describe_requirement(Requirement(key, "In", values))
+
+
+def _describe_requirement(requirement: Requirement) -> str:
+    values = " or ".join(requirement.values)
+    if requirement.operator == "In" and requirement.key in _PHRASE_BY_LABEL:
+        return f"{_PHRASE_BY_LABEL[requirement.key]} {values}"
+    return _PHRASE_BY_OPERATOR[requirement.operator].format(key=requirement.key, values=values)
+
+
+def conflict_group_key(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
+    """Return the grouping key for a finding, which is the same on all nodes with that problem."""
+    claim = conflict.claim
+    match conflict.reason:
+        case ConflictReason.VOLUME_MISSING:
+            return f"PV {claim.spec.volume_name} does not exist"
+        case ConflictReason.VOLUME_UNREACHABLE:
+            return (
+                f"PV {claim.spec.volume_name} is only reachable "
+                f"{_describe_node_affinity(claim.spec.volume_name, binder.catalog)}"
+            )
+        case ConflictReason.SELECTED_ELSEWHERE:
+            return f"PVC {claim.name} is being provisioned on node {binder.selected_node(claim)}"
+        case ConflictReason.NOT_PROVISIONED:
+            return f"No PV of StorageClass {claim_class_name(claim)} matches PVC {claim.name}"
+        case ConflictReason.OUTSIDE_TOPOLOGY:
+            return (
+                f"StorageClass {claim_class_name(claim)} provisions only "
+                f"{_describe_allowed_topology(conflict, binder.catalog)}"
+            )
+        case ConflictReason.NOT_ENOUGH_SPACE:
+            name = claim_class_name(claim)
+            published = binder.provisioning(name).max_volume_sizes[row] != NO_CAPACITY
+            return (
+                f"{CLASS_STORAGE_PREFIX}{name}"
+                if published
+                else f"StorageClass {name} has no CSIStorageCapacity"
+            )
+
+
+def capacity_shortfall(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> tuple[int, int] | None:
+    """Return the requested and provisionable bytes, or None if capacity is not the problem."""
+    if conflict.reason is not ConflictReason.NOT_ENOUGH_SPACE:
+        return None
+    largest = int(binder.provisioning(claim_class_name(conflict.claim)).max_volume_sizes[row])
+    return None if largest == NO_CAPACITY else (requested_storage(conflict.claim).value(), largest)
+
+
+def describe_conflict(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
+    """Explain why a PVC cannot be used on one node."""
+    claim, prefix = conflict.claim, f"PVC {conflict.claim.name}"
+    match conflict.reason:
+        case ConflictReason.VOLUME_MISSING:
+            return f"{prefix} is bound to PV {claim.spec.volume_name}, which does not exist"
+        case ConflictReason.VOLUME_UNREACHABLE:
+            name = claim.spec.volume_name
+            return (
+                f"{prefix} is bound to PV {name}, which is only reachable "
+                f"{_describe_node_affinity(name, binder.catalog)}"
+            )
+        case ConflictReason.SELECTED_ELSEWHERE:
+            return f"{prefix} is being provisioned on node {binder.selected_node(claim)}"
+        case ConflictReason.NOT_PROVISIONED:
+            return f"{prefix}: {_describe_no_match(conflict, binder, row)}, and the class has no provisioner"
+        case ConflictReason.OUTSIDE_TOPOLOGY:
+            allowed = _describe_allowed_topology(conflict, binder.catalog)
+            return f"{prefix}: StorageClass {claim_class_name(claim)} provisions only {allowed}"
+        case ConflictReason.NOT_ENOUGH_SPACE:
+            return (
+                f"{prefix} requests {requested_storage(claim)}: {_describe_capacity(conflict, binder, row)}"
+            )
+
+
+def _describe_node_affinity(volume: str, catalog: StorageCatalog) -> str:
+    pv = catalog.volumes.get(volume)
+    affinity = pv.spec.node_affinity if pv is not None else None
+    terms = affinity_terms(affinity.required if affinity is not None else None)
+    # A migrated volume may be restricted only by its zone labels.
+    if terms == EVERYWHERE and pv is not None:
+        zone = pv.metadata.labels.get(ZONE) or pv.metadata.labels.get(BETA_ZONE) or ""
+        return f"in zone {zone} (by the CSI driver's topology label)"
+    return describe_topology(terms)
+
+
+def _describe_allowed_topology(conflict: ClaimConflict, catalog: StorageCatalog) -> str:
+    return describe_topology(allowed_topology_terms(catalog.classes[claim_class_name(conflict.claim)]))
+
+
+def _describe_no_match(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
+    name = claim_class_name(conflict.claim)
+    counts = _describe_mismatches(binder.volume_pool(name), conflict, row)
+    return f"no matching PV of StorageClass {name}" + (f" ({counts})" if counts else "")
+
+
+def _describe_mismatches(pool: VolumePool, conflict: ClaimConflict, row: int) -> str:
+    mismatches = pool.mismatches_by_reason(conflict.claim, row)
+    return "; ".join(
+        f"{_format_volume_names(names)} {reason}" for reason, names in mismatches.items() if names
+    )
+
+
+def _format_volume_names(names: list[str]) -> str:
+    return ", ".join(names) if len(names) <= _MAX_VOLUMES_SHOWN else str(len(names))
+
+
+def _describe_capacity(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
+    name = claim_class_name(conflict.claim)
+    largest = int(binder.provisioning(name).max_volume_sizes[row])
+    if largest == NO_CAPACITY:
+        return f"StorageClass {name} has no CSIStorageCapacity for this node"
+    return f"StorageClass {name} can provision at most {format_resource_amount('storage', largest)} here"

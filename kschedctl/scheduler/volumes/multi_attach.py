@@ -1,0 +1,91 @@
+"""ReadWriteOnce PVCs in use on another node. kube-scheduler ignores this, but attaching the volume fails."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Final
+
+import numpy as np
+
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.storage import CsiDriver, PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+
+_READ_WRITE_ONCE: Final = "ReadWriteOnce"
+_SHARED_ACCESS_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
+_MAX_NODES_PER_CLAIM: Final = 2
+
+
+class ClaimUsers:
+    """The running pods that currently use each PVC."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        classes = cluster.pods.classes
+        claims_by_class = {
+            index: claims
+            for index in range(len(classes))
+            if (claims := _claim_keys(classes[index].spec, classes[index].namespace))
+        }
+        self._first_pod_by_node: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
+        """For each PVC, the first pod on up to two nodes. That is enough to find a user on any other node."""
+        has_claims = np.isin(cluster.pods.pod_class, np.array(list(claims_by_class), np.int64))
+        for pod in np.flatnonzero(has_claims & (cluster.pods.node >= 0)).tolist():
+            row = int(cluster.pods.node[pod])
+            for key in claims_by_class[int(cluster.pods.pod_class[pod])]:
+                pod_by_row = self._first_pod_by_node[key]
+                if len(pod_by_row) < _MAX_NODES_PER_CLAIM:
+                    pod_by_row.setdefault(row, pod)
+
+    def attached_elsewhere(self, pod: PodRecord, node: int) -> tuple[str, PodRecord] | None:
+        """Return a PVC of the pod that is in use on a node other than row `node`, and its user, if any.
+
+        The pod must be unassigned or on `node`.
+        """
+        cluster = self._cluster
+        for key in _claim_keys(pod.pod.spec, pod.namespace):
+            claim = cluster.objects.find(PersistentVolumeClaim, key[1], key[0])
+            if claim is None:
+                continue
+            # Upstream's IsMultiAttachAllowed reads the modes of the PersistentVolume, which may exceed the PVC's.
+            volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
+            modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
+            if (
+                _READ_WRITE_ONCE not in modes
+                or _SHARED_ACCESS_MODES & set(modes)
+                or requires_attachment(cluster, *key) is False
+            ):
+                continue
+            for row, other in self._first_pod_by_node.get(key, {}).items():
+                if row != node:
+                    return key[1], cluster.pods.records[other]
+        return None
+
+
+def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> bool | None:
+    """Return whether the attach/detach controller handles a PVC's volume, or None if the input does not say."""
+    objects = cluster.objects
+    if (claim := objects.find(PersistentVolumeClaim, name, namespace)) is None:
+        return None
+    if (volume := objects.find(PersistentVolume, claim.spec.volume_name)) is None:
+        storage_class = objects.find(StorageClass, claim.spec.storage_class_name or "")
+        driver_name = storage_class.provisioner if storage_class else ""
+    elif volume.spec.csi is None:
+        spec = volume.spec
+        if spec.local or spec.host_path or spec.azure_file:
+            return False
+        disks = (spec.aws_elastic_block_store, spec.gce_persistent_disk, spec.azure_disk, spec.cinder)
+        return any((*disks, spec.iscsi, spec.rbd, spec.vsphere_volume)) or None
+    else:
+        driver_name = volume.spec.csi.driver
+    if (driver := objects.find(CsiDriver, driver_name)) is not None:
+        return driver.spec.attach_required is not False
+    # Upstream's skipAttach attaches the volumes of a driver that has no CSIDriver object.
+    return True if volume is not None else None
+
+
+def _claim_keys(spec: PodSpec, namespace: str) -> list[tuple[str, str]]:
+    """Return the claims that a pod names, as namespace and name."""
+    sources = (volume.persistent_volume_claim for volume in spec.volumes)
+    return [(namespace, source.claim_name) for source in sources if source is not None]

@@ -1,0 +1,141 @@
+"""Storage topology: one form for PV node affinity, `allowedTopologies` and capacity topology.
+
+Each set of terms is evaluated once for all nodes. Local volumes produce thousands of terms that each name one
+host, so `In` uses an index by label value, and results are stored as row lists instead of masks.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol, TypeAlias
+
+import numpy as np
+
+from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
+from kschedctl.objects.selectors import Requirement, SelectorError, lenient_node_terms, parse_label_selector
+from kschedctl.objects.storage import StorageClass
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.node_labels import LabelColumn
+
+TopologyTerms: TypeAlias = tuple[tuple[Requirement, ...], ...]
+"""Requirements on node labels, ANDed within a term; the terms are ORed."""
+
+EVERYWHERE: TopologyTerms = ((),)
+NOWHERE: TopologyTerms = ()
+
+
+class NodeLabelColumns(Protocol):
+    """The node table methods that storage logic uses."""
+
+    @property
+    def names(self) -> list[str]:
+        """Node names by row."""
+
+    @property
+    def row_of(self) -> dict[str, int]:
+        """Node name -> row."""
+
+    def column(self, key: str) -> LabelColumn:
+        """Return a label key over all nodes."""
+
+    def match_requirement(self, requirement: Requirement) -> Mask:
+        """Return which nodes meet a requirement, bool (N,)."""
+
+
+def affinity_terms(required: NodeSelector | None) -> TopologyTerms:
+    """Convert a PV's required node affinity to terms.
+
+    Only labels count: the node's name is not given to the matcher, so a term of fields alone matches every
+    node. A malformed term matches nothing.
+    """
+    if required is None:
+        return EVERYWHERE
+    return tuple(term.expressions for term in lenient_node_terms(required))
+
+
+def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
+    """Convert `allowedTopologies` to terms. Empty allows all nodes, and a malformed term matches none."""
+    if not storage_class.allowed_topologies:
+        return EVERYWHERE
+    terms = tuple(
+        NodeSelectorTerm(
+            match_expressions=tuple(
+                NodeSelectorRequirement(key=e.key, operator="In", values=e.values)
+                for e in term.match_label_expressions
+            )
+        )
+        for term in storage_class.allowed_topologies
+    )
+    return affinity_terms(NodeSelector(node_selector_terms=terms))
+
+
+def selector_terms(selector: LabelSelector | None) -> TopologyTerms:
+    """Return the nodes that a capacity's topology selects: none without a selector or with a malformed one."""
+    try:
+        parsed = parse_label_selector(selector)
+    except SelectorError:
+        return NOWHERE
+    return NOWHERE if parsed.matches_nothing else (parsed.requirements,)
+
+
+class NodeTopology:
+    """Evaluates terms against the N nodes of one node table and caches the results."""
+
+    def __init__(self, nodes: NodeLabelColumns) -> None:
+        self._nodes = nodes
+        self._count = len(nodes.names)
+        self._rows: dict[TopologyTerms, Ints] = {}
+        self._rows_by_value: dict[str, dict[str, Ints]] = {}
+
+    @property
+    def count(self) -> int:
+        """Number of nodes N."""
+        return self._count
+
+    def matching_rows(self, terms: TopologyTerms) -> Ints:
+        """Return the rows that match one of the terms, int64, ascending, read-only."""
+        rows = self._rows.get(terms)
+        if rows is None:
+            rows_per_term = [self._rows_matching_term(term) for term in terms]
+            rows = (
+                rows_per_term[0]
+                if len(rows_per_term) == 1
+                else np.unique(np.concatenate([_NO_ROWS, *rows_per_term]))
+            )
+            self._rows[terms] = rows
+        return rows
+
+    def mask(self, terms: TopologyTerms) -> Mask:
+        """Return which nodes match one of the terms, bool (N,)."""
+        mask = np.zeros(self._count, bool)
+        mask[self.matching_rows(terms)] = True
+        return mask
+
+    def _rows_matching_term(self, term: tuple[Requirement, ...]) -> Ints:
+        if len(term) == 1 and term[0].operator == "In":
+            by_value = self._label_value_index(term[0].key)
+            rows_per_value = [by_value[value] for value in sorted(set(term[0].values)) if value in by_value]
+            return (
+                rows_per_value[0]
+                if len(rows_per_value) == 1
+                else np.sort(np.concatenate([_NO_ROWS, *rows_per_value]))
+            )
+        mask = np.ones(self._count, bool)
+        for requirement in term:
+            mask &= self._nodes.match_requirement(requirement)
+        return np.flatnonzero(mask)
+
+    def _label_value_index(self, key: str) -> dict[str, Ints]:
+        """Return the rows that have each value of a label, in ascending order."""
+        rows_by_value = self._rows_by_value.get(key)
+        if rows_by_value is None:
+            column = self._nodes.column(key)
+            order = np.argsort(column.codes, kind="stable")
+            starts = np.searchsorted(column.codes[order], np.arange(len(column.values) + 1))
+            rows_by_value = {
+                value: order[starts[code] : starts[code + 1]] for code, value in enumerate(column.values)
+            }
+            self._rows_by_value[key] = rows_by_value
+        return rows_by_value
+
+
+_NO_ROWS: Ints = np.zeros(0, np.int64)

@@ -1,0 +1,51 @@
+"""Storage utilization after placing a pod, for scoring."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from kschedctl.objects.go_semantics import truncating_div
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.scheduler.volumes.binding import BindingResult
+from kschedctl.scheduler.volumes.claims import requested_storage, volume_capacity
+from kschedctl.scheduler.volumes.provisioning import NO_CAPACITY
+from kschedctl.scheduler.volumes.static_matching import NO_VOLUME
+
+MAX_UTILIZATION = 100
+
+
+def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
+    """Return the utilization percentage of each StorageClass if the pod were placed on a node.
+
+    Statically bound PVs count against their own size. Only if there are none, provisioned volumes count
+    against the published capacity for the node.
+    """
+    requested: dict[str, int] = defaultdict(int)
+    capacity: dict[str, int] = defaultdict(int)
+    for binding in binding_result.static_bindings:
+        if binding.volume_by_node[row] != NO_VOLUME:
+            volume = binding.pool.volumes[binding.volume_by_node[row]]
+            name = volume.spec.storage_class_name
+            requested[name] += requested_storage(binding.claim).value()
+            capacity[name] += volume_capacity(volume).value()
+    if not requested:
+        for provision in binding_result.provisions:
+            capacity_index = int(provision.options.source[row])
+            if (
+                provision.mask[row]
+                and provision.options.capacities is not None
+                and capacity_index != NO_CAPACITY
+            ):
+                name = provision.claim.spec.storage_class_name or ""
+                requested[name] += requested_storage(provision.claim).value()
+                # The last PVC of a StorageClass wins, because upstream assigns here instead of adding.
+                capacity[name] = parse_quantity(
+                    provision.options.capacities[capacity_index].capacity or 0
+                ).value()
+    return tuple(_percent(requested[name], capacity[name]) for name in requested)
+
+
+def _percent(requested: int, capacity: int) -> int:
+    if capacity == 0 or requested > capacity:
+        return MAX_UTILIZATION
+    return truncating_div(requested * 100, capacity)

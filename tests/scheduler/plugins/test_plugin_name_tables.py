@@ -1,0 +1,19 @@
+"""Tables keyed by plugin name must use real names, because a wrong name would be silently ignored."""
+
+import pytest
+
+from kschedctl.advice import candidates
+from kschedctl.advice.fix_generators import new_nodes, pvcs
+from kschedctl.scheduler.plugins.registry import IN_TREE
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        pytest.param(candidates._GENERATOR_BY_PLUGIN, id="remedies"),
+        pytest.param(pvcs._PLUGINS, id="plugins that read claims"),
+        pytest.param(new_nodes._STORAGE_PLUGINS, id="plugins that keep pods where their storage is"),
+    ],
+)
+def test_plugin_names_in_fix_tables_exist_in_the_registry(names):
+    assert set(names) <= IN_TREE.keys()
