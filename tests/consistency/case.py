@@ -68,9 +68,13 @@ def with_caveats(result: cli.Result) -> Verdict:
 
 def with_caveats_if_simulated(result: cli.Result) -> Verdict:
     """Like `with_caveats`, unless the simulation itself fails: commands stop at different points then."""
+    return with_caveats(result) if completes(result) else by_exit_code(result)
+
+
+def completes(result: cli.Result) -> bool:
+    """Return whether the simulation itself succeeds, even if a check then blocks the operation."""
     caveats = caveats_of(result.report)
-    completes = all(finding in caveats for finding in result.report["findings"])
-    return with_caveats(result) if completes else by_exit_code(result)
+    return all(finding in caveats for finding in result.report["findings"])
 
 
 class Case:

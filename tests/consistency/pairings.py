@@ -4,7 +4,15 @@ from dataclasses import replace
 from functools import partial
 
 from . import manifests as m
-from .case import Comparison, Verdict, by_exit_code, caveat_ids, with_caveats, with_caveats_if_simulated
+from .case import (
+    Comparison,
+    Verdict,
+    by_exit_code,
+    caveat_ids,
+    completes,
+    with_caveats,
+    with_caveats_if_simulated,
+)
 from .suggestions import suggestion_and_edit
 
 
@@ -159,7 +167,7 @@ def victims_and_simulate(case):
         yield Comparison(
             "Is every replacement of a victim scheduled?",
             Verdict(preempt.command, _are_replaced(preempt.report["aftermath"]["victims"])),
-            by_exit_code(simulate),
+            Verdict(simulate.command, completes(simulate)),
         )
 
 
@@ -188,7 +196,9 @@ def preview_and_autoscale(case):
             yield Comparison(
                 "Does it work with autoscaling, and which nodes are added?",
                 Verdict(preview.command, scale_up["verdict"].startswith("fits"), scale_up["newNodes"]),
-                Verdict(counted.command, counted.passed, counted.report["cluster"]["scaleUp"]["newNodes"]),
+                Verdict(
+                    counted.command, completes(counted), counted.report["cluster"]["scaleUp"]["newNodes"]
+                ),
             )
 
 
@@ -222,7 +232,8 @@ def _in_other_commands(case, topic, manifest, change=None):
         return case.run(command, "-f", path, "-c", "cluster.json", *flags, *own.get(command, ()))
 
     def verdict(result):
-        caveats = with_caveats(result).caveats
+        # Only single pods have this caveat. A simulation leaves the pod uncreated, as preempt/simulate checks.
+        caveats = with_caveats(result).caveats - {"quota-exceeded:blocker"}
         if "pending" in case.cluster.features:  # only some commands show pending pods to the autoscaler
             caveats -= {"autoscaler-not-modeled:unknown"}
         is_blocked = any(caveat.endswith(":blocker") for caveat in caveats)
