@@ -37,11 +37,8 @@ def test_imports_respect_layer_contracts():
 
 
 def test_there_are_no_import_cycles():
-    """Type-only imports count too, except the one from `cache.pod_counts` to `cache.state`."""
+    """Type-only imports count too."""
     imports = build_graph("kschedctl", cache_dir=None)
-    imports.remove_import(
-        importer="kschedctl.scheduler.cache.pod_counts", imported="kschedctl.scheduler.cache.state"
-    )
     modules = imports.modules - {"kschedctl"}  # it imports the operations lazily
     sorter = TopologicalSorter({m: imports.find_modules_directly_imported_by(m) & modules for m in modules})
     sorter.prepare()  # raises CycleError, which lists the cycle

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 import numpy as np
 from msgspec import Struct, field
@@ -13,11 +13,9 @@ from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
 from kschedctl.scheduler.cache.change_log import ChangeLog, LogCursor, PodMove
 from kschedctl.scheduler.cache.class_weights import ClassWeights
 from kschedctl.scheduler.cache.node_labels import LabelColumn
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.pod_table import PodTable
 from kschedctl.scheduler.cache.topology_domains import domain_sums, domain_values_by_node
-
-if TYPE_CHECKING:
-    from kschedctl.scheduler.cache.state import ClusterState
-
 
 _MAX_CACHE_BYTES: Final = 224 * MIB
 """Enough for 2,500 counts on 5,000 nodes. Actual use is lower, because few counts keep a sum by hostname."""
@@ -185,10 +183,18 @@ class MovesByClass:
         return log
 
 
+class _CountedCluster(Protocol):
+    """The parts of a cluster that counts read. Node updates replace `nodes` and `changes`, so do not keep them."""
+
+    nodes: NodeTable
+    pods: PodTable
+    changes: ChangeLog[PodMove]
+
+
 class PodCountCache:
     """A cache of pod counts. Each count catches up with the change log when it is requested."""
 
-    def __init__(self, cluster: ClusterState) -> None:
+    def __init__(self, cluster: _CountedCluster) -> None:
         self._cluster = cluster
         self._counts: BoundedCache[Hashable, PodCount] = BoundedCache(_MAX_CACHE_BYTES)
         self._moves_by_class = MovesByClass(cluster.changes)

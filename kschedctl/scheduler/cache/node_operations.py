@@ -1,0 +1,132 @@
+"""The node operations of ClusterState: look up, remove, patch and replace nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import numpy as np
+
+from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.change_log import ChangeLog, PodMove, new_pod_move_log
+from kschedctl.scheduler.cache.images import ImageSpread
+from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.node_usage import NodeUsage
+from kschedctl.scheduler.cache.pod_table import PodTable
+from kschedctl.scheduler.cache.present_nodes import PresentNodes
+from kschedctl.scheduler.cache.resource_index import ResourceIndex
+from kschedctl.scheduler.cache.undo_journal import Journal
+
+
+class NodeOperations:
+    """Journaled changes to the nodes and to where the next node search begins.
+
+    This is a base class of `ClusterState`, which initializes and documents the attributes. The operations
+    replace whole tables, and plugins read those tables directly from the cluster.
+    """
+
+    nodes: NodeTable
+    present: PresentNodes
+    pods: PodTable
+    usage: NodeUsage
+    journal: Journal
+    changes: ChangeLog[PodMove]
+    next_start: int
+    _resources: ResourceIndex
+
+    def nodes_by_addition(self) -> list[Node]:
+        """Return the present nodes in the order they were added, as `set_nodes` expects."""
+        return [self.nodes.objects[row] for row in self.nodes.insertion_order if self.present.mask[row]]
+
+    def row_of(self, node: str) -> int | None:
+        """Return a node's row, or None if the node does not exist or was removed."""
+        row = self.nodes.row_of.get(node)
+        return row if row is not None and self.present.mask[row] else None
+
+    def lose_nodes(self, rows: Sequence[int]) -> None:
+        """Remove empty nodes, as if the cluster had been built without them.
+
+        Only `present` changes, so per-row caches stay valid. Plugins still evaluate the removed rows, but
+        those results are ignored.
+        """
+        old_present, old_start = self.present, self.next_start
+        assert not any(self.usage.pods[row] for row in rows), "cannot remove a node that still has pods"
+        mask = old_present.mask.copy()
+        mask[list(rows)] = False
+        self.present = PresentNodes.from_mask(mask, np.array(self.nodes.insertion_order), self.nodes.zones)
+        self.next_start = old_start % max(self.present.count, 1)
+
+        def undo() -> None:
+            self.present, self.next_start = old_present, old_start
+
+        self.journal.record(undo)
+
+    def patch_nodes(self, nodes: Iterable[Node], *, reorder: bool = True) -> None:
+        """Replace nodes with updated versions, as if the cluster had been built with them.
+
+        Rows do not move, so caches of per-row pod data and of unchanged columns stay valid.
+
+        Args:
+            nodes: Admitted nodes whose names are already in the table.
+            reorder: Recompute the snapshot order from the new zones. A running scheduler keeps its order
+                until a node is added or removed.
+        """
+        table, zones, present = self.nodes, self.nodes.zones, self.present
+        self.nodes = table.patched({table.row_of[node.name]: node for node in nodes})
+        if reorder and self.nodes.zones is not zones:
+            self.present = PresentNodes.from_mask(
+                present.mask, np.array(table.insertion_order), self.nodes.zones
+            )
+
+        def undo() -> None:
+            self.nodes, self.present = table, present
+
+        self.journal.record(undo)
+
+    def see_images(self, images: Mapping[str, ImageSpread]) -> None:
+        """Override the images that nodes report, to reproduce stale entries in the scheduler's cache."""
+        table = self.nodes
+        if not images and table.images is table.reported_images:
+            return
+        self.nodes = table.with_image_overrides(images)
+
+        def undo() -> None:
+            self.nodes = table
+
+        self.journal.record(undo)
+
+    def set_nodes(self, nodes: Sequence[Node], order: Sequence[str] | None = None) -> None:
+        """Rebuild the node table after nodes were added, removed or changed.
+
+        Pods keep their nodes by name, and pods on removed nodes become unassigned. `changes` is replaced,
+        both now and on undo, which invalidates per-row caches.
+
+        Args:
+            nodes: Admitted nodes in the order they were added.
+            order: Node names in snapshot order, or None to derive the order from `nodes`.
+        """
+        table, usage, old_start, present = self.nodes, self.usage, self.next_start, self.present
+        old_pod_rows, old_positions = self.pods.node.copy(), self.pods.place.copy()
+        self.nodes = NodeTable(nodes, self._resources, table, order)
+        self.changes = new_pod_move_log(self.nodes.count)
+        self.present = PresentNodes.all_rows(self.nodes.count)
+        old_rows = np.fromiter((table.row_of.get(name, -1) for name in self.nodes.names), np.int64)
+        new_rows = np.fromiter((self.nodes.row_of.get(name, -1) for name in table.names), np.int64)
+        self.usage = usage.rearranged(old_rows)
+        self.pods.node[:] = np.append(new_rows, -1)[old_pod_rows]
+        self.next_start = old_start % max(self.nodes.count, 1)
+
+        def undo() -> None:
+            # Start a new log so that caches built in the meantime are not mistaken for current.
+            self.nodes, self.changes, self.present = table, new_pod_move_log(table.count), present
+            self.usage, self.next_start = usage, old_start
+            self.pods.node[: len(old_pod_rows)] = old_pod_rows
+            self.pods.place[: len(old_positions)] = old_positions
+
+        self.journal.record(undo)
+
+    def advance_start(self, examined: int, among: int | None = None) -> None:
+        """Advance the next search's start by `examined`, modulo `among` (by default, the node count)."""
+        old_start = self.next_start
+        self.next_start = (old_start + examined) % max(self.present.count if among is None else among, 1)
+        if self.next_start != old_start:
+            self.journal.record(lambda: setattr(self, "next_start", old_start), visible_to_plugins=False)
