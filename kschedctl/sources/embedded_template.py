@@ -139,3 +139,10 @@ def embedded_template_path(obj: TopLevel) -> FieldPath | None:
 def has_synthesized_template(obj: TopLevel) -> bool:
     """Return whether the object's template was assembled from other fields."""
     return MADE_OF in obj.metadata.annotations
+
+
+def path_in_custom_resource(path: FieldPath, template: FieldPath) -> FieldPath:
+    """Map a field of a synthetic ReplicaSet back to its custom resource."""
+    if path[:2] == ("spec", "template"):
+        return (*template, *path[2:])
+    return path if path[:1] == ("metadata",) else template

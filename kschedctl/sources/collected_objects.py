@@ -1,0 +1,92 @@
+"""The objects decoded so far, their problems, and the location of each in the input."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+from msgspec import Struct, field
+
+from kschedctl.errors import InputError, KschedError, Place
+from kschedctl.objects.manifest_spec import with_manifest
+from kschedctl.objects.meta import KubeObject, TopLevel
+from kschedctl.sources.embedded_template import embedded_template_path, path_in_custom_resource
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.list_metadata import ListRecords
+from kschedctl.sources.position import DocumentPosition
+from kschedctl.sources.provenance import DocumentOrigin, Provenance, SkippedObject
+from kschedctl.sources.quantities import QuantityCheck, quantity_message
+from kschedctl.sources.snapshot import Header as SnapshotHeader
+from kschedctl.sources.snapshot import Note
+
+if TYPE_CHECKING:
+    from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.unknown_fields import UnknownField
+
+_MAX_LINE_LOOKUPS = 1_000
+"""The number of problems that get a line number. Each lookup takes about a millisecond."""
+
+
+class CollectedObjects(Struct):
+    """The objects and problems collected so far."""
+
+    objects: list[TopLevel] = field(default_factory=list)
+    provenance: Provenance = field(default_factory=Provenance)
+    skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
+    problems: list[KschedError] = field(default_factory=list)
+    snapshots: list[SnapshotHeader] = field(default_factory=list)
+    """The headers of the documents that are snapshots."""
+    check_fields: bool = False
+    """Whether the inputs are manifests, which keep their source data and are checked for unknown fields."""
+    unknown: list[UnknownField] = field(default_factory=list)
+    skipped_objects: list[SkippedObject] = field(default_factory=list)
+    """Skipped manifest objects and their locations."""
+    pod_templates: PodTemplates | None = None
+    """Pod template locations in custom resources, or None for the built-in ones."""
+    lists: ListRecords = field(default_factory=ListRecords)
+    notes: list[Note] = field(default_factory=list)
+    """Notes on the malformed cluster objects that were ignored."""
+    _quantities: QuantityCheck = field(default_factory=QuantityCheck)
+
+    def _begin_document(self, position: DocumentPosition) -> int:
+        self.provenance.origins.append(DocumentOrigin(len(self.objects), position))
+        return len(self.objects)
+
+    def add_object(self, obj: TopLevel, path: FieldPath) -> None:
+        """Add an object that is at `path` in the current document."""
+        self.objects.append(obj)
+        self.provenance.paths.append(path)
+
+    def _attach_source_data(self, data: Any, path: FieldPath, *, spec_is_checked: bool = False) -> None:
+        """Attach the source data to the last object for validation, and check it for unknown fields."""
+        self.objects[-1] = with_manifest(self.objects[-1], data)
+        self.check_unknown_fields(
+            {**data, "spec": {}} if spec_is_checked else data, path, type(self.objects[-1])
+        )
+
+    def check_unknown_fields(self, data: Any, path: FieldPath, type_: type[KubeObject]) -> None:
+        """Record the unknown fields in the source data of the last object."""
+        from kschedctl.sources.unknown_fields import UnknownField, unknown_fields
+
+        index = len(self.objects) - 1
+        for field_, hint in unknown_fields(data, type_):
+            place = self._place(path + field_, len(self.unknown))
+            self.unknown.append(UnknownField(index, place, hint))
+
+    def _check_quantities(self, first: int) -> None:
+        check = self._quantities
+        for i in range(first, len(self.objects)):
+            for path, raw in check.find_invalid(self.objects[i]):
+                template = embedded_template_path(self.objects[i])
+                source_path = path if template is None else path_in_custom_resource(path, template)
+                self.report_problem(self.provenance.paths[i] + source_path, quantity_message(path, raw))
+
+    def report_problem(self, path: FieldPath, message: str, hint: str | None = None) -> None:
+        """Record a problem with the field at `path` in the current document."""
+        place = self._place(path, len(self.problems))
+        self.problems.append(InputError(message, place=place, hint=hint))
+
+    def _place(self, path: FieldPath, problem_count: int) -> Place:
+        """Locate a field; `problem_count` is the number of problems already reported."""
+        position = self.provenance.origins[-1].position
+        return position.place(path, find_line=problem_count < _MAX_LINE_LOOKUPS)

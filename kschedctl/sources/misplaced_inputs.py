@@ -1,0 +1,50 @@
+"""Hints for inputs that are not cluster objects: configuration files, unrendered sources and truncated Lists."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import Any
+
+from kschedctl.sources.json import TypeMeta
+
+_KUSTOMIZE_HINT = "build it first: kubectl kustomize DIR > built.yaml, or pipe it to -f -"
+_HELM_HINT = (
+    "this is part of a Helm chart; render it first: helm template CHART > rendered.yaml, or pipe it to -f -"
+)
+_TRUNCATED_HINT = "kubectl prints `kind: List` after the items, so the file may be truncated."
+
+MISPLACED_KINDS: dict[str, tuple[str, str, str]] = {
+    "KubeSchedulerConfiguration": (
+        "kubescheduler.config.k8s.io",
+        "a scheduler configuration",
+        "pass it with --scheduler-config",
+    ),
+    "Config": ("", "a kubeconfig", "pass it with --kubeconfig"),
+    "Kustomization": ("kustomize.config.k8s.io", "a kustomization", _KUSTOMIZE_HINT),
+    "Scenario": ("kschedctl.dev", "a scenario", "pass it to gate, or to simulate with --scenario"),
+}
+"""Kinds passed to the wrong option, with group, description and hint. Skipping them would hide the mistake."""
+
+_HINT_BY_FILE_NAME: dict[str, str] = {
+    "kustomization.yaml": _KUSTOMIZE_HINT,
+    "kustomization.yml": _KUSTOMIZE_HINT,
+    "Chart.yaml": _HELM_HINT,
+    "values.yaml": _HELM_HINT,
+}
+"""Hints for Helm and Kustomize source files, by file name."""
+
+
+def is_misplaced(type_meta: TypeMeta) -> bool:
+    """Return whether an object is one of `MISPLACED_KINDS`, and not a custom resource with the same kind."""
+    if type_meta.kind not in MISPLACED_KINDS:
+        return False
+    group = type_meta.api_version.rpartition("/")[0]
+    return group in ("", MISPLACED_KINDS[type_meta.kind][0])
+
+
+def missing_kind_hint(data: Mapping[str, Any], file: str | None) -> str | None:
+    """Return a hint if an object without a kind is a truncated List, or a Helm or Kustomize source file."""
+    if "items" in data:
+        return _TRUNCATED_HINT
+    return _HINT_BY_FILE_NAME.get(os.path.basename(file or ""))
