@@ -67,7 +67,7 @@ class SimulationResult:
     """A settled simulation.
 
     Attributes:
-        simulator: The cluster at the end. Fork it to ask further questions.
+        simulator: The cluster at the end. Fork it to run further simulations.
         spec: What was simulated.
         tasks: Every pod that needed scheduling, in order of arrival.
         rollouts: The rollouts.

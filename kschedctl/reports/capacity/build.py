@@ -26,7 +26,7 @@ def capacity_report(
     target: Target | None = None,
     group: str | None = None,
 ) -> Capacity:
-    """Build the report. The last decision must have been inspected with `explainer`.
+    """Build the report. The last decision must have been inspected with `make_explainer`.
 
     `group` names the PodGroup that each set copies, if any.
     """

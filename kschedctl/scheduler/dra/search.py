@@ -191,7 +191,7 @@ class DeviceSearch:
             offset += len(pool.devices)
 
     def _selecting_request(self, alternative: ExactRequest) -> ExactRequest:
-        """Return the request whose selectors apply. See `alternatives_are_mixed_up`."""
+        """Return the request whose selectors apply. See `confuses_all_mode_subrequests`."""
         if not self._rules.confuses_all_mode_subrequests or alternative.index != 1:
             return alternative
         parent = next(

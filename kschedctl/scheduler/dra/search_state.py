@@ -232,7 +232,7 @@ class SearchState:
         return True
 
     def _capacity_checked_device(self, request: ExactRequest, candidate: CandidateDevice) -> CandidateDevice:
-        """Return the device whose capacity is checked. See `capacity_is_of_the_nth_device`."""
+        """Return the device whose capacity is checked. See `checks_nth_device_capacity`."""
         if not (self._rules.checks_nth_device_capacity and self._features.consumable_capacity):
             return candidate
         placed_count = sum(

@@ -341,7 +341,7 @@ class Framework:
     def _add_nominated_pods(
         self, phase: PreFilterPhase, rows: HypotheticalRows, nominated: NominatedPods
     ) -> None:
-        """Add the rivals to the last `len(rivals)` rows."""
+        """Add the nominated pods to the last `len(nominated)` rows."""
         no_pods = np.full(len(rows) - len(nominated), -1, np.int64)
         for pods in nominated.pods:
             self.add_or_remove_pods(phase, rows, np.append(no_pods, pods), 1)

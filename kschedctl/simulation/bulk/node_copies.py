@@ -47,7 +47,7 @@ def rows_with_added_pods(
         cluster: The scheduler's cache.
         node_rows: The node row of each copy, int64 (W,).
         added_counts: For each pod ID, how many equivalent pods to add to each copy, int64 (W,). A count above 1
-            requires `framework.counts_pods`.
+            requires `framework.has_additive_row_states`.
     """
     hypothetical_rows = framework.hypothetical_rows(phase, cluster, node_rows)
     for pod_id, counts in added_counts.items():

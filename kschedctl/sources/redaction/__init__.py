@@ -3,7 +3,7 @@
 Equal names get equal replacements, in the same sort order. Derived names, such as StatefulSet pods and their PVCs,
 stay derived. Zones, images and volume handles are replaced part by part to preserve their structure.
 
-`harmless.KEPT` lists the fields that are kept. Every string in a field that no table lists is replaced.
+`field_policy.KEPT` lists the fields that are kept. Every string in a field that no table lists is replaced.
 """
 
 from kschedctl.sources.redaction.redact import Redacted, redact_names

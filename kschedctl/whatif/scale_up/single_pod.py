@@ -21,7 +21,7 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 def scale_up_for_pod(
     session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod], settings: AutoscalingSettings
 ) -> ScaleUpOutcome:
-    """Schedule a pod in a fork, without the cluster's other pending pods. See `judging` for `new_pods`."""
+    """Schedule a pod in a fork, without the cluster's other pending pods. See `evaluate_pod` for `new_pods`."""
     autoscaling_session = session.with_scheduler(session.scheduler_for(every_failure=False)).with_autoscaling(
         settings
     )
