@@ -2,7 +2,6 @@
 
 import json
 import shlex
-from pkgutil import resolve_name
 
 import msgspec
 import pytest
@@ -19,12 +18,9 @@ from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
+from tests.builders import old
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
-
-
-def old(path):
-    return resolve_name(f"kschedctl.{path}")
 
 
 def make(kind, name="a", meta=(), **fields):

@@ -1,12 +1,12 @@
 """Functions and arguments of 41910a7. That release gives the same results."""
 
 import json
-from pkgutil import resolve_name
 
 import msgspec
 import numpy as np
 import pytest
 
+from tests.builders import old
 from tests.whatif.builders import controlled, made, node, objects, pod, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
@@ -21,10 +21,6 @@ CONFIGURATION = {
         }
     ],
 }
-
-
-def old(path):
-    return resolve_name(f"kschedctl.{path}")
 
 
 def cluster_of(*data):

@@ -1,20 +1,15 @@
 """Methods, arguments and stepping classes of e71f75c. That release gives the same results."""
 
-from pkgutil import resolve_name
-
 import pytest
 
 import kschedctl
+from tests.builders import old
 from tests.whatif.builders import controlled, made, node, objects, owned_replica_set, pod, replica, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 
 RUNNERS = ["whatif.queue.simulator:Simulator", "whatif.queue.in_flight:InFlight"]
 WEB = [replica(f"web-{i}", "a", labels={"app": "web"}, cpu="1") for i in range(3)]
-
-
-def old(path):
-    return resolve_name(f"kschedctl.{path}")
 
 
 def start(*data):
