@@ -234,8 +234,8 @@ def _in_other_commands(case, topic, manifest, change=None):
     def verdict(result):
         # Only single pods have this caveat. A simulation leaves the pod uncreated, as preempt/simulate checks.
         caveats = with_caveats(result).caveats - {"quota-exceeded:blocker"}
-        if "pending" in case.cluster.features:  # only some commands show pending pods to the autoscaler
-            caveats -= {"autoscaler-not-modeled:unknown"}
+        # This one appears once an autoscaler runs, which pending pods or counted copies cause in some commands.
+        caveats -= {"autoscaler-not-modeled:unknown"}
         is_blocked = any(caveat.endswith(":blocker") for caveat in caveats)
         assert not (is_blocked and result.passed), f"{result.command} passes with a blocker"
         return Verdict(result.command, not is_blocked, caveats=caveats)
